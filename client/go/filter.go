@@ -66,14 +66,14 @@ func IDs(ids ...string) Filter {
 	return Filter{encoded: &ommav1.Filter{Condition: &ommav1.Filter_Ids{Ids: &ommav1.IdCondition{Ids: ids}}}}
 }
 
-// And matches if all of 1 to 64 filters match. Each is parsed separately, so it cannot change the meaning of the
-// others.
+// And matches if all filters match. It takes 1 to 64 filters. Each is parsed separately, so it cannot change the
+// meaning of the others.
 func And(filters ...Filter) Filter {
 	list, err := encodeFilters(filters...)
 	return Filter{&ommav1.Filter{Condition: &ommav1.Filter_AllOf{AllOf: list}}, err}
 }
 
-// Or matches if at least one of 1 to 64 filters does.
+// Or matches if at least one filter matches. It takes 1 to 64 filters.
 func Or(filters ...Filter) Filter {
 	list, err := encodeFilters(filters...)
 	return Filter{&ommav1.Filter{Condition: &ommav1.Filter_AnyOf{AnyOf: list}}, err}
@@ -85,8 +85,8 @@ func Not(filter Filter) Filter {
 	return Filter{&ommav1.Filter{Condition: &ommav1.Filter_Not{Not: list.Filters[0]}}, err}
 }
 
-// encodeFilters encodes operands. A zero Filter becomes an empty expression, which the server rejects where it is
-// unsafe.
+// encodeFilters encodes operands. A zero Filter becomes an empty expression. The server rejects an empty expression
+// where it could match more images than intended, such as in a bulk delete.
 func encodeFilters(filters ...Filter) (list *ommav1.FilterList, err error) {
 	list = &ommav1.FilterList{}
 	for _, filter := range filters {

@@ -17,7 +17,7 @@ type Query struct {
 	Image []byte
 	// Text describes the images, such as "a red bicycle".
 	Text string
-	// ParseDates turns a date in Text, such as "in March 2022", into a filter on the attribute taken. See
+	// ParseDates turns a date in Text, such as "in March 2022", into a filter on the attribute "taken". See
 	// [Page.DateFilter].
 	ParseDates bool
 	// ImageID searches for images that are similar to this stored image, which is excluded from the hits.
@@ -68,6 +68,7 @@ func (q Query) encode(collection string) (*ommav1.SearchRequest, error) {
 		Fields:             mapSlice(q.Fields, func(name string) *ommav1.WeightedField { return &ommav1.WeightedField{Name: name} }),
 	}
 
+	// Count how many of the mutually exclusive fields are set. Targets counts as one.
 	targetCount := min(len(q.Targets), 1)
 	if len(q.Image) > 0 {
 		query.Target = &ommav1.Query_Image{Image: q.Image}

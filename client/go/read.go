@@ -13,7 +13,7 @@ import (
 type Image struct {
 	ID         string
 	Attributes Attributes
-	// FileAttributes are the file metadata, such as taken, camera and width.
+	// FileAttributes are the file metadata, such as "taken", "camera" and "width".
 	FileAttributes Attributes
 	// Fields has computed values, such as omma.colors.
 	Fields Attributes
@@ -83,8 +83,8 @@ type ImagePage struct {
 	Images []Image
 	// NextPageToken is empty after the last page.
 	NextPageToken string
-	// MissingCounts has, for each field in the filter or the order, the number of images that have no value for it yet.
-	// If it is not empty, the list and the result of [Collection.Count] for the same filter may be incomplete.
+	// MissingCounts maps each computed field that is used to filter or sort to the number of images that lack it.
+	// If the map is not empty, the list may be incomplete. [Collection.Count] may also be too low for this filter.
 	MissingCounts map[string]uint64
 }
 

@@ -28,9 +28,11 @@ func (e *Error) isTransient() bool { return e.RetryAfter > 0 || e.Code == codes.
 
 // retryDelay returns the delay before the next attempt, and whether to retry. age is the time since the first attempt.
 func retryDelay(err *Error, attempts int, age time.Duration, hasConnected bool) (time.Duration, bool) {
+	// Exponential backoff with jitter. The shift is capped to avoid overflow.
 	ceiling := min(minBackoff<<min(attempts, 10), maxBackoff)
 	wait := max(err.RetryAfter, ceiling/2) + mathrand.N(ceiling/2)
-	return wait, err.isTransient() && age+wait < retryWindow && (hasConnected || attempts < maxInitialAttempts)
+	isEndpointSuspect := !hasConnected && attempts >= maxInitialAttempts
+	return wait, err.isTransient() && age+wait < retryWindow && !isEndpointSuspect
 }
 
 // checkResponse is a call option that validates each response. Its error is handled like an error from the RPC.
@@ -82,8 +84,8 @@ func (c *Client) intercept(
 	}
 }
 
-// withRequestID fills an empty request ID in a shallow copy, because the caller may send its message again as a new
-// request.
+// withRequestID returns a shallow copy of the request with a new request ID, unless it already has an ID. The original
+// is not modified, because the caller may reuse it for a different write.
 func withRequestID(request protoreflect.Message) protoreflect.Message {
 	id := request.Descriptor().Fields().ByName("request_id")
 	if id == nil || request.Has(id) {

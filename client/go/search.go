@@ -46,9 +46,10 @@ type Page struct {
 	NextPageToken string
 	// UnknownWords were ignored, because the model does not know them.
 	UnknownWords []string
-	// If the filter matches nothing, these list its attributes that no image has, or that have a different type.
+	// UnknownAttributes and MistypedAttributes explain why a filter matches nothing. They list the attributes that no
+	// image has, and the attributes that the filter compares with a value of the wrong type.
 	UnknownAttributes, MistypedAttributes []string
-	// MissingCounts has the number of images that could not be found because they lack a field, by the field's name.
+	// MissingCounts maps field names to the number of images that were not searched because they lack that field.
 	MissingCounts map[string]uint64
 	// DateFilter is the filter that [Query.ParseDates] derived from a date in the query text, or empty.
 	DateFilter string
@@ -110,7 +111,7 @@ type EmbedInput struct {
 type Embedding struct {
 	// Values is nil if the text is entirely outside the model's vocabulary.
 	Values []float32
-	// Field is the name of its field. Only embeddings of the same field can be compared.
+	// Field is the field whose model computed the embedding. Only embeddings of the same field can be compared.
 	Field        string
 	UnknownWords []string
 }

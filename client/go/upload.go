@@ -12,21 +12,23 @@ import (
 	"omma/ommav1"
 )
 
-// The limits on an upload's unacknowledged images. It stops reading its source while either limit is reached.
+// The window holds an upload's unacknowledged images. The upload stops reading its source while the window is full.
 const (
 	maxWindowImages = 128
 	maxWindowBytes  = 64 << 20
 )
 
 // Upload stores any number of images over one stream while you iterate over their results, which come in any order.
-// Images with the same ID are written in their order.
+// Images with the same ID are written in input order.
 //
 // If the stream breaks, unacknowledged images are resent on a new stream, and each write still takes effect once. An
-// invalid image yields an error without stopping the upload. The upload is aborted after a permanent error, or after
-// four times the client's timeout without a result. It then yields the error for each unacknowledged image, which may
-// or may not be stored, and finally once more with an empty ID.
+// invalid image yields an error without stopping the upload.
 //
-// The sequence of images runs in another goroutine. If the upload ends early, it is stopped at its next image.
+// The upload is aborted after a permanent error, or if no result arrives for four times the client's timeout. It then
+// yields the error once for each unacknowledged image. These images may or may not be stored. A final result with an
+// empty ID marks the abort.
+//
+// The images iterator runs in another goroutine. If the upload ends early, the iterator stops at its next yield.
 func (c *Collection) Upload(ctx context.Context, images iter.Seq[NewImage]) iter.Seq2[Result, error] {
 	return func(yield func(Result, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -108,21 +110,22 @@ func newPendingImage(image NewImage) *pendingImage {
 
 type upload struct {
 	collection     *Collection
-	uid            uint64               // Keeps later streams in the same collection if an alias is switched.
+	collectionUID  uint64               // Keeps later streams in the same collection if an alias is switched.
 	source         <-chan *pendingImage // Nil once the source is exhausted.
 	window         []*pendingImage      // The oldest first.
 	bytes          int
 	sequence       uint64
 	stream         uploadStream
-	lastProgress   time.Time // When the lastErr result arrived, or the window became non-empty.
-	streamFailures int       // The number of broken streams queuedAt lastProgress.
-	lastErr        *Error    // The latest error queuedAt lastProgress.
+	lastProgress   time.Time // When the last result arrived, or the window became non-empty.
+	streamFailures int       // The number of broken streams since lastProgress.
+	lastErr        *Error    // The latest error since lastProgress.
 }
 
 // step waits for one event and handles it. It returns a result if the event completed an image.
 func (u *upload) step(ctx context.Context) (*Result, error) {
 	source := u.source
 	if len(u.window) >= maxWindowImages || u.bytes >= maxWindowBytes {
+		// A nil channel disables its case in the select below.
 		source = nil
 	}
 	var timer <-chan time.Time
@@ -170,7 +173,7 @@ func (u *upload) enqueue(p *pendingImage) *Result {
 	return nil
 }
 
-// sendDue sends the images that are due, and returns the delay until the next one is.
+// sendDue sends the images that are due, and returns the delay until the next image is due.
 func (u *upload) sendDue(ctx context.Context) time.Duration {
 	next := retryWindow
 	now := time.Now()
@@ -180,15 +183,16 @@ func (u *upload) sendDue(ctx context.Context) time.Duration {
 	for i, p := range u.window {
 		switch {
 		case p.sendAt.IsZero():
+			// The image is already in flight.
 		case p.sendAt.After(now):
 			next = min(next, p.sendAt.Sub(now))
 		case slices.ContainsFunc(u.window[:i], func(earlier *pendingImage) bool { return earlier.id == p.id }):
-			// A retry of the earlier image would overwrite this one.
+			// Wait for an earlier write to the same ID to finish. Otherwise, its retry could overwrite this write.
 		default:
 			p.sendAt = time.Time{}
 			u.stream.send(ctx, u.collection, &ommav1.IngestImagesRequest{
 				Collection:    u.collection.name,
-				CollectionUid: u.uid,
+				CollectionUid: u.collectionUID,
 				Sequence:      p.sequence,
 				Image:         p.image,
 				RequestId:     p.requestID,
@@ -200,8 +204,8 @@ func (u *upload) sendDue(ctx context.Context) time.Duration {
 
 // handleResponse returns an image's final result, or nil if the image will be retried.
 func (u *upload) handleResponse(response *ommav1.IngestImagesResponse) *Result {
-	if u.uid == 0 {
-		u.uid = response.CollectionUid
+	if u.collectionUID == 0 {
+		u.collectionUID = response.CollectionUid
 	}
 	i := slices.IndexFunc(u.window, func(p *pendingImage) bool { return p.sequence == response.Sequence })
 	if i < 0 {
@@ -213,7 +217,8 @@ func (u *upload) handleResponse(response *ommav1.IngestImagesResponse) *Result {
 	if result.Err != nil {
 		u.lastErr = toError(result.Err)
 		p.rejections++
-		if wait, retry := retryDelay(u.lastErr, p.rejections, time.Since(p.queuedAt), true); retry {
+		const hasConnected = true // The server has just responded.
+		if wait, retry := retryDelay(u.lastErr, p.rejections, time.Since(p.queuedAt), hasConnected); retry {
 			p.sendAt = time.Now().Add(wait)
 			return nil
 		}

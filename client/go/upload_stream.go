@@ -12,13 +12,14 @@ import (
 
 // uploadStream wraps one IngestImages stream in channels, which are nil until the first image is sent.
 type uploadStream struct {
-	notBefore time.Time
+	notBefore time.Time // Nothing is sent before this time, as a backoff after the previous stream broke.
 	requests  chan *ommav1.IngestImagesRequest
 	responses chan *ommav1.IngestImagesResponse
 	ended     chan *Error
 }
 
-// send does not wait, because the channel has room for the whole window.
+// send queues a request, and opens the stream if necessary. It never blocks, because the channel can hold the maximum
+// number of unacknowledged images.
 func (s *uploadStream) send(ctx context.Context, c *Collection, request *ommav1.IngestImagesRequest) {
 	if s.requests == nil {
 		s.requests = make(chan *ommav1.IngestImagesRequest, maxWindowImages)

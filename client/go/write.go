@@ -28,8 +28,8 @@ type NewImage struct {
 	IfMatch string
 	// IfAbsent requires that there is no image with this ID. Otherwise the error is [ErrImageChanged].
 	IfAbsent bool
-	// DropContent allows embeddings to replace an image that was stored from a file, which deletes its thumbnail.
-	// Otherwise the error is [ErrImageHasContent].
+	// DropContent allows an embeddings-only upsert to overwrite an image that was uploaded as a file. This deletes
+	// its thumbnail. Without DropContent, such an upsert fails with [ErrImageHasContent].
 	DropContent bool
 }
 
@@ -84,7 +84,7 @@ const (
 type Result struct {
 	ID     string
 	Effect Effect
-	// DroppedFields names the fields in which the replaced image had a value, and the new one has none.
+	// DroppedFields lists the fields whose values were lost because the image was replaced.
 	DroppedFields []string
 	Err           error
 }
@@ -101,7 +101,7 @@ func decodeResult(id string, result *ommav1.WriteResult) Result {
 }
 
 // Upsert stores an image, or replaces the one with its ID. When it returns, the image is durable and searches find it.
-// [Collection.Upload] is faster for many.
+// [Collection.Upload] is faster for many images.
 func (c *Collection) Upsert(ctx context.Context, image NewImage) (Result, error) {
 	result := writeBatch([]string{image.ID}, func(check grpc.CallOption) error {
 		encoded, err := image.encode()
@@ -144,28 +144,29 @@ func (c *Collection) Update(ctx context.Context, updates ...Update) ([]Result, e
 	return results, errors.Join(slices.Compact(mapSlice(results, func(r Result) error { return r.Err }))...)
 }
 
-// writeBatch retries a request until each image has a final result. Images without one get the request's error.
+// writeBatch retries a request until each image has succeeded or failed permanently. If the request itself fails, the
+// remaining images get its error. call must pass the check option to its RPC.
 func writeBatch(ids []string, call func(check grpc.CallOption) error) []Result {
 	results := make([]Result, len(ids))
-	final := make([]bool, len(ids))
-	err := call(checkResponse{check: func(response any) (rejection error) {
+	isFinal := make([]bool, len(ids))
+	err := call(checkResponse{check: func(response any) (transientErr error) {
 		batchResults := make([]*ommav1.WriteResult, len(ids))
 		copy(batchResults, response.(interface{ GetResults() []*ommav1.WriteResult }).GetResults())
 		for i, id := range ids {
-			if final[i] {
+			if isFinal[i] {
 				continue
 			}
 			results[i] = decodeResult(id, batchResults[i])
-			final[i] = results[i].Err == nil || !toError(results[i].Err).isTransient()
-			if !final[i] {
-				rejection = results[i].Err
+			isFinal[i] = results[i].Err == nil || !toError(results[i].Err).isTransient()
+			if !isFinal[i] {
+				transientErr = results[i].Err
 			}
 		}
-		return rejection
+		return transientErr
 	}})
 
 	for i, id := range ids {
-		if !final[i] {
+		if !isFinal[i] {
 			results[i] = Result{ID: id, Err: err}
 		}
 	}

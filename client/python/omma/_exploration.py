@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, TypeAlias
 
 from omma._proto import api_pb2 as pb
-from omma._values import check_names, check_string, from_proto
+from omma._values import check_string, to_string_list, value_from_proto
 from omma.errors import AlreadyExistsError, invalid_argument
 from omma.results import Field
 
@@ -29,18 +29,19 @@ def new_field(
     """Converts the arguments of `add_field`."""
     field = pb.Field(name=check_string("the name", name), source=check_string("source=", source))
     field.input = check_string("input=", input)
-    tag_names = check_names("tags=", tags)
+    tag_names = to_string_list("tags=", tags)
     if source != "tags" and (min_score is not None or tag_names or isinstance(cluster_names, Mapping)):
-        raise invalid_argument("only tags take tags=, min_score=, or names with embeddings")
+        raise invalid_argument("tags=, min_score= and a dict of embeddings are only valid for a field with source='tags'")
 
     if check_string("labels=", labels):
         field.mislabeled.label_attribute = labels
-    if candidates := check_names("cluster_names=", cluster_names):
+    if candidates := to_string_list("cluster_names=", cluster_names):
         field.map.cluster_names.extend(candidates)
     if tag_names:
         field.tags.names.extend(tag_names)
     if isinstance(tags, Mapping):
         field.tags.embeddings.data = _pack_weights([*tags.values()])
+        # -1 is the lowest cosine similarity, so every image gets a tag.
         field.tags.min_score = -1
     if min_score is not None:
         field.tags.min_score = min_score
@@ -48,7 +49,11 @@ def new_field(
 
 
 def _pack_weights(embeddings: list[Any]) -> bytes:
-    """Serializes a zero center followed by the normalized embeddings, so that tag scores are cosine similarities."""
+    """Serializes tag embeddings as the float32 matrix that the server expects.
+
+    The first row is a mean that the server subtracts from image embeddings. The other rows are the tags. With a zero
+    mean and normalized tags, tag scores are cosine similarities.
+    """
     import numpy as np
 
     try:
@@ -64,7 +69,8 @@ def _pack_weights(embeddings: list[Any]) -> bytes:
 
 def check_settings_match(existing: Field, requested: pb.Field, ignore_cluster_names: bool) -> None:
     """Raises AlreadyExistsError unless the existing field has all requested settings."""
-    # A map only stores the candidates that it used, and appends a number to repeated names.
+    # The server names a map's clusters from the requested candidates, and stores only the names that it used. It
+    # numbers repeated names, as in "dog 2", and falls back to "cluster".
     candidates = requested.map.cluster_names
     used_names = {name if name in candidates else re.sub(r" \d+$", "", name) for name in existing.cluster_names}
     min_score = requested.tags.min_score if requested.tags.HasField("min_score") else existing.min_score
@@ -86,7 +92,7 @@ def to_row(image: pb.Image, columns: Mapping[str, str]) -> dict[str, Any]:
     """Returns a table row. `columns` maps column names to attribute or field names. Lists yield their first element."""
     cells: dict[str, Any] = {"id": image.id}
     for column, name in columns.items():
-        parts = (image.attributes, image.fields, image.file_attributes)
-        value = next((from_proto(part[name]) for part in parts if name in part), None)
+        value_maps = (image.attributes, image.fields, image.file_attributes)
+        value = next((value_from_proto(values[name]) for values in value_maps if name in values), None)
         cells[column] = next(iter(value), None) if isinstance(value, list) else value
     return cells

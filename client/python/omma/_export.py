@@ -1,7 +1,8 @@
 """Writes images to a Parquet file.
 
 A Parquet schema must be known before the first row is written, but any image may introduce a new attribute or type. The
-pages are therefore buffered in a temporary file. Listing the images twice instead would miss concurrent writes.
+pages are therefore buffered in a temporary file. A separate listing to find the schema would not be enough, because
+concurrent writes could add attributes before the second listing.
 """
 
 from __future__ import annotations
@@ -15,15 +16,17 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, BinaryIO
 
-from omma._parquet import ATTRIBUTE, NANOSECONDS, pa, pq
+from omma._parquet import ATTRIBUTE_NAME_KEY, NANOSECONDS_PER_UNIT, pa, pq
 from omma._proto import api_pb2 as pb
-from omma._values import from_proto
-from omma.errors import invalid_argument, missing_file
+from omma._values import value_from_proto
+from omma.errors import file_not_found_error, invalid_argument
 
 _ROW_GROUP_BYTES = 16 << 20
 # The approximate memory overhead of the Python objects for one image.
 _IMAGE_OVERHEAD_BYTES = 512
 _RESERVED_COLUMNS = ("id", "embedding", "embeddings")
+_LENGTH_PREFIX_BYTES = 4
+_FLOAT32_BYTES = 4
 _ARROW_TYPES = {
     "string_value": pa.string(),
     "integer_value": pa.int64(),
@@ -41,7 +44,7 @@ def export_to(path: str | os.PathLike[str]) -> Iterator[Export]:
     if target.is_dir():
         raise invalid_argument(f"{path} is a folder; pass the name of a file, such as vectors.parquet")
     if not target.parent.is_dir():
-        raise missing_file(target.parent)
+        raise file_not_found_error(target.parent)
 
     # Use the target's folder: a rename cannot cross file systems, and /tmp may be in memory.
     with TemporaryDirectory(prefix=".omma-", dir=target.parent) as folder, Path(folder, "pages").open("w+b") as pages:
@@ -56,8 +59,8 @@ class Export:
         self._pages = pages
         self._path = path
         self.count = 0
-        self._models: set[str] = set()
-        self._kinds: dict[str, set[str]] = defaultdict(set)
+        self._other_embedding_fields: set[str] = set()
+        self._kinds_by_attribute: dict[str, set[str]] = defaultdict(set)
         # Attributes that need nanosecond precision. Other timestamps use microseconds, whose range extends past 2262.
         self._nanosecond_attributes: set[str] = set()
         self._embedding_field = ""
@@ -65,19 +68,19 @@ class Export:
     def add(self, page: pb.ListImagesResponse, embedding_field: str, projection_fields: set[str]) -> None:
         """Buffers a page, and records the columns that it needs.
 
-        `embedding_field` is written to the column `embedding`. `projection_fields` are omitted because clients cannot
-        write them.
+        `embedding_field` is written to the column `embedding`. `projection_fields` are omitted, because the server
+        derives them from other embeddings and they could not be imported again.
         """
         self._embedding_field = embedding_field
         for image in page.images:
-            self._models.update(image.embeddings.keys() - projection_fields - {embedding_field})
+            self._other_embedding_fields.update(image.embeddings.keys() - projection_fields - {embedding_field})
             for name, value in _attributes(image).items():
-                self._kinds[name].add(value.WhichOneof("kind") or "string_value")
+                self._kinds_by_attribute[name].add(value.WhichOneof("kind") or "string_value")
                 if value.timestamp_value.nanos % 1000:
                     self._nanosecond_attributes.add(name)
 
         data = page.SerializeToString()
-        self._pages.writelines((len(data).to_bytes(4), data))
+        self._pages.writelines((len(data).to_bytes(_LENGTH_PREFIX_BYTES), data))
         self.count += len(page.images)
 
     def write(self) -> list[str]:
@@ -96,8 +99,8 @@ class Export:
     def _attribute_columns(self) -> list[tuple[Any, str, str]]:
         """Returns the Arrow field, the attribute name and the value kind of each attribute column."""
         columns = []
-        used_names = {*_RESERVED_COLUMNS, *self._kinds}
-        for name, kinds in sorted(self._kinds.items()):
+        used_names = {*_RESERVED_COLUMNS, *self._kinds_by_attribute}
+        for name, kinds in sorted(self._kinds_by_attribute.items()):
             for kind in sorted(kinds):
                 column = name
                 if len(kinds) > 1 or name in _RESERVED_COLUMNS:
@@ -108,14 +111,14 @@ class Export:
 
                 needs_nanoseconds = kind == "timestamp_value" and name in self._nanosecond_attributes
                 arrow_type = pa.timestamp("ns", "UTC") if needs_nanoseconds else _ARROW_TYPES[kind]
-                columns.append((pa.field(column, arrow_type, metadata={ATTRIBUTE: name}), name, kind))
+                columns.append((pa.field(column, arrow_type, metadata={ATTRIBUTE_NAME_KEY: name}), name, kind))
         return columns
 
     def _read_row_groups(self) -> Iterator[list[pb.Image]]:
         self._pages.seek(0)
         images: list[pb.Image] = []
         size = 0
-        while length := self._pages.read(4):
+        while length := self._pages.read(_LENGTH_PREFIX_BYTES):
             data = self._pages.read(int.from_bytes(length))
             images += pb.ListImagesResponse.FromString(data).images
             size += len(data)
@@ -132,9 +135,9 @@ class Export:
         table = pa.table(
             {"id": ids, "embedding": _vector_column([image.embeddings.get(self._embedding_field) for image in images])}
         )
-        if models := sorted(self._models):
-            parts = [_vector_column([image.embeddings.get(model) for image in images]) for model in models]
-            table = table.append_column("embeddings", pa.StructArray.from_arrays(parts, models))
+        if field_names := sorted(self._other_embedding_fields):
+            parts = [_vector_column([image.embeddings.get(name) for image in images]) for name in field_names]
+            table = table.append_column("embeddings", pa.StructArray.from_arrays(parts, field_names))
 
         attributes = [_attributes(image) for image in images]
         for field, name, kind in columns:
@@ -152,15 +155,18 @@ def _to_cell(value: pb.AttributeValue | None, kind: str, arrow_type: Any) -> Any
     if value is None or (value.WhichOneof("kind") or "string_value") != kind:
         return None
     if kind == "timestamp_value":
-        return value.timestamp_value.ToNanoseconds() // NANOSECONDS[arrow_type.unit]
-    return from_proto(value)
+        return value.timestamp_value.ToNanoseconds() // NANOSECONDS_PER_UNIT[arrow_type.unit]
+    return value_from_proto(value)
 
 
 def _vector_column(embeddings: Sequence[pb.Embedding | None]) -> Any:
     """Returns a column of variable-size lists, because many pyarrow versions cannot read null fixed-size lists."""
-    # A serialized embedding ends in its packed floats.
-    packed = [embedding.SerializeToString()[-4 * len(embedding.values) :] if embedding else b"" for embedding in embeddings]
-    offsets = [0, *accumulate(len(data) // 4 for data in packed)]
+    # The last bytes of a serialized Embedding are its packed float32 values, which Arrow can use directly.
+    packed = [
+        embedding.SerializeToString()[-_FLOAT32_BYTES * len(embedding.values) :] if embedding else b""
+        for embedding in embeddings
+    ]
+    offsets = [0, *accumulate(len(data) // _FLOAT32_BYTES for data in packed)]
     floats = pa.Array.from_buffers(pa.float32(), offsets[-1], [None, pa.py_buffer(b"".join(packed))])
     null_mask = pa.array([not data for data in packed], pa.bool_())
     return pa.ListArray.from_arrays(pa.array(offsets, pa.int32()), floats, mask=null_mask)

@@ -6,8 +6,8 @@ import warnings
 from typing import TYPE_CHECKING, Literal, TypeAlias
 
 from omma._proto import api_pb2 as pb
-from omma._tables import to_frame
-from omma._values import Value, from_proto
+from omma._tables import BASE_COLUMNS, to_frame
+from omma._values import Value, value_from_proto
 from omma.errors import invalid_argument
 
 if TYPE_CHECKING:
@@ -30,16 +30,16 @@ class Facet(list[tuple[Value, int]]):
     """The values of an attribute and their image counts, most frequent first."""
 
     truncated: bool = False
-    """Whether the attribute has more values."""
+    """Whether less frequent values were omitted because of the limit."""
 
     def to_pandas(self) -> pandas.DataFrame:
         """Returns the columns `value` and `count`. Warns if the attribute has more values. Requires pandas."""
         if self.truncated:
             warnings.warn(f"these are only the {len(self):,} most frequent values: see limit=", stacklevel=2)
-        return to_frame(({"": {"value": value, "count": count}} for value, count in self), ["value", "count"])
+        return to_frame(({BASE_COLUMNS: {"value": value, "count": count}} for value, count in self), ["value", "count"])
 
     @staticmethod
     def _from_proto(counts: pb.AttributeCounts) -> Facet:
-        facet = Facet((from_proto(count.value), count.image_count) for count in counts.values)
+        facet = Facet((value_from_proto(count.value), count.image_count) for count in counts.values)
         facet.truncated = counts.truncated
         return facet

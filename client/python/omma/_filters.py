@@ -9,7 +9,7 @@ from typing import Any, TypeAlias
 
 from omma import errors
 from omma._proto import api_pb2 as pb
-from omma._values import check_string, is_missing, to_proto
+from omma._values import check_string, is_missing, value_to_proto
 
 
 @dataclass(frozen=True)
@@ -35,11 +35,11 @@ class Condition:
         return Condition(pb.Filter(any_of=pb.FilterList(filters=[*(first.any_of.filters or [first]), second])))
 
     def __invert__(self) -> Condition:
-        return Condition(_filter("not", _require_non_empty(self)))
+        return Condition(_filter_from_oneof("not", _require_non_empty(self)))
 
     def __bool__(self) -> bool:
-        # `a and b` would silently be `b`.
-        raise TypeError("join filters with &, | and ~, not with and, or and not")
+        # Without this error, `a and b` would evaluate to `b`, and silently drop the filter `a`.
+        raise TypeError("join filters with &, | and ~, not with the keywords `and`, `or` and `not`")
 
     __rand__ = __and__
     __ror__ = __or__
@@ -75,9 +75,9 @@ def where(filter: Filter | None, /, **parameters: Any) -> Condition:
     text = pb.Filter(text=check_string("a filter with parameters", filter))
     for name, value in parameters.items():
         if _is_list(value):
-            text.list_parameters[name].values.extend(to_proto(name, item) for item in value)
+            text.list_parameters[name].values.extend(value_to_proto(name, item) for item in value)
         else:
-            text.parameters[name].CopyFrom(to_proto(name, value))
+            text.parameters[name].CopyFrom(value_to_proto(name, value))
     return Condition(text)
 
 
@@ -108,53 +108,54 @@ def to_filter(filter: Filter | None) -> pb.Filter | None:
         example = 'such as "price < 10", or a dict of attributes with their values'
         raise errors.invalid_argument(f"filter= must be a string, {example}; this is a {type(filter).__name__}")
 
-    conditions = [_has_value(str(name), value) for name, value in filter.items()]
+    conditions = [_dict_entry_to_filter(str(name), value) for name, value in filter.items()]
     return conditions[0] if len(conditions) == 1 else pb.Filter(all_of=pb.FilterList(filters=conditions))
 
 
 def to_operand(filter: Filter | None) -> pb.Filter | None:
-    """Like `to_filter`, but preserves an empty filter.
+    """Like `to_filter`, but converts an empty filter to an empty expression instead of None.
 
-    Searches ignore an empty operand. Writes reject it, because they would affect more images than intended.
+    The server can then handle it safely. Searches ignore an empty expression. Writes reject it, because ignoring it
+    would make them affect more images than intended.
     """
     if filter is None or isinstance(filter, Condition):
         return None if filter is None else filter._filter
     return to_filter(filter) or pb.Filter(text="")
 
 
-def _has_value(name: str, value: Any) -> pb.Filter:
+def _dict_entry_to_filter(name: str, value: Any) -> pb.Filter:
     value = [*value] if _is_list(value) else value
     if name == "id":
         return pb.Filter(
             ids=pb.IdCondition(ids=[check_string("an ID", id) for id in (value if _is_list(value) else [value])])
         )
     if is_missing(value):
-        return _filter("not", pb.Filter(exists=pb.ExistsCondition(attribute=name)))
+        return _filter_from_oneof("not", pb.Filter(exists=pb.ExistsCondition(attribute=name)))
     if not _is_list(value):
-        return _equals(name, value)
+        return _equality_filter(name, value)
 
-    conditions = [_equals(name, item) for item in value]
+    conditions = [_equality_filter(name, item) for item in value]
     if any(map(_is_day, value)):
         return pb.Filter(any_of=pb.FilterList(filters=conditions))
-    return _filter("in", pb.InCondition(attribute=name, values=[item.equals.value for item in conditions]))
+    return _filter_from_oneof("in", pb.InCondition(attribute=name, values=[item.equals.value for item in conditions]))
 
 
-def _equals(name: str, value: Any) -> pb.Filter:
+def _equality_filter(name: str, value: Any) -> pb.Filter:
     if isinstance(value, Mapping):
         raise errors.invalid_argument(
             f'a dict filter only tests equality; for comparisons, pass an expression such as "{name} < 10"'
         )
     if _is_day(value):
-        first = to_proto(name, value)
-        next_day = to_proto(name, value + timedelta(days=1))
+        first = value_to_proto(name, value)
+        next_day = value_to_proto(name, value + timedelta(days=1))
         return pb.Filter(range=pb.RangeCondition(attribute=name, at_least=first, less_than=next_day))
-    return pb.Filter(equals=pb.EqualsCondition(attribute=name, value=to_proto(name, value)))
+    return pb.Filter(equals=pb.EqualsCondition(attribute=name, value=value_to_proto(name, value)))
 
 
 def _is_day(value: Any) -> bool:
     return isinstance(value, date) and not isinstance(value, datetime)
 
 
-def _filter(condition: str, value: Any) -> pb.Filter:
-    """Creates a filter whose condition has the name of a Python keyword, such as `not` or `in`."""
+def _filter_from_oneof(condition: str, value: Any) -> pb.Filter:
+    """Creates a filter from a oneof field that cannot be a keyword argument, such as `not` or `in`."""
     return pb.Filter(**{condition: value})

@@ -15,6 +15,7 @@ _SUPPORTED_EXTENSIONS = frozenset(
         "cr3 crw dcr dcs dng erf fff gpr iiq k25 kdc mef mos mrw nef nrw orf pef ptx raf rw2 rwl sr2 srf srw x3f"
     ).split()
 )
+# Image formats that Omma cannot decode. These files are listed, so that they can be reported as failures.
 UNSUPPORTED_EXTENSIONS = frozenset("jp2 j2k jpf jpx psd psb xcf svgz tga exr ico".split())
 # Lowercase name patterns of folders that NAS devices, sync tools and operating systems create.
 _SYSTEM_FOLDERS = (
@@ -30,7 +31,7 @@ class Listing:
     images: list[str] = field(default_factory=list)
     unreadable: list[tuple[str, OSError]] = field(default_factory=list)
     """Folders that cannot be read."""
-    skipped: int = 0
+    skipped_count: int = 0
     """The number of ignored files and folders."""
 
 
@@ -47,11 +48,12 @@ def list_folder(root: Path) -> Listing:
     while queue:
         prefix, folder = queue.popleft()
         if folder.is_symlink():
-            # Linked folders come last, so that links do not change the IDs of files in the folder itself.
+            # Visit linked folders last. An image's ID is its path, so a direct path must win over a path through a
+            # link.
             queue.append((prefix, folder.resolve()))
             continue
         if folder in visited:
-            listing.skipped += 1
+            listing.skipped_count += 1
             continue
 
         visited.add(folder)
@@ -67,13 +69,13 @@ def list_folder(root: Path) -> Listing:
             path = Path(entry.path)
             is_folder = os.path.isdir(path) if entry.is_symlink() else entry.is_dir()  # noqa: PTH112
             if entry.name.startswith(".") or (is_folder and _is_system_folder(path)):
-                listing.skipped += 1
+                listing.skipped_count += 1
             elif is_folder:
                 subfolders.append((f"{name}/", path))
             elif extension(name) in _SUPPORTED_EXTENSIONS or extension(name) in UNSUPPORTED_EXTENSIONS:
                 listing.images.append(name)
             else:
-                listing.skipped += 1
+                listing.skipped_count += 1
         queue.extendleft(reversed(subfolders))
 
     listing.images.sort()
@@ -81,8 +83,8 @@ def list_folder(root: Path) -> Listing:
 
 
 def _is_system_folder(path: Path) -> bool:
-    is_library = path.name == "resources" and path.parent.suffix == ".photoslibrary"
-    return is_library or any(fnmatchcase(path.name.lower(), pattern) for pattern in _SYSTEM_FOLDERS)
+    is_apple_photos_cache = path.name == "resources" and path.parent.suffix == ".photoslibrary"
+    return is_apple_photos_cache or any(fnmatchcase(path.name.lower(), pattern) for pattern in _SYSTEM_FOLDERS)
 
 
 def extension(name: str) -> str:

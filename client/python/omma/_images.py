@@ -14,19 +14,24 @@ from typing import Any, Protocol, TypeAlias
 from omma._boxes import extract_boxes
 from omma._proto import api_pb2 as pb
 from omma._values import attributes_to_proto, check_string
-from omma.errors import invalid_argument, missing_file
+from omma.errors import file_not_found_error, invalid_argument
 
 # Default limits of the server.
-_MAX_BYTES = 16 << 20
+_MAX_IMAGE_BYTES = 16 << 20
 _MAX_PIXELS = 64_000_000
 # The pixel count is only checked for files above this size.
 _PIXEL_CHECK_MIN_BYTES = 512 << 10
 # The largest file that fits into one gRPC message.
 _MAX_SENT_BYTES = 31 << 20
 # Shorter side of an image that is scaled down. Models see only about 224 x 224 pixels.
-_SHORT_SIDE = 1024
+_DOWNSCALED_SHORT_SIDE = 1024
 _EXIF_ORIENTATION = 0x0112
 
+# NumPy's codes for booleans, unsigned integers, signed integers and floats.
+_NUMERIC_DTYPE_KINDS = "buif"
+_PNG_BIT_DEPTH = 8
+_PNG_COLOR_TYPE_BY_CHANNELS = {1: 0, 3: 2, 4: 6}
+_MAX_JPEG_SEGMENT_BYTES = 65_000
 
 _BASE64_HINT = "if this is an image in base64, pass base64.b64decode(…)"
 
@@ -93,7 +98,7 @@ def new_image(id: str, content: Any, *attributes: Mapping[str, Any] | None) -> p
     if content is not None or not image.embeddings:
         data = to_content(content)
         image.MergeFrom(pb.NewImage(content=data) if isinstance(data, bytes) else pb.NewImage(embedding=data))
-    if hasattr(content, "getexif") and min(content.size) > 2 * _SHORT_SIDE:
+    if hasattr(content, "getexif") and min(content.size) > 2 * _DOWNSCALED_SHORT_SIDE:
         # Send the original size, so that duplicate detection does not mistake the downscaled image for a smaller copy.
         # EXIF orientations 5 to 8 swap width and height.
         size = content.size[::-1] if content.getexif().get(_EXIF_ORIENTATION) in (5, 6, 7, 8) else content.size
@@ -129,9 +134,10 @@ def to_embedding(values: Any) -> pb.Embedding:
         raise invalid_argument(f"a list must be an embedding, with floats only: {error}; {hint}") from None
 
 
-def matrix_rows(value: Any) -> Any:
-    """Returns an array's embeddings as a NumPy matrix, and None if it is not a numeric array. Raises
-    InvalidArgumentError unless it has the shape (images, n) and floats.
+def to_embedding_matrix(value: Any) -> Any:
+    """Converts an array of embeddings to a NumPy matrix. Returns None if `value` is not a numeric array.
+
+    Raises InvalidArgumentError unless the array holds floats and has the shape (images, dimension).
     """
     if not hasattr(value, "shape") or hasattr(value, "columns") or not hasattr(value, "__array__"):
         return None
@@ -139,7 +145,7 @@ def matrix_rows(value: Any) -> Any:
     import numpy as np
 
     matrix = np.asarray(value)
-    if matrix.dtype.kind not in "buif":
+    if matrix.dtype.kind not in _NUMERIC_DTYPE_KINDS:
         return None
     if matrix.ndim != 2 or matrix.dtype.kind != "f":
         raise invalid_argument(f"a matrix needs floats and an embedding in each row, not {matrix.dtype} {matrix.shape}")
@@ -218,7 +224,7 @@ def _read_file(path: str | os.PathLike[str]) -> bytes:
             raise invalid_argument(f"{path} is a URL; download the image and pass its bytes") from None
         if str(path).startswith("data:"):
             raise invalid_argument(f"{str(path)[:40]}… is not a path; {_BASE64_HINT}") from None
-        raise missing_file(path) from None
+        raise file_not_found_error(path) from None
     except IsADirectoryError:
         raise invalid_argument(f"{path} is a folder, not an image; ingest stores all images of a folder") from None
     except (OSError, ValueError) as error:
@@ -234,8 +240,8 @@ def _encode_pillow(image: Any) -> bytes:
     upright = ImageOps.exif_transpose(image)
     if upright.mode not in ("1", "L", "LA", "P", "RGB", "RGBA", "I;16"):
         upright = upright.convert("RGB")
-    if min(upright.size) > 2 * _SHORT_SIDE:
-        # Encoding a large PNG takes seconds, and no model sees so many pixels.
+    if min(upright.size) > 2 * _DOWNSCALED_SHORT_SIDE:
+        # Encoding a large PNG takes seconds, and models use a much lower resolution anyway.
         upright = upright.convert("RGB")
         upright.thumbnail(_scaled_size(*upright.size))
 
@@ -245,7 +251,7 @@ def _encode_pillow(image: Any) -> bytes:
 
 
 def _scaled_size(width: int, height: int) -> tuple[int, int]:
-    scale = _SHORT_SIDE / min(width, height)
+    scale = _DOWNSCALED_SHORT_SIDE / min(width, height)
     return max(1, round(width * scale)), max(1, round(height * scale))
 
 
@@ -254,9 +260,10 @@ def _encode_array(image: Any) -> bytes:
     import numpy as np
 
     array = np.asarray(image)
-    if array.dtype.kind not in "buif":
+    if array.dtype.kind not in _NUMERIC_DTYPE_KINDS:
         raise invalid_argument(f"an image needs an array of numbers, not of {array.dtype}")
 
+    # All elements lie along one axis, and there are too many for a single RGBA pixel.
     is_vector_shaped = array.size > 4 and array.size in array.shape
     if is_vector_shaped or (array.ndim == 2 and array.dtype.kind == "f"):
         embedding_hint = "array.ravel()" if is_vector_shaped else "a row; search_many and ingest take a whole matrix"
@@ -282,7 +289,8 @@ def _encode_array(image: Any) -> bytes:
     # Each row begins with its filter type, 0 for none.
     rows = np.zeros((height, 1 + width * channels), np.uint8)
     rows[:, 1:] = pixels.reshape(height, -1)
-    header = struct.pack(">IIBBBBB", width, height, 8, {1: 0, 3: 2, 4: 6}[channels], 0, 0, 0)
+    # The three zeros select the default compression and filter methods, and no interlacing.
+    header = struct.pack(">IIBBBBB", width, height, _PNG_BIT_DEPTH, _PNG_COLOR_TYPE_BY_CHANNELS[channels], 0, 0, 0)
     chunks = ((b"IHDR", header), (b"IDAT", zlib.compress(rows.tobytes(), 1)), (b"IEND", b""))
     return b"\x89PNG\r\n\x1a\n" + b"".join(_png_chunk(kind, data) for kind, data in chunks)
 
@@ -302,7 +310,7 @@ def _scale_if_too_large(data: bytes) -> bytes:
     try:
         image: Any = Image.open(io.BytesIO(data))
         width, height = image.size
-        if len(data) <= _MAX_BYTES and width * height <= _MAX_PIXELS:
+        if len(data) <= _MAX_IMAGE_BYTES and width * height <= _MAX_PIXELS:
             return data
 
         # Decodes a JPEG at a smaller size.
@@ -312,7 +320,11 @@ def _scale_if_too_large(data: bytes) -> bytes:
         file = io.BytesIO()
 
         # The server reads the capture time, camera and keywords from EXIF and XMP. Each must fit into one JPEG segment.
-        metadata = {name: image.info[name] for name in ("exif", "xmp") if 0 < len(image.info.get(name) or b"") < 65_000}
+        metadata = {
+            name: image.info[name]
+            for name in ("exif", "xmp")
+            if 0 < len(image.info.get(name) or b"") < _MAX_JPEG_SEGMENT_BYTES
+        }
         image.save(file, "JPEG", quality=90, **metadata)
         return file.getvalue()
     except (OSError, ValueError, Image.DecompressionBombError):

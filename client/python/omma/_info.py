@@ -35,7 +35,7 @@ class Field:
     input: str
     """The field from which this field is derived, if any."""
     vector_space: str
-    """The ID of the vector space. Ends in `-whole` if images are not cropped: see `CollectionFields.add_model`."""
+    """The ID of the vector space. It ends in `-whole` if the model embeds the whole image instead of a center crop."""
     dimension: int
     """Number of floats per embedding; 0 if it has none."""
     ready: bool
@@ -43,15 +43,15 @@ class Field:
     background: bool
     """Whether values are computed in the background instead of during writes."""
     images: int | None
-    """Number of images that have a value. None if `CollectionInfo.images` is None."""
+    """Number of images that have a value. None in the results of `Client.collections`, which does not count images."""
     tags: tuple[str, ...] = ()
-    """For `tags`: the tags that can be assigned."""
+    """For the source `tags`: the tags that can be assigned."""
     cluster_names: tuple[str, ...] = ()
-    """For `map`: the names of the clusters."""
+    """For the source `map`: the names of the clusters."""
     min_score: float | None = None
-    """For `tags`: the minimum score at which a tag is assigned."""
+    """For the source `tags`: the minimum score at which a tag is assigned."""
     labels: str = ""
-    """For `mislabeled`: the attribute with the labels."""
+    """For the source `mislabeled`: the attribute with the labels."""
     attributes: tuple[str, ...] = ()
     """For the kind `attributes`: the names of the values in filters, such as `map.x`."""
 
@@ -83,7 +83,7 @@ class CollectionInfo:
 
     name: str
     images: int | None
-    """Number of images; None in the list of all collections."""
+    """Number of images. None in the results of `Client.collections`, which does not count images."""
     vector_space: str
     """The vector space of the default field."""
     dimension: int
@@ -93,7 +93,9 @@ class CollectionInfo:
     default_field: str
     """The field that searches use unless they name others."""
     embedding_field: str
-    """The field for embeddings that are sent without a field name. This is the first field, or empty if it was dropped."""
+    """The field that receives embeddings sent without a field name. This is the field that was created first. Empty if
+    that field has been dropped.
+    """
     created: datetime
     thumbnails: bool
     """Whether the collection keeps thumbnails."""
@@ -106,7 +108,7 @@ class CollectionInfo:
     quantization: Quantization | None
     """The precision of the embeddings in the search index; None for the server's default."""
     tenant: str = ""
-    """The tenant that the collection is charged to. Empty if it was created without credentials."""
+    """The tenant whose quota the collection counts against. Empty if it was created without credentials."""
     text_attributes: tuple[str, ...] = ()
     """Additional attributes that keyword search covers."""
     target_recall: float = 0.97
@@ -173,7 +175,7 @@ class Status:
     """Number of floats per embedding."""
     nodes: list[Node]
     healthy: bool
-    """Whether all nodes are reachable, all groups have a leader, and all replicas are in sync."""
+    """Whether all nodes are reachable, all Raft groups have a leader, and all replicas are in sync."""
 
     @staticmethod
     def _from_proto(response: pb.GetClusterStatusResponse) -> Status:
@@ -202,11 +204,11 @@ class Job:
     A queued job starts when the collection's earlier jobs have ended. A waiting job is idle, and resumes automatically
     when skipped images are uploaded again, or when a background field has new images to process.
     """
-    done: int
+    done_count: int
     """Number of processed images. May be too low after a failover."""
-    remaining: int
+    remaining_count: int
     """Approximate number of images left to process."""
-    skipped: int
+    skipped_count: int
     """Number of images that cannot be processed, usually because they have no thumbnail. See `Jobs.skipped`."""
     rate: float
     """Recent images per second; 0 unless the job is running."""
@@ -221,24 +223,26 @@ class Job:
 
     @property
     def _total(self) -> int:
-        # All kinds except backfills include skipped images in `done`.
-        return self.done + self.remaining + (self.skipped if self.kind == "backfill" else 0)
+        # All kinds except backfills include skipped images in `done_count`.
+        return self.done_count + self.remaining_count + (self.skipped_count if self.kind == "backfill" else 0)
 
     @property
     def progress(self) -> float:
         """The fraction of images that have been processed, from 0 to 1."""
         total = self._total
-        return self.done / total if total and self.state != "done" else float(self.state in ("done", "waiting"))
+        if total and self.state != "done":
+            return self.done_count / total
+        return 1.0 if self.state in ("done", "waiting") else 0.0
 
     def __repr__(self) -> str:
         operation = {"find_duplicates": "duplicates", "update_matching": "update"}.get(self.kind, "deletion")
         title = f"{self.field} for {self.collection}" if self.field else f"{operation} in {self.collection}"
         details = [
             f"queued behind job {self.blocking_job_id}" if self.blocking_job_id else self.state,
-            f"{self.done:,} of {self._total:,} images",
+            f"{self.done_count:,} of {self._total:,} images",
             f"{self.rate:.0f}/s" if self.rate else "",
             f"{timedelta(seconds=round(self.time_left.total_seconds()))} left" if self.time_left else "",
-            f"{self.skipped:,} skipped" if self.skipped else "",
+            f"{self.skipped_count:,} skipped" if self.skipped_count else "",
             self.last_error,
         ]
         return f"job {self.id}, {title}: {', '.join(filter(None, details))}"
@@ -253,9 +257,9 @@ class Job:
             kind=kinds.get(job.kind, "unspecified"),
             field=job.field,
             state=states.get(job.state, "unspecified"),
-            done=job.done_count,
-            remaining=job.remaining_count,
-            skipped=job.skipped_count,
+            done_count=job.done_count,
+            remaining_count=job.remaining_count,
+            skipped_count=job.skipped_count,
             rate=job.images_per_second,
             blocking_job_id=job.blocking_job_id or None,
             time_left=job.time_left.ToTimedelta() if job.HasField("time_left") else None,

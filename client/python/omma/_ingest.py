@@ -1,8 +1,9 @@
 """Stores many images over one stream, in bounded memory.
 
-The caller's thread reads the source while the window has room. A second thread looks up which images are already
-stored, and a third thread sends the rest. If the stream breaks, the unacknowledged images are resent on a new stream
-with the same request IDs, so each write takes effect once. The Rust client uses the same design.
+The window is the bounded set of images that have been read but not yet acknowledged. The caller's thread reads the
+source while the window has room. A second thread looks up which images are already stored, and a third thread sends
+the rest. If the stream breaks, the unacknowledged images are resent on a new stream with the same request IDs, so
+each write takes effect once. The Rust client uses the same design.
 """
 
 from __future__ import annotations
@@ -20,7 +21,14 @@ from google.protobuf.message import Message
 
 from omma import _images, _sources, errors
 from omma._boxes import stored_boxes
-from omma._outage import FATAL_REASONS, MAX_FIRST_OUTAGE, MAX_OUTAGE, RESPONSE_TIMEOUT, Outage, rejection_delay
+from omma._outage import (
+    FATAL_REASONS,
+    INITIAL_CONNECT_SECONDS,
+    MAX_OUTAGE_SECONDS,
+    RESPONSE_TIMEOUT,
+    OutageTracker,
+    rejection_delay,
+)
 from omma._progress import ProgressLine, format_ingest_progress
 from omma._proto import api_pb2 as pb
 from omma._session import Session
@@ -79,7 +87,7 @@ class Ingest:
         self._find_duplicates = find_duplicates
         self._may_replace = replace or not self._source.has_derived_ids
         self._drop_content = drop_content
-        self._report = Report(skipped=self._source.skipped)
+        self._report = Report(skipped=self._source.skipped_count)
         self._progress = ProgressLine(progress)
         self._format_progress = partial(format_ingest_progress, self._report, self._source.total)
 
@@ -90,7 +98,7 @@ class Ingest:
         self._images_read = threading.Condition(self._lock)
         self._work_changed = threading.Condition(self._lock)
         self._window = Window()
-        self._outage = Outage()
+        self._outage = OutageTracker()
 
         # The error that aborted the ingest, if any.
         self._error: BaseException | None = None
@@ -113,7 +121,7 @@ class Ingest:
             # Resolve an alias once, so that switching it does not redirect the rest of the ingest.
             request = pb.GetCollectionRequest(collection=self._collection)
             response = self._call_with_retries(
-                "CollectionService/GetCollection", request, pb.GetCollectionResponse, MAX_FIRST_OUTAGE
+                "CollectionService/GetCollection", request, pb.GetCollectionResponse, INITIAL_CONNECT_SECONDS
             )
             self._collection = response.collection.name
             for item in self._source.items:
@@ -122,15 +130,15 @@ class Ingest:
             with self._lock:
                 self._wait_until(self._window.is_empty)
         except (errors.OmmaError, KeyboardInterrupt) as error:
-            if done := self._report.processed:
-                error.add_note(f"{done:,} images were processed before this. Run ingest again to continue.")
+            if processed_count := self._report.processed:
+                error.add_note(f"{processed_count:,} images were processed before this. Run ingest again to continue.")
             raise
         finally:
             self._report.seconds = time.monotonic() - started
             self._progress.clear()
             self.stop()
             for thread in threads:
-                thread.join(5)
+                thread.join(timeout=5)
             self._connection.close()
         return self._report
 
@@ -173,7 +181,9 @@ class Ingest:
 
         has_attributes = item.attributes is not None or self._attributes is not None
         with self._lock:
-            self._wait_until(self._window.has_room if self._window.has_room() else self._window.is_drained)
+            # Once the window is full, wait until there is room for many images instead of waking up for each one.
+            can_continue = self._window.has_room if self._window.has_room() else self._window.is_below_low_watermark
+            self._wait_until(can_continue)
             self._window.push(self._collection, image, has_attributes and self._replace_attributes)
             self._images_read.notify()
 
@@ -184,7 +194,7 @@ class Ingest:
     def _wait_until(self, condition: Callable[[], bool]) -> None:
         """Waits for `condition`, and cancels the stream if it stalls. The caller must hold the lock."""
         while not self._error and not condition():
-            self._window_drained.wait(0.2)
+            self._window_drained.wait(timeout=0.2)
             self._progress.update(self._format_progress)
             is_stalled = time.monotonic() - self._last_response_at > RESPONSE_TIMEOUT
             if self._call and self._window.unacknowledged and is_stalled:
@@ -197,9 +207,9 @@ class Ingest:
     def _remove(self, entry: Entry) -> None:
         """Removes a finished image from the window. The caller must hold the lock."""
         self._window.remove(entry)
-        if self._window.is_drained():
+        if self._window.is_below_low_watermark():
             self._window_drained.notify()
-        if self._window.can_take():
+        if self._window.has_pending_lookup():
             self._images_read.notify()
 
     # A second thread looks up which images are stored.
@@ -207,14 +217,14 @@ class Ingest:
     def _look_up_images(self) -> None:
         while True:
             with self._lock:
-                self._images_read.wait_for(lambda: self._error or self._window.can_take())
+                self._images_read.wait_for(lambda: self._error or self._window.has_pending_lookup())
                 if self._error:
                     return
-                entries = self._window.take(_LOOKUP_BATCH_SIZE)
+                entries = self._window.take_for_lookup(_LOOKUP_BATCH_SIZE)
             self._send_changed(entries)
 
     def _send_changed(self, entries: Sequence[Entry]) -> None:
-        """Sends the images that are not stored yet. Stored images keep their attributes, unless these are replaced."""
+        """Sends the images that are new or changed. Merges in stored attributes, unless `replace_attributes` is set."""
         try:
             stored_images = self._look_up([entry.request.image.id for entry in entries])
         except errors.InvalidArgumentError as error:
@@ -236,9 +246,10 @@ class Ingest:
         for entry in entries:
             image = entry.request.image
             stored = stored_images.get(entry.request.image.id)
-            is_same = bool(stored and image.content and blake3(image.content).digest() == stored.content_digest)
+            has_same_content = bool(stored and image.content and blake3(image.content).digest() == stored.content_digest)
+            # The stored record has never had an image file and needs one, so this file does not conflict with it.
             awaits_first_upload = stored and image.content and stored.needs_content and not stored.content_digest
-            if stored and not (is_same or awaits_first_upload or self._may_replace):
+            if stored and not (has_same_content or awaits_first_upload or self._may_replace):
                 conflicts.append(entry)
                 continue
             if stored and not entry.replaces_attributes:
@@ -250,7 +261,7 @@ class Ingest:
             has_same_attributes = stored and dict(image.attributes) == dict(stored.attributes)
             has_new_boxes = stored and image.boxes and [*image.boxes] != stored_boxes(stored)
             adds_embeddings = image.reencode or image.embeddings or has_new_boxes or (stored and stored.needs_content)
-            if is_same and has_same_attributes and not adds_embeddings:
+            if has_same_content and has_same_attributes and not adds_embeddings:
                 unchanged.append(entry)
             else:
                 changed.append(entry)
@@ -273,7 +284,9 @@ class Ingest:
         request = pb.BatchGetImagesRequest(collection=self._collection, ids=ids, session_tokens=self._session.tokens())
         images: dict[str, pb.Image] = {}
         while request.ids:
-            response = self._call_with_retries("ImageService/BatchGetImages", request, pb.BatchGetImagesResponse, MAX_OUTAGE)
+            response = self._call_with_retries(
+                "ImageService/BatchGetImages", request, pb.BatchGetImagesResponse, MAX_OUTAGE_SECONDS
+            )
             images.update((image.id, image) for image in response.images)
             request.ids[:] = response.remaining_ids
         return images
@@ -285,7 +298,7 @@ class Ingest:
         while True:
             try:
                 response = self._connection.call(method, request, response_type, retries=0)
-                self._outage.end()
+                self._outage.reset()
                 return response
             except errors.OmmaError as error:
                 delay = self._outage.next_delay(error, max_outage)
@@ -313,7 +326,7 @@ class Ingest:
 
             has_responded, error = self._run_stream(self._stream_id)
             if has_responded:
-                self._outage.end()
+                self._outage.reset()
             self._connection.pause(self._outage.next_delay(error))
 
     def _run_stream(self, stream_id: int) -> tuple[bool, errors.OmmaError]:
@@ -362,18 +375,18 @@ class Ingest:
             entry = self._window.unacknowledged.get(response.sequence)
             if entry is None:
                 return
-            if error and error.reason == "IMAGE_CHANGED" and entry.lookups < _MAX_LOOKUPS:
+            if error and error.reason == "IMAGE_CHANGED" and entry.lookup_count < _MAX_LOOKUPS:
                 self._window.look_up_again(entry)
                 return self._images_read.notify()
             if error:
                 entry.first_rejected_at = entry.first_rejected_at or now
-                delay = rejection_delay(error, entry.rejections, now - entry.first_rejected_at)
+                delay = rejection_delay(error, entry.rejection_count, now - entry.first_rejected_at)
                 if delay is not None:
-                    self._window.retry_at(entry, now + delay)
+                    self._window.schedule_retry(entry, now + delay)
                     return self._work_changed.notify_all()
                 if error.reason in FATAL_REASONS:
                     return self._abort(error)
                 self._add_failure(response.result.id, error)
             else:
-                self._report._count(response.result)
+                self._report._record_success(response.result)
             self._remove(entry)

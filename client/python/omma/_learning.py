@@ -1,4 +1,7 @@
-"""Result types for learned projections and subscriptions. `omma.results` re-exports them."""
+"""Result types for learned projections and subscriptions. `omma.results` re-exports them.
+
+A learned projection is a linear map, fitted to class labels, that moves embeddings of the same class closer together.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ from omma._values import Value, attributes_from_proto, to_datetime
 
 ProjectionMethod: TypeAlias = Literal["none", "whitening", "lda"]
 """How a projection is fitted. `none` leaves the embeddings as they are. `whitening` shrinks the directions in which
-images of the same class differ, and `lda` then keeps only those in which the classes differ.
+images of the same class differ, and `lda` then keeps only the directions in which the classes differ.
 """
 
 _METHODS: Mapping[int, ProjectionMethod] = {pb.LEARNING_METHOD_WHITENING: "whitening", pb.LEARNING_METHOD_LDA: "lda"}
@@ -34,7 +37,8 @@ class LearnResult:
     """The result of `CollectionLearning.learn`."""
 
     field: str
-    """The name of the field that was added. Empty if no method is better, or for a dry run."""
+    """The name of the field that was added. Empty for a dry run, or if no method improves on the original embeddings.
+    """
     method: ProjectionMethod
     """The best method."""
     known_classes: dict[ProjectionMethod, RankingMetrics]

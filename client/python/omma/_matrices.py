@@ -7,20 +7,21 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
 from omma._proto import api_pb2 as pb
-from omma._tables import to_frame
+from omma._tables import BASE_COLUMNS, to_frame
 
+_FLOAT32_BYTES = 4
 if TYPE_CHECKING:
     import numpy as np
     import pandas
     from numpy.typing import NDArray
 
 
-def stack(embeddings: list[pb.Embedding], dimension: int) -> NDArray[np.float32]:
+def stack_embeddings(embeddings: list[pb.Embedding], dimension: int) -> NDArray[np.float32]:
     """Returns a matrix of shape (embeddings, dimension)."""
     import numpy as np
 
-    # A serialized embedding ends in its packed floats.
-    packed = bytearray().join(embedding.SerializeToString()[-4 * dimension :] for embedding in embeddings)
+    # The last bytes of a serialized Embedding are its packed float32 values, which NumPy can use directly.
+    packed = bytearray().join(embedding.SerializeToString()[-_FLOAT32_BYTES * dimension :] for embedding in embeddings)
     return np.frombuffer(packed, np.float32).reshape(len(embeddings), dimension)
 
 
@@ -50,12 +51,15 @@ class Classification:
         return {id: self.classes[best] for id, best in zip(self.ids, np.nanargmax(self.scores, axis=1), strict=True)}
 
     def to_pandas(self) -> pandas.DataFrame:
-        """Returns the columns `id`, `label` and `score` for the best class, and `score_NAME` for each. Requires pandas."""
+        """Returns a row for each image, with its `id`, the `label` and `score` of its best class, and a column
+        `score_NAME` for each class. Requires pandas.
+        """
         import numpy as np
+        import pandas
 
-        table = to_frame(({"": {"id": id, "label": label}} for id, label in self.labels.items()), ["id", "label"])
+        table = to_frame(({BASE_COLUMNS: {"id": id, "label": label}} for id, label in self.labels.items()), ["id", "label"])
         table["score"] = np.nanmax(self.scores, axis=1)
-        return table.join(type(table)(self.scores, columns=[f"score_{name}" for name in self.classes]))
+        return table.join(pandas.DataFrame(self.scores, columns=[f"score_{name}" for name in self.classes]))
 
     def __repr__(self) -> str:
         counts = Counter(self.labels.values()).most_common()

@@ -13,15 +13,15 @@ from blake3 import blake3
 from omma._proto import api_pb2 as pb
 from omma.errors import NotFoundError, invalid_argument
 
-BUILT_IN = ("efficientnet-lite0", "efficientnet-lite0-512")
+BUILT_IN_MODELS = ("efficientnet-lite0", "efficientnet-lite0-512")
 # The Hugging Face Hub repository of each short model name.
-RECOMMENDED = {
+RECOMMENDED_MODELS = {
     "siglip2": "google/siglip2-base-patch16-224",
     "clip-b32": "laion/CLIP-ViT-B-32-laion2B-s34B-b79K",
     "dinov2-small": "facebook/dinov2-small",
 }
 _OCR_REPOSITORY = "PaddlePaddle/ocr"
-PART_BYTES = 4 << 20
+CHUNK_BYTES = 4 << 20
 _MAX_FILES = 64
 # The names of the files that Omma reads. No other files are uploaded.
 _MODEL_FILE_PATTERN = re.compile(
@@ -33,22 +33,26 @@ _MANIFEST_NAME = "omma-model.json"
 _HUB_DIGEST = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 _REPOSITORY = re.compile(r"[A-Za-z0-9][\w.-]*/[A-Za-z0-9][\w.-]*", re.ASCII)
 
+_MAX_NAME_LENGTH = 64
+
 
 def name_in_cluster(model: str | os.PathLike[str]) -> str:
     """Derives a model's name in the cluster from the name of its folder or repository."""
     folder = local_folder(model)
     repository = _hub_repository(folder) if folder else None
     base_name = repository.name.rsplit("--", 1)[-1] if repository else Path(folder or model).name
-    for name, recommended in RECOMMENDED.items():
+    for name, recommended in RECOMMENDED_MODELS.items():
         if base_name == Path(recommended).name:
             return name
-    return re.sub(r"[^A-Za-z0-9_]", "-", re.sub(r"^[^A-Za-z0-9]+", "", base_name)).lower()[:64] or "model"
+    trimmed_name = re.sub(r"^[^A-Za-z0-9]+", "", base_name)
+    safe_name = re.sub(r"[^A-Za-z0-9_]", "-", trimmed_name).lower()
+    return safe_name[:_MAX_NAME_LENGTH] or "model"
 
 
 def local_folder(model: str | os.PathLike[str]) -> Path | None:
     """Returns the folder, if `model` is the path of one."""
     path = Path(model).expanduser()
-    return path.resolve() if model not in BUILT_IN and path.is_dir() else None
+    return path.resolve() if model not in BUILT_IN_MODELS and path.is_dir() else None
 
 
 def _hub_repository(folder: Path) -> Path | None:
@@ -61,11 +65,11 @@ def downloaded_folder(model: str | os.PathLike[str]) -> Path:
     if model == "ocr" and _find_ocr_files(_cache_dir() / "models" / _OCR_REPOSITORY):
         return _cache_dir() / "models" / _OCR_REPOSITORY
 
-    repository = {**RECOMMENDED, "ocr": _OCR_REPOSITORY}.get(str(model), str(model))
-    advice = f"pass a model's folder, OWNER/NAME on the hub, or one of {', '.join([*RECOMMENDED, *BUILT_IN])}"
+    repository = {**RECOMMENDED_MODELS, "ocr": _OCR_REPOSITORY}.get(str(model), str(model))
+    advice = f"pass a model's folder, OWNER/NAME on the hub, or one of {', '.join([*RECOMMENDED_MODELS, *BUILT_IN_MODELS])}"
     if isinstance(model, str) and _REPOSITORY.fullmatch(repository):
         folder = _cache_dir() / "models" / repository
-        # The command writes this file when all others are complete.
+        # `omma model get` writes the manifest last, so its presence means that the download is complete.
         if (folder / _MANIFEST_NAME).is_file():
             return folder
         advice = f"fetch it with the command `omma model get {model}`, then try again"
@@ -81,7 +85,7 @@ def _cache_dir() -> Path:
     )
 
 
-def describe(folder: Path) -> list[pb.ModelFile]:
+def list_model_files(folder: Path) -> list[pb.ModelFile]:
     """Returns a model's files with their digests, ordered by path. Raises InvalidArgumentError if the folder is not a
     model.
     """
@@ -99,7 +103,7 @@ def describe(folder: Path) -> list[pb.ModelFile]:
     if not any(path.suffix in (".onnx", ".safetensors") for path in paths):
         raise invalid_argument(f"{folder} is not a model: it has neither model.safetensors nor an ONNX export")
 
-    # Otherwise, symbolic links in an untrusted folder could upload any local file.
+    # Reject symbolic links that lead out of the folder. An untrusted model could use them to upload any local file.
     repository = _hub_repository(folder)
     allowed_roots = [folder, repository / "blobs"] if repository else [folder]
     for path in paths:
@@ -127,7 +131,7 @@ def _verify_digests(folder: Path, paths: list[Path]) -> None:
     digests = {path: blob.name for path, blob in blobs.items() if _HUB_DIGEST.fullmatch(blob.name)}
     if (manifest := folder / _MANIFEST_NAME).is_file():
         try:
-            recorded = json.loads(read_part(manifest, 0)).get("files", {})
+            recorded = json.loads(read_chunk(manifest, offset=0)).get("files", {})
             digests |= {folder / name: digest.rpartition(":")[2] for name, digest in recorded.items()}
         except (ValueError, AttributeError):
             raise _damaged_file_error(manifest) from None
@@ -143,8 +147,8 @@ def _has_digest(path: Path, digest: str) -> bool:
     size = path.stat().st_size
     if len(digest) != 2 * hasher.digest_size:
         hasher = hashlib.sha1(b"blob %d\0" % size, usedforsecurity=False)
-    for offset in range(0, size, PART_BYTES):
-        hasher.update(read_part(path, offset))
+    for offset in range(0, size, CHUNK_BYTES):
+        hasher.update(read_chunk(path, offset))
     return hasher.hexdigest() == digest
 
 
@@ -155,17 +159,17 @@ def _damaged_file_error(path: Path) -> Exception:
 def _describe_file(folder: Path, path: str) -> pb.ModelFile:
     hasher = blake3()
     size = 0
-    while part := read_part(folder / path, size):
+    while part := read_chunk(folder / path, size):
         hasher.update(part)
         size += len(part)
     return pb.ModelFile(path=path, size_bytes=size, digest=hasher.digest())
 
 
-def read_part(path: Path, offset: int) -> bytes:
+def read_chunk(path: Path, offset: int) -> bytes:
     """Reads the next upload chunk of a file. Returns no bytes at the end of the file."""
     try:
         with path.open("rb") as file:
             file.seek(offset)
-            return file.read(PART_BYTES)
+            return file.read(CHUNK_BYTES)
     except OSError as error:
         raise invalid_argument(f"cannot read {path}: {error.strerror}", reason="FILE_NOT_READABLE") from None

@@ -10,14 +10,17 @@ from omma._settings import Backoff, retry_delay
 
 _LOG = logging.getLogger("omma")
 # How long failed lookups and broken streams are retried, in seconds. This is long enough for a server restart.
-MAX_OUTAGE = 120.0
+MAX_OUTAGE_SECONDS = 120.0
 # How long the first request is retried, in seconds. This is short, so that a wrong address fails fast.
-MAX_FIRST_OUTAGE = 2.0
+INITIAL_CONNECT_SECONDS = 2.0
 # Seconds until an outage is logged.
 _WARNING_DELAY = 3.0
 # Seconds without a response after which a stream is considered broken. Also limits the retries of a rejected image.
 RESPONSE_TIMEOUT = 60.0
 
+_MIN_RESEND_DELAY_SECONDS = 0.01
+_MAX_RESEND_DELAY_SECONDS = 2.0
+_MAX_DELAY_DOUBLINGS = 5
 # Errors that abort the ingest, because all remaining images would fail in the same way.
 FATAL_REASONS = frozenset(
     {
@@ -33,38 +36,41 @@ FATAL_REASONS = frozenset(
 )
 
 
-class Outage:
+class OutageTracker:
     """Tracks how long the server has been unavailable, and logs one warning per outage."""
 
     def __init__(self) -> None:
-        self.end()
+        self.reset()
 
-    def end(self) -> None:
+    def reset(self) -> None:
         """Resets the state after a successful request."""
-        self._since: float | None = None
-        self._backoff = Backoff(0.05, 2)
+        self._started_at: float | None = None
+        self._backoff = Backoff(initial=0.05, maximum=2)
         self._is_logged = False
 
-    def next_delay(self, error: errors.OmmaError, max_seconds: float = MAX_OUTAGE) -> float:
-        """Returns the seconds until the next attempt, or raises the error if there is none."""
+    def next_delay(self, error: errors.OmmaError, max_seconds: float = MAX_OUTAGE_SECONDS) -> float:
+        """Returns the seconds to wait before a retry. Raises `error` if it is permanent, or the outage has lasted too
+        long.
+        """
         now = time.monotonic()
-        self._since = self._since or now
-        if now - self._since > max_seconds or not _is_transient(error):
+        self._started_at = self._started_at or now
+        if now - self._started_at > max_seconds or not _is_transient(error):
             raise error
-        if now - self._since > _WARNING_DELAY and not self._is_logged:
+        if now - self._started_at > _WARNING_DELAY and not self._is_logged:
             self._is_logged = True
-            _LOG.warning("%s; trying again for %.0f s", error.message, self._since + max_seconds - now)
+            _LOG.warning("%s; trying again for %.0f s", error.message, self._started_at + max_seconds - now)
         return max(error.retry_after or 0, self._backoff.next_delay())
 
 
-def rejection_delay(error: errors.OmmaError, rejections: int, age: float) -> float | None:
+def rejection_delay(error: errors.OmmaError, rejection_count: int, age: float) -> float | None:
     """Returns the backoff in seconds before a rejected image is resent, or None if it should not be retried.
 
     `age` is the number of seconds since the first rejection.
     """
     if not _is_transient(error):
         return None
-    delay = min(max(error.retry_after or 0, 0.01) * 2 ** min(rejections, 5), 2.0)
+    base_delay = max(error.retry_after or 0, _MIN_RESEND_DELAY_SECONDS)
+    delay = min(base_delay * 2 ** min(rejection_count, _MAX_DELAY_DOUBLINGS), _MAX_RESEND_DELAY_SECONDS)
     return delay if age + delay < RESPONSE_TIMEOUT else None
 
 

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any
 
 from omma._proto import api_pb2 as pb
-from omma._values import to_proto
-from omma.errors import invalid_argument, missing_file
+from omma._values import value_to_proto
+from omma.errors import file_not_found_error, invalid_argument
 
 try:
     import pyarrow as pa
@@ -19,11 +19,11 @@ try:
 except ImportError as error:
     raise ImportError("Parquet needs pyarrow: pip install 'omma[parquet]'") from error
 
-__all__ = ["ATTRIBUTE", "NANOSECONDS", "describe", "pa", "pq", "rows"]
+__all__ = ["ATTRIBUTE_NAME_KEY", "NANOSECONDS_PER_UNIT", "pa", "pq", "read_rows", "read_summary"]
 
 # The column metadata key that holds the attribute's name, which may differ from the column's name.
-ATTRIBUTE = b"omma.attribute"
-NANOSECONDS = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
+ATTRIBUTE_NAME_KEY = b"omma.attribute"
+NANOSECONDS_PER_UNIT = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 
 _BATCH_ROWS = 256
 _BATCH_BYTES = 4 << 20
@@ -36,19 +36,19 @@ def _open(path: str | os.PathLike[str]) -> Iterator[Any]:
         with pq.ParquetFile(Path(path).expanduser(), buffer_size=1 << 20, pre_buffer=False) as file:
             yield file
     except FileNotFoundError:
-        raise missing_file(path) from None
+        raise file_not_found_error(path) from None
     except (OSError, OverflowError, UnicodeError, pa.ArrowException) as error:
         raise invalid_argument(f"cannot read {path}: {error}", reason="FILE_NOT_READABLE") from None
 
 
-def describe(path: str | os.PathLike[str]) -> tuple[int, list[str], list[str]]:
+def read_summary(path: str | os.PathLike[str]) -> tuple[int, list[str], list[str]]:
     """Returns the row count, all column names, and the names of the Hugging Face image columns."""
     with _open(path) as file:
         schema = file.schema_arrow
         return file.metadata.num_rows, schema.names, [field.name for field in schema if _is_image(field.type)]
 
 
-def rows(path: str | os.PathLike[str]) -> Iterator[tuple[dict[str, Any], dict[str, Any], dict[str, Any]]]:
+def read_rows(path: str | os.PathLike[str]) -> Iterator[tuple[dict[str, Any], dict[str, Any], dict[str, Any]]]:
     """Yields three dicts for each row: ordinary cells, cells that `to_parquet` marked as attributes, and named
     embeddings. Their keys may overlap.
     """
@@ -61,15 +61,17 @@ def rows(path: str | os.PathLike[str]) -> Iterator[tuple[dict[str, Any], dict[st
             attributes = []
             embeddings = []
             for field, column in zip(batch.schema, batch.columns, strict=True):
-                if name := (field.metadata or {}).get(ATTRIBUTE, b"").decode():
+                if name := (field.metadata or {}).get(ATTRIBUTE_NAME_KEY, b"").decode():
                     # Convert empty lists now, so that they are not mistaken for an empty list of bounding boxes.
-                    values = [to_proto(name, []) if value == [] else value for value in _values(column)]
+                    values = [value_to_proto(name, []) if value == [] else value for value in _column_values(column)]
                     attributes.append((name, values))
                 elif field.name == "embeddings" and pa.types.is_struct(field.type):
                     for model, part in zip(field.type, column.flatten(), strict=True):
-                        embeddings.append((model.name, _vectors(f"embeddings.{model.name}", part)))
+                        embeddings.append((model.name, _column_vectors(f"embeddings.{model.name}", part)))
                 else:
-                    cells[field.name] = _vectors(field.name, column) if field.name == "embedding" else _values(column)
+                    cells[field.name] = (
+                        _column_vectors(field.name, column) if field.name == "embedding" else _column_values(column)
+                    )
             for row in range(batch.num_rows):
                 yield (
                     {name: values[row] for name, values in cells.items()},
@@ -86,11 +88,14 @@ def _is_image(kind: Any) -> bool:
     return pa.types.is_struct(kind) and {field.name for field in kind} == {"bytes", "path"}
 
 
-def _values(column: Any) -> list[Any]:
+def _column_values(column: Any) -> list[Any]:
     if pa.types.is_timestamp(column.type):
-        # A datetime has no nanoseconds.
-        unit = NANOSECONDS[column.type.unit]
-        return [None if count is None else _to_timestamp(count * unit) for count in column.cast(pa.int64()).to_pylist()]
+        # Convert directly to protobuf, because Python's datetime would lose the nanoseconds.
+        nanoseconds_per_tick = NANOSECONDS_PER_UNIT[column.type.nanoseconds_per_tick]
+        return [
+            None if ticks is None else _to_timestamp(ticks * nanoseconds_per_tick)
+            for ticks in column.cast(pa.int64()).to_pylist()
+        ]
     values: list[Any] = (column.cast(pa.float32()) if pa.types.is_float16(column.type) else column).to_pylist()
     if _is_image(column.type):
         return [image if image and any(image.values()) else None for image in values]
@@ -103,7 +108,7 @@ def _to_timestamp(nanoseconds: int) -> pb.AttributeValue:
     return time
 
 
-def _vectors(name: str, column: Any) -> list[Any]:
+def _column_vectors(name: str, column: Any) -> list[Any]:
     """Returns a float32 view of each row. Creating Python floats instead would dominate the run time."""
     if column.null_count == len(column):
         return [None] * len(column)
@@ -114,13 +119,13 @@ def _vectors(name: str, column: Any) -> list[Any]:
     if not (pa.types.is_floating(kind) or pa.types.is_integer(kind)):
         raise invalid_argument(f"the column {name} must have lists of floats, not {column.type}")
 
-    # The server rejects NaN, so a null component fails only the image that has it.
+    # Replace null components with NaN. The server then rejects that one image, and the rest of the file is imported.
     components = column.flatten().cast(pa.float32(), safe=False).fill_null(math.nan)
     floats = memoryview(components.buffers()[1] or b"").cast("B").cast("f")
     vectors = []
-    end = components.offset
+    offset = components.offset
 
     for length in column.value_lengths().to_pylist():
-        vectors.append(None if length is None else floats[end : end + length])
-        end += length or 0
+        vectors.append(None if length is None else floats[offset : offset + length])
+        offset += length or 0
     return vectors

@@ -1,7 +1,8 @@
-"""Starts child processes that exit with this program, because their standard input is closed.
+"""Starts server processes that exit when this program does.
 
-Forked child processes, such as those of a process pool, inherit the pipe to that input. They must close it, or the
-process would run as long as any of them.
+A server exits when its standard input closes, which happens once no process holds the other end of the pipe. Forks of
+this program, such as the workers of a process pool, inherit that end. They must close it, or they would keep the
+server running.
 """
 
 from __future__ import annotations

@@ -20,8 +20,13 @@ def find_binary() -> str:
             raise start_error(f"OMMA_BINARY is {configured_path}, which does not exist", "correct it, or unset it")
         return configured_path
 
-    scripts = [sysconfig.get_path("scripts"), sysconfig.get_path("scripts", f"{os.name}_user"), Path(sys.executable).parent]
-    for folder in (*map(str, scripts), None):
+    script_folders = [
+        sysconfig.get_path("scripts"),
+        sysconfig.get_path("scripts", f"{os.name}_user"),
+        Path(sys.executable).parent,
+    ]
+    # None makes `which` search the PATH.
+    for folder in (*map(str, script_folders), None):
         binary = shutil.which("omma", path=folder)
         if binary:
             return binary
@@ -30,7 +35,7 @@ def find_binary() -> str:
     raise start_error("the program `omma` was not found", advice)
 
 
-def onnxruntime_variable() -> dict[str, str]:
+def onnxruntime_env() -> dict[str, str]:
     """Returns the environment variable that points the server to the library in the `onnxruntime` package."""
     package = importlib.util.find_spec("onnxruntime")
     folders = package.submodule_search_locations if package else None

@@ -23,15 +23,15 @@ class ProgressLine:
         is_notebook = "ipykernel" in sys.modules
         self._out = sys.stdout if is_notebook else sys.stderr
         self._enabled = enabled if enabled is not None else is_notebook or self._out.isatty()
-        self._started = self._updated = time.monotonic()
+        self._started_at = self._updated_at = time.monotonic()
         self._width = 0
 
-    def update(self, text: Callable[[float], str]) -> None:
-        """Writes the line, at most twice a second. `text` gets the seconds since the start."""
+    def update(self, format_line: Callable[[float], str]) -> None:
+        """Writes the line, at most twice a second. `format_line` is called with the elapsed seconds."""
         now = time.monotonic()
-        if self._enabled and now - self._updated > 0.5:
-            self._updated = now
-            line = text(now - self._started).ljust(self._width)
+        if self._enabled and now - self._updated_at > 0.5:
+            self._updated_at = now
+            line = format_line(now - self._started_at).ljust(self._width)
             self._width = len(line)
             self._out.write(f"\r{line}")
             self._out.flush()

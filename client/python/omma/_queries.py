@@ -1,23 +1,22 @@
-"""Creates the queries of a search."""
+"""Builds search queries. A query consists of one or more targets: weighted images, embeddings or texts to search for."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
-from itertools import chain
 from typing import Any, Literal, TypeAlias, TypedDict, TypeVar
 
 from omma._boxes import to_box
 from omma._filters import Filter, to_filter
 from omma._images import ImageInput, to_content, to_embedding
 from omma._proto import api_pb2 as pb
-from omma._values import check_ids, check_names, check_number, check_string
+from omma._values import check_ids, check_positive_int, check_string, to_string_list
 from omma.errors import FILE_NOT_FOUND, InvalidArgumentError, invalid_argument
 from omma.results import Hit, Image
 
-# Weight of the images in `less`. The command line and the web UI use the same.
-_LESS_WEIGHT = -0.5
-_MAX_QUERIES = 64
+# The weight of the negative examples in `less`. It matches the CLI and the web UI.
+_NEGATIVE_EXAMPLE_WEIGHT = -0.5
+_MAX_BATCH_QUERIES = 64
 _MAX_BATCH_BYTES = 24 << 20
 _TARGET_KEYS = ("image", "embedding", "image_id", "text")
 
@@ -44,7 +43,7 @@ class WeightedTarget(TypedDict, total=False):
     text: str
     """A text query, such as `a red bicycle`."""
     weight: float
-    """-100 to 100, but not 0. A negative weight searches for the opposite. Default: 1."""
+    """-100 to 100, but not 0. A negative weight ranks similar images lower. Default: 1."""
     box: Iterable[float] | None
     """Restricts the target to a region of `image` or `image_id`: (left, top, width, height) in fractions from 0 to 1."""
 
@@ -98,11 +97,13 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
         raise invalid_argument("group_size= needs group_by=, the name of an attribute")
 
     query = pb.Query(
-        k=check_number("k", options.get("k", 10), 1000),
+        k=check_positive_int("k", options.get("k", 10), maximum=1000),
         min_score=options.get("min_score"),
         min_relevance=options.get("min_relevance"),
         filter=to_filter(options.get("filter")),
-        group_by=pb.GroupBy(attribute=group_by, max_hits=check_number("group_size", options.get("group_size", 1), 1000))
+        group_by=pb.GroupBy(
+            attribute=group_by, max_hits=check_positive_int("group_size", options.get("group_size", 1), maximum=1000)
+        )
         if group_by
         else None,
         collapse_duplicates=bool(options.get("collapse_duplicates")),
@@ -131,9 +132,9 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
     return query
 
 
-def hit_contents(attributes: bool | str | Iterable[str], thumbnail: bool) -> dict[str, Any]:
+def hit_include_options(attributes: bool | str | Iterable[str], thumbnail: bool) -> dict[str, Any]:
     """Returns the request fields that select which data is included in hits."""
-    names = [] if isinstance(attributes, bool) else check_names("attributes=", attributes)
+    names = [] if isinstance(attributes, bool) else to_string_list("attributes=", attributes)
     return {"include_attributes": attributes is True, "attribute_names": names, "include_thumbnail": thumbnail}
 
 
@@ -163,7 +164,7 @@ def _collect_targets(options: Mapping[str, Any]) -> list[Mapping[str, Any]]:
         direct_targets["image" if "image" in direct_targets else "image_id"]["box"] = options["box"]
 
     positive_targets = (WeightedTarget(image_id=i) for i in more)
-    negative_targets = (WeightedTarget(image_id=i, weight=_LESS_WEIGHT) for i in less)
+    negative_targets = (WeightedTarget(image_id=i, weight=_NEGATIVE_EXAMPLE_WEIGHT) for i in less)
     return [*direct_targets.values(), *positive_targets, *negative_targets, *options.get("targets", ())]
 
 
@@ -214,16 +215,18 @@ def _to_target(spec: Mapping[str, Any]) -> pb.WeightedTarget:
     return make_target(image=content) if isinstance(content, bytes) else make_target(embedding=content)
 
 
-def batches(queries: Iterable[_Query]) -> Iterator[list[_Query]]:
+def split_into_batches(queries: Iterable[_Query]) -> Iterator[list[_Query]]:
     """Splits queries into batches that fit into one request."""
     batch: list[_Query] = []
     size = 0
-    for query in chain(queries, [None]):
-        query_size = query.ByteSize() if query else 0
-        if batch and (query is None or len(batch) == _MAX_QUERIES or size + query_size > _MAX_BATCH_BYTES):
+    for query in queries:
+        query_size = query.ByteSize()
+        if batch and (len(batch) == _MAX_BATCH_QUERIES or size + query_size > _MAX_BATCH_BYTES):
             yield batch
             batch = []
             size = 0
-        if query:
-            batch.append(query)
-            size += query_size
+        batch.append(query)
+        size += query_size
+
+    if batch:
+        yield batch

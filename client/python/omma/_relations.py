@@ -1,4 +1,7 @@
-"""Result types of duplicate detection."""
+"""Result types of duplicate detection.
+
+Duplicates form groups. Each group has a representative: the image to which the relations of all other members refer.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, TypeAlias, get_args
 
 from omma._boxes import Box, box_from_proto
 from omma._proto import api_pb2 as pb
-from omma._tables import to_frame
+from omma._tables import BASE_COLUMNS, to_frame
 from omma._values import Value, attributes_from_proto
 from omma.errors import invalid_argument
 
@@ -50,8 +53,8 @@ class Relation:
     differences: tuple[str, ...] = ()
     """Any of `rotated`, `mirrored`, `grayscale`, `brightness`, `sharpness`, `overlay`, `colors` and `content`."""
     is_edited: bool = False
-    """Whether the image appears to be an edit of the other: it has a caption, a border, blur, or lost colors or
-    highlights.
+    """Whether the image appears to be an edit of the other image, such as an added caption or border, blurring, or a
+    loss of color or highlights.
     """
     transform: tuple[float, ...] = field(default=(), repr=False)
     """The affine transform (a, b, c, d, e, f) that maps the point (x, y) to (ax + cy + e, bx + dy + f) in the other
@@ -104,23 +107,23 @@ class DuplicateImage:
     keep: bool
     """False if the image is redundant or hidden."""
     reason: str | None
-    """Why the image `preferred_id` is preferred, if there is a clear reason: `more_pixels`, `more_metadata`,
-    `not_cropped`, `first_id` if they are equally good, and others.
+    """Why the preferred copy (see `preferred_id`) is better than this image, if known. Examples are `more_pixels`,
+    `more_metadata` and `not_cropped`. `first_id` means that both are equally good, and the ID broke the tie.
     """
     decision: Literal["kept", "hidden"] | None
     """The user's decision, if any."""
     identical_to: str | None = None
-    """Another image of the group, but not the representative, with the same bytes. The kind is then `identical`."""
+    """The ID of another member with the same bytes, other than the representative. If set, `kind` is `identical`."""
     file_attributes: dict[str, Value] = field(default_factory=dict, repr=False)
     """The available file metadata among `width`, `height`, `bytes`, `format`, `page`, `taken`, `camera` and `folder`."""
     verdict: Literal["keep", "redundant", "review"] = "keep"
     """A `redundant` image can be deleted without loss. `review` marks a copy that may have unique content or metadata."""
     preferred_id: str | None = None
-    """The ID of the kept image on which the verdict is based."""
+    """The ID of the copy that is kept in preference to this image."""
     review_reason: str | None = None
-    """For `review`: `edited`, `extra_data`, `ambiguous`, `fine_detail`, `same_file` or `last_copy`."""
+    """Why the verdict is `review`: `edited`, `extra_data`, `ambiguous`, `fine_detail`, `same_file` or `last_copy`."""
     extras: tuple[str, ...] = ()
-    """For `extra_data`: what the kept image lacks, such as `pixels` or `keywords`."""
+    """For the review reason `extra_data`: what this image has and the preferred copy lacks, such as `keywords`."""
 
     @property
     def kind(self) -> DuplicateKind | None:
@@ -186,7 +189,7 @@ def groups_to_frame(groups: Iterable[DuplicateGroup]) -> pandas.DataFrame:
 
     def row(group: DuplicateGroup, image: DuplicateImage) -> dict[str, Mapping[str, Any]]:
         cells = {"group": group.id, **vars(image), "relation": None, "file_attributes": None}
-        return {"": cells | (vars(image.relation) if image.relation else {}), "file": image.file_attributes}
+        return {BASE_COLUMNS: cells | (vars(image.relation) if image.relation else {}), "file": image.file_attributes}
 
     required_columns = ["group", "id", "kind", "keep", "reason", "decision", "verdict"]
     return to_frame((row(group, image) for group in groups for image in group.images), required_columns)

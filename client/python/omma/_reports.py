@@ -11,6 +11,7 @@ from omma._proto import api_pb2 as pb
 from omma._relations import Duplicate
 from omma.errors import OmmaError
 
+_MAX_DISPLAYED_FAILURES = 10
 Effect: TypeAlias = Literal["created", "updated", "unchanged"]
 """The effect of an upsert or an update. `unchanged` means that the same content and attributes were already stored."""
 
@@ -73,13 +74,13 @@ class Report:
     """Number of files that were ignored because they are hidden or not images."""
     seconds: float = 0.0
     duplicates: dict[str, list[Duplicate]] = field(default_factory=dict)
-    """With `find_duplicates=True`: the images that have copies or similar shots, by their IDs. See
-    `WriteResult.duplicates`.
-    """
+    """With `find_duplicates=True`: maps each uploaded image's ID to its duplicates, if it has any."""
     duplicates_incomplete: int = 0
-    """With `find_duplicates=True`: the number of images whose copies may be missing. See `WriteResult.incomplete`."""
+    """With `find_duplicates=True`: the number of images whose duplicate search was incomplete."""
     dropped_fields: Counter[str] = field(default_factory=Counter)
-    """For each field, the number of updated images that lost their value, such as a supplied embedding of the old file."""
+    """For each field, the number of images whose value was dropped by an update. For example, replacing an image file
+    drops an embedding that you supplied for the old file.
+    """
 
     @property
     def processed(self) -> int:
@@ -97,12 +98,13 @@ class Report:
         if self.skipped:
             counts += f", {self.skipped:,} other files skipped"
 
-        failures = "".join(f"\n  {failure}" for failure in self.failed[:10])
-        rest = f"\n  … and {len(self.failed) - 10:,} more in .failed" if len(self.failed) > 10 else ""
+        failures = "".join(f"\n  {failure}" for failure in self.failed[:_MAX_DISPLAYED_FAILURES])
+        omitted_count = len(self.failed) - _MAX_DISPLAYED_FAILURES
+        rest = f"\n  … and {omitted_count:,} more in .failed" if omitted_count > 0 else ""
         rate = self.processed / self.seconds if self.seconds else 0
         return f"{counts} in {self.seconds:.1f} s ({rate:.0f}/s){failures}{rest}"
 
-    def _count(self, result: pb.WriteResult) -> None:
+    def _record_success(self, result: pb.WriteResult) -> None:
         """Counts a successful write."""
         outcome = WriteResult._from_proto(result)
         setattr(self, outcome.effect, getattr(self, outcome.effect) + 1)

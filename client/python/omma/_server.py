@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import ClassVar
 
 from omma._process import start_process
-from omma._program import find_binary, onnxruntime_variable
+from omma._program import find_binary, onnxruntime_env
 from omma.errors import ServerStartError, UnavailableError, start_error
 
 _LOG = logging.getLogger("omma")
@@ -67,7 +67,7 @@ class Server:
                 raise start_error(f"the server of {path} already runs with other arguments", advice)
             elif server.has_exited:
                 # The user may have fixed the cause of the crashes before calling `local` again.
-                server._restarts.clear()
+                server._restart_times.clear()
                 server.restart()
 
             server._ref_count += 1
@@ -88,7 +88,7 @@ class Server:
         self._log_file = folder / "omma.log"
         self._address_file = folder / "address"
         self._owner_pid = os.getpid()
-        self._restarts: list[float] = []
+        self._restart_times: list[float] = []
 
         # Held while the process starts or stops.
         self._lock = threading.Lock()
@@ -128,19 +128,20 @@ class Server:
             if not self.has_exited:
                 return
             if self._is_ready:
-                self._count_restart()
+                # The server was ready before it exited, so it has crashed.
+                self._record_restart()
 
             # Close the pipes of the old process.
             self._process.communicate()
             self._start(reuse_address=True)
 
-    def _count_restart(self) -> None:
+    def _record_restart(self) -> None:
         now = time.monotonic()
         cause = self._exit_reason()
-        self._restarts = [restart_time for restart_time in self._restarts if now - restart_time < _RESTART_PERIOD]
-        if len(self._restarts) >= _MAX_RESTARTS:
-            raise self._error(f"the server has exited {len(self._restarts) + 1} times: {cause}")
-        self._restarts.append(now)
+        self._restart_times = [restart_time for restart_time in self._restart_times if now - restart_time < _RESTART_PERIOD]
+        if len(self._restart_times) >= _MAX_RESTARTS:
+            raise self._error(f"the server has exited {len(self._restart_times) + 1} times: {cause}")
+        self._restart_times.append(now)
         _LOG.warning("the server exited and is being restarted: %s (its log is %s)", cause, self._log_file)
 
     def _start(self, reuse_address: bool) -> None:
@@ -148,6 +149,7 @@ class Server:
         deadline = time.monotonic() + _LOCK_TIMEOUT
         while True:
             if not reuse_address:
+                # One port each for gRPC, HTTP and the shard node.
                 self._ports = free_ports(3)
             if self._start_process():
                 return
@@ -168,7 +170,7 @@ class Server:
         raise self._error(f"the server did not start: {self._exit_reason()}")
 
     def _start_process(self) -> bool:
-        """Returns whether the server is ready; False if it has exited."""
+        """Starts the process and waits. Returns True once it is ready, or False if it exits first."""
         self._is_ready = False
         grpc, http, shard = (f"127.0.0.1:{port}" for port in self._ports)
         flags = ["--data", str(self._folder), "--listen", grpc, "--http", http, "--shard-listen", shard]
@@ -182,7 +184,7 @@ class Server:
                 self._process = start_process(
                     [binary, "serve", *flags, "--log", "warn", "--exit-on-stdin-eof", *self._arguments],
                     stderr=log,
-                    env={**os.environ, **onnxruntime_variable()},
+                    env={**os.environ, **onnxruntime_env()},
                     # Ctrl-C in a terminal or notebook must not reach the server.
                     start_new_session=True,
                 )
@@ -205,14 +207,14 @@ class Server:
             assert self._process.stdout
             selector.register(self._process.stdout, selectors.EVENT_READ)
             # The server prints one line when it is ready. If it exits before that, there is nothing to read.
-            while not selector.select(0.5):
+            while not selector.select(timeout=0.5):
                 self._check_disk()
                 if _DISK_FULL_MESSAGE in self._read_log():
-                    raise self._error(f"the server did not start: {self._last_line()}")
+                    raise self._error(f"the server did not start: {self._last_log_line()}")
                 if line := next((line for line in self._read_log().splitlines() if _WRONG_MODEL_MESSAGE in line), None):
                     raise self._error(f"the server did not start: {line.partition('problem=')[2]}")
                 if time.monotonic() > deadline:
-                    raise self._error(f"the server was not ready after {_START_TIMEOUT:.0f} s: {self._last_line()}")
+                    raise self._error(f"the server was not ready after {_START_TIMEOUT:.0f} s: {self._last_log_line()}")
             return bool(self._process.stdout.readline())
 
     def _check_disk(self) -> None:
@@ -227,7 +229,7 @@ class Server:
         except OSError:
             return ""
 
-    def _last_line(self) -> str:
+    def _last_log_line(self) -> str:
         """Returns the last informative log line without its prefix, or an empty string."""
         lines = [
             line for line in self._read_log().splitlines() if line.strip() and not line.startswith(_IGNORED_LOG_PREFIXES)
@@ -239,7 +241,7 @@ class Server:
         if code == -signal.SIGKILL:
             return "it was killed, perhaps because the memory was full"
         exit_status = str(signal.strsignal(-code)) if code < 0 else f"exit code {code}"
-        return self._last_line() or exit_status
+        return self._last_log_line() or exit_status
 
     def _error(self, message: str) -> ServerStartError:
         return start_error(message, f"see {self._log_file}")

@@ -7,11 +7,11 @@ import threading
 
 from omma._proto import api_pb2 as pb
 
-_FORMAT = 1
-# Shard group and applied index.
-_PAIR = struct.Struct("<IQ")
+_FORMAT_VERSION = 1
+# A token is a version byte, followed by pairs of a shard group ID and the Raft log index that a read must wait for.
+_GROUP_AND_INDEX = struct.Struct("<IQ")
 # The maximum number of tokens to keep in an unknown format, which a newer server may use.
-_MAX_OPAQUE = 64
+_MAX_OPAQUE_TOKENS = 64
 
 
 class Session:
@@ -19,22 +19,22 @@ class Session:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._applied: dict[int, int] = {}
-        self._opaque: list[bytes] = []
+        self._log_index_by_group: dict[int, int] = {}
+        self._opaque_tokens: list[bytes] = []
 
     def record(self, token: pb.SessionToken) -> None:
         """Adds the token of a write."""
         value = token.value
         with self._lock:
-            if value[:1] == bytes([_FORMAT]) and len(value) % _PAIR.size == 1:
-                for group, index in _PAIR.iter_unpack(value[1:]):
-                    self._applied[group] = max(index, self._applied.get(group, 0))
+            if value[:1] == bytes([_FORMAT_VERSION]) and len(value) % _GROUP_AND_INDEX.size == 1:
+                for group, index in _GROUP_AND_INDEX.iter_unpack(value[1:]):
+                    self._log_index_by_group[group] = max(index, self._log_index_by_group.get(group, 0))
             elif value:
-                self._opaque = [*self._opaque, value][-_MAX_OPAQUE:]
+                self._opaque_tokens = [*self._opaque_tokens, value][-_MAX_OPAQUE_TOKENS:]
 
     def tokens(self) -> list[pb.SessionToken]:
         """Returns the tokens for a read."""
         with self._lock:
-            pairs = b"".join(_PAIR.pack(*pair) for pair in sorted(self._applied.items()))
-            merged = [bytes([_FORMAT]) + pairs] if pairs else []
-            return [pb.SessionToken(value=value) for value in [*merged, *self._opaque]]
+            pairs = b"".join(_GROUP_AND_INDEX.pack(*pair) for pair in sorted(self._log_index_by_group.items()))
+            merged = [bytes([_FORMAT_VERSION]) + pairs] if pairs else []
+            return [pb.SessionToken(value=value) for value in [*merged, *self._opaque_tokens]]

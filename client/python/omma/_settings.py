@@ -23,7 +23,8 @@ Consistency: TypeAlias = Literal["linearizable", "session", "any"]
 
 - `linearizable`: every write that was acknowledged before the read began;
 - `session`: the writes of this connection;
-- `any`: what some replica has applied. This is the fastest, and works while a shard group has no leader."""
+- `any`: whatever the responding replica has applied, which may be stale. This is the fastest, and works while
+  a shard group has no leader."""
 
 _CONSISTENCY: dict[str, pb.Consistency] = {
     "linearizable": pb.CONSISTENCY_LINEARIZABLE,
@@ -43,7 +44,7 @@ class Settings:
     """`host:port`."""
     tls: bool
     ca: bytes | None
-    """Certificate authorities in PEM format; None for public ones."""
+    """Trusted CA certificates in PEM format. None selects the default root certificates."""
     api_key: str | None = field(repr=False)
     timeout: float
     """Seconds per request, including retries."""
@@ -99,6 +100,7 @@ class Settings:
             ("grpc.keepalive_timeout_ms", 5_000),
             ("grpc.http2.max_pings_without_data", 0),
             ("grpc.initial_reconnect_backoff_ms", 100),
+            # Despite its name, gRPC uses this option as the minimum timeout of a connection attempt.
             ("grpc.min_reconnect_backoff_ms", 5_000),
             ("grpc.max_reconnect_backoff_ms", 1_000),
             ("grpc.use_local_subchannel_pool", 1),
@@ -111,7 +113,8 @@ def _parse_endpoint(endpoint: str) -> tuple[str, bool]:
     try:
         url = urlsplit(endpoint if "://" in endpoint else f"http://{endpoint}")
         if url.scheme in ("http", "https") and url.hostname and " " not in url.netloc:
-            port = 7700 if "://" not in endpoint else 443 if url.scheme == "https" else 80
+            scheme_port = 443 if url.scheme == "https" else 80
+            port = scheme_port if "://" in endpoint else 7700
             return url.netloc if url.port else f"{url.netloc}:{port}", url.scheme == "https"
     except (TypeError, ValueError):
         # The port is not a number, or out of range.
@@ -137,8 +140,8 @@ def new_request_id() -> str:
 class Backoff:
     """Exponential backoff with jitter. Times are in seconds."""
 
-    def __init__(self, first: float, maximum: float) -> None:
-        self._ceiling = first
+    def __init__(self, initial: float, maximum: float) -> None:
+        self._ceiling = initial
         self._maximum = maximum
 
     def next_delay(self) -> float:
@@ -162,7 +165,7 @@ class RetryState:
         self._settings = settings
         self._retries_left = retries
         self._deadline = time.monotonic() + settings.timeout
-        self._backoff = Backoff(0.02, 2)
+        self._backoff = Backoff(initial=0.02, maximum=2)
         self._last_error: errors.OmmaError | None = None
 
     @property

@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import Any, Protocol, TypeAlias
 
 from omma._folders import UNSUPPORTED_EXTENSIONS, extension, list_folder
-from omma._images import Array, ImageInput, extract_embeddings, matrix_rows, to_embedding
+from omma._images import Array, ImageInput, extract_embeddings, to_embedding, to_embedding_matrix
 from omma._tables import with_id_column
 from omma._values import is_missing
-from omma.errors import InvalidArgumentError, invalid_argument, missing_file
+from omma.errors import InvalidArgumentError, file_not_found_error, invalid_argument
 
 
 class Table(Protocol):
@@ -73,22 +73,23 @@ class Items:
     items: Iterable[Item]
     total: int | None = None
     """The number of images, if it is known."""
-    skipped: int = 0
-    """Files that are hidden, or not images."""
+    skipped_count: int = 0
+    """The number of files that were ignored because they are hidden or not images."""
     has_derived_ids: bool = False
     """Whether the IDs are derived from file names, and may therefore collide with IDs from another folder."""
 
 
 def open_source(source: Any, ids: Iterable[str | int] | None = None) -> Items:
     """Opens a source. `ids` names the rows of a matrix. Raises InvalidArgumentError for unsupported sources."""
-    if (matrix := matrix_rows(source)) is not None:
+    if (matrix := to_embedding_matrix(source)) is not None:
         return _read_matrix(matrix, range(len(matrix)) if ids is None else ids)
     if ids is not None:
         raise invalid_argument("ids= is for the rows of a matrix; a table has them in its column id")
     if isinstance(source, (str, os.PathLike)):
         path = Path(source).expanduser()
         if path.is_dir() and _is_parquet(path):
-            # Spark and pyarrow write a table as a folder of parts.
+            # Spark and pyarrow write a table as a folder of files. If there are none, report the pattern as a missing
+            # file.
             return open_source(sorted(path.glob("*.parquet")) or path / "*.parquet")
         if path.is_dir():
             return _read_folder(path)
@@ -99,12 +100,14 @@ def open_source(source: Any, ids: Iterable[str | int] | None = None) -> Items:
         if path.is_file() and _is_parquet(path):
             return _read_parquet(path)
         if path.is_file():
-            return Items([Item(path.name, path)], 1, has_derived_ids=True)
+            return Items([Item(path.name, path)], total=1, has_derived_ids=True)
         if "://" in str(source):
             raise invalid_argument(
                 f"{source} is not a folder of this machine; the command `omma index` reads buckets and URLs"
             )
-        raise missing_file(source, "for a pattern, pass the paths: Path('.').glob(…)" if "*" in str(source) else None)
+        raise file_not_found_error(
+            source, "for a pattern, pass the paths: Path('.').glob(…)" if "*" in str(source) else None
+        )
     if hasattr(source, "itertuples") and hasattr(source, "columns"):
         return _read_table(source)
     if hasattr(source, "features") and hasattr(source, "cast_column"):
@@ -119,7 +122,7 @@ def open_source(source: Any, ids: Iterable[str | int] | None = None) -> Items:
 
     total = len(source) if hasattr(source, "__len__") else None
     if isinstance(source, (list, tuple, set)) and any(map(_is_parquet, source)):
-        # This also finds a bad file before the first image is sent.
+        # Counting the rows also detects an unreadable file before the first image is sent.
         total = sum(_read_parquet(entry).total or 0 if _is_parquet(entry) else 1 for entry in source)
     return Items(_read_entries(source), total)
 
@@ -128,56 +131,60 @@ def _read_matrix(matrix: Any, ids: Iterable[str | int]) -> Items:
     all_ids = [ids] if isinstance(ids, str) else [*ids]
     if len(all_ids) != len(matrix):
         raise invalid_argument(f"the matrix has {len(matrix):,} rows, but ids= has {len(all_ids):,} IDs")
-    return Items((new_item(number, id, matrix[number]) for number, id in enumerate(all_ids)), len(matrix))
+    return Items((new_item(row_number, id, matrix[row_number]) for row_number, id in enumerate(all_ids)), len(matrix))
 
 
 def _read_entries(entries: Iterable[Any]) -> Iterator[Item]:
-    for number, entry in enumerate(entries):
+    for row_number, entry in enumerate(entries):
         if _is_parquet(entry):
             # Include the path in default IDs, so that they do not depend on the arbitrary order of a glob.
             yield from _read_parquet(entry, f"{Path(entry).as_posix()}#").items
         else:
-            yield _to_item(number, entry)
+            yield _to_item(row_number, entry)
 
 
-def _to_item(number: int, entry: Any) -> Item:
+def _to_item(row_number: int, entry: Any) -> Item:
     match entry:
         case str() | os.PathLike():
             return Item(Path(entry).as_posix(), entry)
         case (image_id, content):
-            return new_item(number, image_id, content)
+            return new_item(row_number, image_id, content)
         case (image_id, content, attributes) if attributes is None or hasattr(attributes, "keys"):
-            return new_item(number, image_id, content, {} if attributes is None else attributes)
+            return new_item(row_number, image_id, content, {} if attributes is None else attributes)
         case Mapping():
-            return _row_to_item(number, entry)
+            return _row_to_item(row_number, entry)
 
     expected = "a path, (id, image), (id, image, attributes) or a dict; use enumerate(images) to generate IDs"
-    raise invalid_argument(f"entry {number} of the source is of type {type(entry).__name__}, but must be {expected}")
+    raise invalid_argument(f"entry {row_number} of the source is of type {type(entry).__name__}, but must be {expected}")
 
 
-def new_item(number: int | str, image_id: Any, content: Any, attributes: Mapping[str, Any] | None = None) -> Item:
-    """Creates an item with a string ID. If the ID is invalid, the item has an error and is identified by `number`."""
+def new_item(row_number: int | str, image_id: Any, content: Any, attributes: Mapping[str, Any] | None = None) -> Item:
+    """Creates an item with a string ID. If the ID is invalid, the item has an error and is identified by `row_number`."""
     if is_missing(image_id):
-        return Item(f"entry {number}", None, error="it has no ID")
+        return Item(f"entry {row_number}", content=None, error="it has no ID")
     if isinstance(image_id, bytes):
-        return Item(f"entry {number}", None, error="its ID is bytes, and must be a string or an integer")
+        return Item(f"entry {row_number}", content=None, error="its ID is bytes, and must be a string or an integer")
     # pandas turns integers into floats if one of them is missing.
     is_integer = isinstance(image_id, float) and image_id.is_integer()
     return Item(str(int(image_id) if is_integer else image_id), content, attributes)
 
 
-def _row_to_item(number: int | str, row: Mapping[Any, Any], image_column: str | None = None) -> Item:
+def _row_to_item(row_number: int | str, row: Mapping[Any, Any], image_column: str | None = None) -> Item:
     column = image_column or next((name for name in _IMAGE_COLUMNS if not is_missing(row.get(name))), None)
     if column is None and extract_embeddings(row):
-        return new_item(number, row.get("id", number), None, {name: value for name, value in row.items() if name != "id"})
+        return new_item(
+            row_number, row.get("id", row_number), None, {name: value for name, value in row.items() if name != "id"}
+        )
     if column is None:
-        return Item(str(row.get("id", number)), None, error=f"no image in the columns {', '.join(_IMAGE_COLUMNS)}")
+        return Item(
+            str(row.get("id", row_number)), content=None, error=f"no image in the columns {', '.join(_IMAGE_COLUMNS)}"
+        )
 
     content = row[column]
     path = content.get("path") if isinstance(content, Mapping) else content
-    default_id = path if isinstance(path, (str, os.PathLike)) else number
+    default_id = path if isinstance(path, (str, os.PathLike)) else row_number
     attributes = {name: value for name, value in row.items() if name not in ("id", column)}
-    item = new_item(number, row.get("id", default_id), content, attributes)
+    item = new_item(row_number, row.get("id", default_id), content, attributes)
 
     try:
         return replace(item, content=to_embedding(content)) if column == "embedding" else item
@@ -196,17 +203,17 @@ def _read_table(table: Any) -> Items:
         raise invalid_argument(f"the table needs one of the columns {', '.join(_IMAGE_COLUMNS)}; {hint}")
 
     rows = (dict(zip(columns, row, strict=True)) for row in table.itertuples(index=False, name=None))
-    return Items((_row_to_item(number, row) for number, row in enumerate(rows)), len(table))
+    return Items((_row_to_item(row_number, row) for row_number, row in enumerate(rows)), len(table))
 
 
 def _is_parquet(entry: Any) -> bool:
     return isinstance(entry, (str, os.PathLike)) and extension(os.fspath(entry)) == "parquet"
 
 
-def _read_parquet(path: str | os.PathLike[str], number_prefix: str = "") -> Items:
+def _read_parquet(path: str | os.PathLike[str], id_prefix: str = "") -> Items:
     from omma import _parquet
 
-    total, columns, image_columns = _parquet.describe(path)
+    total, columns, image_columns = _parquet.read_summary(path)
     image_column = image_columns[0] if image_columns and not {*columns} & {"image", "embedding"} else None
     if len({*columns}) < len(columns):
         raise invalid_argument(f"{path} has several columns with one name: {', '.join(columns)}")
@@ -214,10 +221,10 @@ def _read_parquet(path: str | os.PathLike[str], number_prefix: str = "") -> Item
         raise invalid_argument(f"{path} needs one of the columns {', '.join(_IMAGE_COLUMNS)}; it has {', '.join(columns)}")
 
     def items() -> Iterator[Item]:
-        for number, (row, attributes, embeddings) in enumerate(_parquet.rows(path)):
+        for row_number, (row, attributes, embeddings) in enumerate(_parquet.read_rows(path)):
             if embeddings:
                 row["embeddings"] = embeddings
-            item = _row_to_item(f"{number_prefix}{number}", row, image_column)
+            item = _row_to_item(f"{id_prefix}{row_number}", row, image_column)
             attributes = {**(item.attributes or {}), **({"embeddings": None} if embeddings else {}), **attributes}
             if isinstance(attributes.get("embedding"), memoryview):
                 yield Item(
@@ -241,11 +248,11 @@ def _read_dataset(dataset: Any) -> Items:
     label_names: dict[str, Callable[[int], str]] = {n: f.int2str for n, f in features.items() if hasattr(f, "int2str")}
 
     def items() -> Iterator[Item]:
-        for number, row in enumerate(dataset):
+        for row_number, row in enumerate(dataset):
             for column, to_name in label_names.items():
                 # An unknown label is None or -1.
                 row[column] = to_name(row[column]) if row[column] is not None and row[column] >= 0 else None
-            yield _row_to_item(number, row, image_column)
+            yield _row_to_item(row_number, row, image_column)
 
     return Items(items(), len(dataset) if hasattr(dataset, "__len__") else None)
 
@@ -256,19 +263,19 @@ def _read_folder(root: Path) -> Items:
         warnings.warn(f"the folder {root} has no images", stacklevel=2)
 
     failures = [
-        Item(name, None, error=f"it cannot be read: {error.strerror}", reason="FILE_NOT_READABLE")
+        Item(name, content=None, error=f"it cannot be read: {error.strerror}", reason="FILE_NOT_READABLE")
         for name, error in listing.unreadable
     ]
     items = chain(failures, (_file_to_item(root, name) for name in listing.images))
-    return Items(items, len(failures) + len(listing.images), listing.skipped, has_derived_ids=True)
+    return Items(items, len(failures) + len(listing.images), listing.skipped_count, has_derived_ids=True)
 
 
 def _file_to_item(root: Path, name: str) -> Item:
     if extension(name) in UNSUPPORTED_EXTENSIONS:
-        return Item(name, None, error=f"{extension(name).upper()} is not supported", reason="UNSUPPORTED_IMAGE")
+        return Item(name, content=None, error=f"{extension(name).upper()} is not supported", reason="UNSUPPORTED_IMAGE")
     path = root / name
     # Unlike the methods of Path, these functions do not raise PermissionError.
     if os.path.exists(path) and not os.path.isfile(path):  # noqa: PTH110, PTH113
         # Reading a pipe could block forever.
-        return Item(name, None, error="it is not a regular file", reason="FILE_NOT_READABLE")
+        return Item(name, content=None, error="it is not a regular file", reason="FILE_NOT_READABLE")
     return Item(name, path)

@@ -11,19 +11,23 @@ if TYPE_CHECKING:
     import pandas
 
 
+# The namespace of a result's own columns, such as `id` and `score`.
+BASE_COLUMNS = ""
+
+
 def to_frame(records: Iterable[Mapping[str, Mapping[str, Any]]], required_columns: Sequence[str]) -> pandas.DataFrame:
     """Builds a DataFrame with one row per record. `required_columns` come first, followed by all other non-empty
     columns.
 
-    A record groups its values by namespace, as in `{"": {"id": …}, "attribute": {…}}`. If a name is already used by an
-    earlier namespace, its column gets the namespace as a prefix: `attribute_id`. None values are ignored.
+    A record groups its values by namespace, as in `{BASE_COLUMNS: {"id": …}, "attribute": {…}}`. If a name is already
+    used by an earlier namespace, its column gets the namespace as a prefix: `attribute_id`. None values are ignored.
     """
     try:
         import pandas
     except ImportError as error:
         raise ImportError("to_pandas needs pandas: pip install 'omma[pandas]'") from error
 
-    namespaces: dict[str, dict[str, dict[int, Any]]] = {"": {name: {} for name in required_columns}}
+    namespaces: dict[str, dict[str, dict[int, Any]]] = {BASE_COLUMNS: {name: {} for name in required_columns}}
     rows = [*records]
     for row, record in enumerate(rows):
         for namespace, values in record.items():
@@ -41,10 +45,10 @@ def to_frame(records: Iterable[Mapping[str, Mapping[str, Any]]], required_column
                 column += "_"
 
             # pandas would convert integer columns with missing values to floats, which rounds large integers.
-            has_gaps = 0 < len(cells) < len(rows) and all(type(cell) is int for cell in cells.values())
+            is_nullable_integer = 0 < len(cells) < len(rows) and all(type(cell) is int for cell in cells.values())
             kinds = {type(cell) for cell in cells.values()}
             would_round = float in kinds and any(type(cell) is int and abs(cell) > 2**53 for cell in cells.values())
-            dtype = "Int64" if has_gaps else "object" if would_round else None
+            dtype = "Int64" if is_nullable_integer else "object" if would_round else None
             columns[column] = pandas.Series([*map(cells.get, range(len(rows)))], dtype=dtype)
     return pandas.DataFrame(columns)
 

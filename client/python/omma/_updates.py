@@ -9,12 +9,12 @@ from omma._proto import api_pb2 as pb
 from omma._reports import Failure, Report
 from omma._sources import new_item
 from omma._tables import with_id_column
-from omma._values import attributes_to_proto, check_names, is_missing
+from omma._values import attributes_to_proto, is_missing, to_string_list
 from omma.errors import invalid_argument
 
-_MAX_UPDATES = 1000
+_MAX_BATCH_UPDATES = 1000
 # Stays below the server's limit of 4 MiB.
-_MAX_BYTES = 3 << 20
+_MAX_BATCH_BYTES = 3 << 20
 
 
 def build_change(attributes: Mapping[str, Any] | None, remove: str | Iterable[str]) -> dict[str, Any]:
@@ -25,20 +25,20 @@ def build_change(attributes: Mapping[str, Any] | None, remove: str | Iterable[st
     values = attributes_to_proto(new_attributes)
     if missing := _names_without_value(new_attributes):
         raise invalid_argument(f"the attribute {missing[0]!r} has no value; to remove it, pass remove={missing!r}")
-    return {"set": values, "remove": check_names("remove=", remove)}
+    return {"set": values, "remove": to_string_list("remove=", remove)}
 
 
 def _names_without_value(attributes: Mapping[Any, Any]) -> list[str]:
     return [str(name) for name, value in attributes.items() if is_missing(value)]
 
 
-def read(source: Any, remove_missing: bool, report: Report) -> Iterator[pb.AttributeUpdate]:
+def read_updates(source: Any, remove_missing: bool, report: Report) -> Iterator[pb.AttributeUpdate]:
     """Yields an update for each row of an `update_many` source. Invalid and empty rows are recorded in `report`."""
     for number, row in enumerate(_rows(source)):
         if not (isinstance(row, (tuple, list)) and len(row) == 2 and hasattr(row[1], "items")):
             raise invalid_argument(f"each ID needs a dict, as in {{'a.jpg': {{'price': 5}}}}; entry {number} is {row!r:.60}")
 
-        item = new_item(number, row[0], None)
+        item = new_item(number, row[0], content=None)
         attributes = row[1]
         try:
             if item.error:
@@ -70,14 +70,14 @@ def _rows(source: Any) -> Iterable[Any]:
     return source.items() if isinstance(source, Mapping) else source
 
 
-def batches(updates: Iterable[pb.AttributeUpdate]) -> Iterator[list[pb.AttributeUpdate]]:
-    """Splits updates into batches that fit into one request. A repeated ID begins a new one, so that its last update
-    wins.
+def split_into_batches(updates: Iterable[pb.AttributeUpdate]) -> Iterator[list[pb.AttributeUpdate]]:
+    """Splits updates into batches that fit into one request. A repeated ID starts a new batch, so that updates to the
+    same image are applied in order.
     """
     batch: dict[str, pb.AttributeUpdate] = {}
     size = 0
     for update in updates:
-        if batch and (update.id in batch or len(batch) == _MAX_UPDATES or size + update.ByteSize() > _MAX_BYTES):
+        if batch and (update.id in batch or len(batch) == _MAX_BATCH_UPDATES or size + update.ByteSize() > _MAX_BATCH_BYTES):
             yield [*batch.values()]
             batch = {}
             size = 0

@@ -26,7 +26,7 @@ _NUMBER_LIST_ADVICE = (
 
 
 def is_missing(value: Any) -> bool:
-    """Whether a value is None, NaN, NaT or an empty cell of pandas."""
+    """Whether a value is None, NaN, NaT or `pandas.NA`."""
     if value is None or type(value).__name__ in ("NaTType", "NAType"):
         return True
     # Only NaN and NaT differ from themselves.
@@ -48,7 +48,7 @@ def check_ids(ids: Any) -> list[str]:
     return [check_string("an ID", id) for id in ids]
 
 
-def check_names(argument: str, names: Any) -> list[str]:
+def to_string_list(argument: str, names: Any) -> list[str]:
     """Converts one name or several names to a list. Raises InvalidArgumentError for other types."""
     is_iterable = isinstance(names, Iterable) and not isinstance(names, str)
     return [check_string(f"each of {argument}", name) for name in (names if is_iterable else [names])]
@@ -59,14 +59,14 @@ def flatten_ids(ids: Iterable[str | Iterable[str]]) -> list[str]:
     return [id for entry in ids for id in ([entry] if isinstance(entry, str) else check_ids(entry))]
 
 
-def check_number(name: str, value: Any, maximum: int) -> int:
+def check_positive_int(name: str, value: Any, maximum: int) -> int:
     """Returns a whole number from 1 to `maximum`. Raises InvalidArgumentError for other values."""
     if value not in range(1, maximum + 1):
         raise invalid_argument(f"{name} must be a number from 1 to {maximum}, not {value!r:.60}")
     return int(value)
 
 
-def to_proto(name: str, value: Any) -> pb.AttributeValue:
+def value_to_proto(name: str, value: Any) -> pb.AttributeValue:
     """Converts a value. Raises InvalidArgumentError for unsupported types."""
     if type(value).__module__ == "numpy":
         value = _from_numpy(value)
@@ -105,6 +105,7 @@ def _from_numpy(value: Any) -> Any:
     `tolist` alone would return integers for durations, and for timestamps beyond the precision or range of datetime.
     """
     kind = getattr(getattr(value, "dtype", None), "kind", None)
+    # NumPy's kind "M" is datetime64, and "m" is timedelta64.
     if kind not in ("M", "m"):
         return value.tolist() if kind else value
     plain = value.tolist()
@@ -114,13 +115,13 @@ def _from_numpy(value: Any) -> Any:
 
 
 def attributes_to_proto(attributes: Mapping[Any, Any]) -> dict[str, pb.AttributeValue]:
-    """Converts attributes, without missing values."""
+    """Converts attributes, and skips those whose value is None or NaN."""
     if not hasattr(attributes, "items"):
         raise invalid_argument(f"attributes must be a dict, such as {{'price': 9.5}}, not {attributes!r:.60}")
-    return {str(name): to_proto(str(name), value) for name, value in attributes.items() if not is_missing(value)}
+    return {str(name): value_to_proto(str(name), value) for name, value in attributes.items() if not is_missing(value)}
 
 
-def from_proto(value: pb.AttributeValue) -> Value:
+def value_from_proto(value: pb.AttributeValue) -> Value:
     """Converts a value."""
     match value.WhichOneof("kind"):
         case "timestamp_value":
@@ -136,7 +137,7 @@ def from_proto(value: pb.AttributeValue) -> Value:
 
 def attributes_from_proto(attributes: Mapping[str, pb.AttributeValue]) -> dict[str, Value]:
     """Converts attributes, ordered by name."""
-    return {name: from_proto(attributes[name]) for name in sorted(attributes)}
+    return {name: value_from_proto(attributes[name]) for name in sorted(attributes)}
 
 
 def to_datetime(timestamp: Any) -> datetime:

@@ -14,6 +14,8 @@ _MAX_BYTES = 32 << 20
 # Approximate size of IDs, attributes and framing.
 _OVERHEAD_BYTES = 512
 
+_FLOAT32_BYTES = 4
+
 
 @dataclass
 class Entry:
@@ -22,11 +24,11 @@ class Entry:
     request: pb.IngestImagesRequest
     replaces_attributes: bool
     """Whether to drop the attributes of a stored image with the same ID."""
-    size: int
+    size_bytes: int
     supplied_attributes: frozenset[str] = frozenset()
     """The names of the attributes that the caller supplied, as opposed to those merged from the stored image."""
-    lookups: int = 1
-    rejections: int = 0
+    lookup_count: int = 1
+    rejection_count: int = 0
     first_rejected_at: float | None = None
     """When the server rejected the image for the first time."""
 
@@ -34,16 +36,19 @@ class Entry:
 class Window:
     """A bounded set of in-flight images.
 
-    Each image is looked up (`push`, `take`), sent (`send`, `next_request`), and finally removed. Times are in seconds.
+    An image passes through these steps: `push` adds it, `take_for_lookup` hands it out to check whether it is already
+    stored, `send` queues it, `next_request` hands it to the stream, and `remove` frees its space. Times are in seconds.
     """
 
     def __init__(self, max_images: int = _MAX_IMAGES, max_bytes: int = _MAX_BYTES) -> None:
         self._max_images = max_images
         self._max_bytes = max_bytes
-        self._images = self._bytes = self._last_sequence = 0
+        self._image_count = 0
+        self._bytes = 0
+        self._last_sequence = 0
         self._lookup_queue: deque[Entry] = deque()
 
-        # The IDs of the images between `take` and `remove`.
+        # The IDs of the images between `take_for_lookup` and `remove`.
         self._busy_ids: set[str] = set()
         self.unacknowledged: dict[int, Entry] = {}
         """Queued and sent images that await a response, by sequence number."""
@@ -52,15 +57,15 @@ class Window:
 
     def is_empty(self) -> bool:
         """Whether all images are done."""
-        return not self._images
+        return not self._image_count
 
     def has_room(self) -> bool:
         """Whether another image fits. An empty window accepts an image of any size."""
-        return not self._images or (self._images < self._max_images and self._bytes < self._max_bytes)
+        return not self._image_count or (self._image_count < self._max_images and self._bytes < self._max_bytes)
 
-    def is_drained(self) -> bool:
+    def is_below_low_watermark(self) -> bool:
         """Whether at least a quarter of the window is free. Refilling it in bursts is cheaper than one image at a time."""
-        return self._images <= self._max_images * 3 // 4 and self._bytes <= self._max_bytes * 3 // 4
+        return self._image_count <= self._max_images * 3 // 4 and self._bytes <= self._max_bytes * 3 // 4
 
     def push(self, collection: str, image: pb.NewImage, replaces_attributes: bool = False) -> None:
         """Adds an image that was read."""
@@ -68,19 +73,19 @@ class Window:
         request = pb.IngestImagesRequest(
             collection=collection, sequence=self._last_sequence, image=image, request_id=new_request_id()
         )
-        size = len(image.content) + 4 * len(image.embedding.values) + _OVERHEAD_BYTES
-        self._lookup_queue.append(Entry(request, replaces_attributes, size, frozenset(image.attributes)))
-        self._images += 1
-        self._bytes += size
+        size_bytes = len(image.content) + _FLOAT32_BYTES * len(image.embedding.values) + _OVERHEAD_BYTES
+        self._lookup_queue.append(Entry(request, replaces_attributes, size_bytes, frozenset(image.attributes)))
+        self._image_count += 1
+        self._bytes += size_bytes
 
-    def can_take(self) -> bool:
-        """Whether `take` returns any images."""
+    def has_pending_lookup(self) -> bool:
+        """Whether `take_for_lookup` returns any images."""
         return bool(self._lookup_queue) and self._lookup_queue[0].request.image.id not in self._busy_ids
 
-    def take(self, max_images: int) -> list[Entry]:
+    def take_for_lookup(self, max_images: int) -> list[Entry]:
         """Returns the next images to look up. Writes to the same ID are serialized, so that the last one wins."""
         entries: list[Entry] = []
-        while self.can_take() and len(entries) < max_images:
+        while self.has_pending_lookup() and len(entries) < max_images:
             entries.append(self._lookup_queue.popleft())
             self._busy_ids.add(entries[-1].request.image.id)
         return entries
@@ -104,9 +109,9 @@ class Window:
         """When the next retry is due; None if no image waits for one."""
         return self._retry_queue[0][0] if self._retry_queue else None
 
-    def retry_at(self, entry: Entry, time: float) -> None:
+    def schedule_retry(self, entry: Entry, time: float) -> None:
         """Schedules a retry of an image that the server rejected."""
-        entry.rejections += 1
+        entry.rejection_count += 1
         heapq.heappush(self._retry_queue, (time, entry.request.sequence))
 
     def look_up_again(self, entry: Entry) -> None:
@@ -122,15 +127,15 @@ class Window:
         self._last_sequence += 1
         request.sequence = self._last_sequence
         request.request_id = new_request_id()
-        entry.lookups += 1
+        entry.lookup_count += 1
         self._lookup_queue.appendleft(entry)
 
     def remove(self, entry: Entry) -> None:
         """Removes an image that is done."""
         self.unacknowledged.pop(entry.request.sequence, None)
         self._busy_ids.remove(entry.request.image.id)
-        self._images -= 1
-        self._bytes -= entry.size
+        self._image_count -= 1
+        self._bytes -= entry.size_bytes
 
     def requeue_all(self) -> None:
         """Queues all unacknowledged images in their original order, for a new stream. They keep their request IDs."""

@@ -62,8 +62,8 @@ _ADVICE = {
     "NOT_CALIBRATED": "use min_score= instead, or give the model a calibration.json",
     "NO_ENCODER": "send embeddings, or start the nodes with a model that can encode this",
     "UNSUPPORTED_IMAGE": "convert it to JPEG or PNG",
-    "IMAGE_TOO_LARGE": "send it smaller; with Pillow installed, images are scaled down to the default limits",
-    "MESSAGE_TOO_LARGE": "send it smaller, or in smaller parts",
+    "IMAGE_TOO_LARGE": "send a smaller image; with Pillow installed, images are scaled down to the default limits",
+    "MESSAGE_TOO_LARGE": "send less data, or split it into several requests",
     "NOT_LEADER": "the cluster may be electing a leader; try again shortly",
     "UNKNOWN_GROUP": "the cluster may be electing a leader; try again shortly",
     "GROUP_UNAVAILABLE": "the cluster may be electing a leader; try again shortly",
@@ -93,10 +93,11 @@ _CONNECTION_ADVICE = (
     ("http1", _WRONG_PORT_ADVICE),
     ("Socket closed", f"try again if the server is restarting; {_WRONG_PORT_ADVICE}"),
     (
+        # Matches both "Handshake" and "handshake".
         "andshake",
-        "check that the server uses TLS, with a certificate from a trusted authority; connect(ca=FILE) names another",
+        "check that the server uses TLS and has a trusted certificate; for a private CA, pass connect(ca=FILE)",
     ),
-    ("SSL", "check that the server uses TLS, with a certificate from a trusted authority; connect(ca=FILE) names another"),
+    ("SSL", "check that the server uses TLS and has a trusted certificate; for a private CA, pass connect(ca=FILE)"),
     ("", "check the address and the port, 7700 by default; the server may need TLS (https://)"),
 )
 
@@ -124,7 +125,7 @@ class OmmaError(Exception):
     code: str
     """The gRPC code, such as `NOT_FOUND`."""
     reason: str
-    """A stable identifier, such as `INVALID_IMAGE`. The class of the error lists them."""
+    """A stable identifier, such as `INVALID_IMAGE`. Each error class documents its reasons."""
     fields: tuple[FieldViolation, ...]
     """The invalid fields of the request."""
     retry_after: float | None
@@ -190,8 +191,8 @@ class AlreadyExistsError(OmmaError):
     """The name is taken.
 
     - `COLLECTION_EXISTS`, `SUBSCRIPTION_EXISTS`
-    - `FIELD_EXISTS`: the collection has another model of this name, or this model under another name; or a field of
-      this name with other settings.
+    - `FIELD_EXISTS`: the collection already has a field with this name but a different model or settings, or it already
+      has this model under a different name.
     - `MODEL_EXISTS`: the cluster has another model of this name.
     """
 
@@ -204,7 +205,8 @@ class PreconditionError(OmmaError):
     - `NOT_CALIBRATED`: `min_relevance` requires a model with calibrated scores.
     - `IMAGE_CHANGED`: another client has written the image since it was read. See `CollectionWrites.upsert_if`.
     - `CONDITION_NOT_MET`: the image does not match the `condition` of an update.
-    - `IMAGE_HAS_CONTENT`: an embedding would overwrite an image that was stored from a file, and delete its thumbnail.
+    - `IMAGE_HAS_CONTENT`: an embeddings-only upsert would overwrite an image that was uploaded as a file. Pass
+      `drop_content=True` to allow this.
     - `COLLECTION_IN_USE`: the collection has an alias, and cannot be deleted.
     - `FIELD_IN_USE`: a projection or subscription depends on the field, or it is the default and no other field is
       ready.
@@ -258,7 +260,7 @@ class ServerStartError(OmmaError):
     """`omma.local` could not start the server: `SERVER_NOT_STARTED`."""
 
 
-_CLASSES: dict[str, type[OmmaError]] = {
+_ERROR_CLASS_BY_CODE: dict[str, type[OmmaError]] = {
     "INVALID_ARGUMENT": InvalidArgumentError,
     "OUT_OF_RANGE": InvalidArgumentError,
     "NOT_FOUND": NotFoundError,
@@ -278,7 +280,7 @@ def invalid_argument(message: str, *, reason: str | None = None, advice: str | N
     return InvalidArgumentError(message, code="INVALID_ARGUMENT", reason=reason, advice=advice)
 
 
-def missing_file(path: object, advice: str | None = None) -> InvalidArgumentError:
+def file_not_found_error(path: object, advice: str | None = None) -> InvalidArgumentError:
     """Creates the error for a missing path. It includes the working directory, which is often unexpected in notebooks."""
     location = "" if Path(str(path)).is_absolute() else f" in the folder {Path.cwd()}"
     return invalid_argument(f"{str(path)!r} does not exist{location}", reason=FILE_NOT_FOUND, advice=advice)
@@ -316,7 +318,7 @@ def from_rpc_error(error: grpc.RpcError, target: str) -> OmmaError:
         # gRPC rejected the message with a status code that would otherwise be retried.
         return invalid_argument(message, reason="MESSAGE_TOO_LARGE")
     if code != "UNAVAILABLE":
-        return _CLASSES.get(code, OmmaError)(message, code=code, reason=reason)
+        return _ERROR_CLASS_BY_CODE.get(code, OmmaError)(message, code=code, reason=reason)
 
     advice = next(advice for part, advice in _CONNECTION_ADVICE if part in message)
     # gRPC puts the cause at the end of a long message.
@@ -336,7 +338,8 @@ def _from_details(code: str, status: pb.Status) -> OmmaError:
     retry_after = None
 
     for detail in status.details:
-        # These are types of google.rpc. `generate` explains why their package has another name here.
+        # Match only the type's name. These are google.rpc types, but the `generate` script puts them in a private
+        # package.
         match detail.type_url.rsplit(".", 1)[-1]:
             case "ErrorInfo":
                 info.ParseFromString(detail.value)
@@ -346,7 +349,7 @@ def _from_details(code: str, status: pb.Status) -> OmmaError:
                 retry.ParseFromString(detail.value)
                 retry_after = retry.retry_delay.seconds + retry.retry_delay.nanos / 1e9
 
-    return _CLASSES.get(code, OmmaError)(
+    return _ERROR_CLASS_BY_CODE.get(code, OmmaError)(
         status.message,
         code=code,
         reason=info.reason if info.domain == _DOMAIN else _transport_reason(code),

@@ -20,7 +20,7 @@ from omma._matrices import Classification, Embeddings
 from omma._proto import api_pb2 as pb
 from omma._relations import Duplicate, DuplicateCount, DuplicateGroup, DuplicateImage, DuplicateKind, Relation
 from omma._reports import Effect, Failure, Report, WriteResult
-from omma._tables import to_frame
+from omma._tables import BASE_COLUMNS, to_frame
 from omma._texts import TextLine, TextMatch
 from omma._values import Value, attributes_from_proto, to_datetime
 from omma.errors import invalid_argument
@@ -72,16 +72,18 @@ __all__ = [
 ]
 
 # The maximum number of images that a notebook displays for one result.
-_MAX_DISPLAYED = 60
+_MAX_DISPLAYED_IMAGES = 60
+
+_MAX_CAPTION_ATTRIBUTES = 4
 
 
 class _Displayable:
     """A record that fetches its thumbnail when a notebook displays it. The loader is not a dataclass field."""
 
-    _thumbnails: ThumbnailLoader | None = None
+    _thumbnail_loader: ThumbnailLoader | None = None
 
     def _with_thumbnail_loader(self, thumbnails: ThumbnailLoader) -> Self:
-        object.__setattr__(self, "_thumbnails", thumbnails)
+        object.__setattr__(self, "_thumbnail_loader", thumbnails)
         return self
 
     def _repr_html_(self: Any) -> str:
@@ -94,7 +96,7 @@ class Hit(_Displayable):
 
     id: str
     score: float
-    """Cosine similarity to the query, from -1 to 1. What is a good score depends on the model and the kind of query."""
+    """Cosine similarity to the query, from -1 to 1. Typical values depend on the model and the kind of query."""
     attributes: dict[str, Value]
     relevance: float | None = None
     """The score on a scale that is the same for all models and queries, from 0 to 1: images that match have 0.5 or
@@ -127,7 +129,7 @@ class Hit(_Displayable):
         cells["matched"] = "; ".join(map(str, self.matches)) or None
         scores = {f"score_{name}": score for name, score in sorted(self.scores.items())}
         return {
-            "": cells | position | scores,
+            BASE_COLUMNS: cells | position | scores,
             "attribute": self.attributes,
             "field": self.fields,
             "file": self.file_attributes,
@@ -197,7 +199,7 @@ class Image(_Displayable):
 
         cells: dict[str, Any] = {"id": self.id, "thumbnail": self.thumbnail}
         cells |= {f"embedding_{name}": np.asarray(values) for name, values in self.embeddings.items()}
-        return {"": cells, "attribute": self.attributes, "field": self.fields, "file": self.file_attributes}
+        return {BASE_COLUMNS: cells, "attribute": self.attributes, "field": self.fields, "file": self.file_attributes}
 
     @staticmethod
     def _from_proto(image: pb.Image) -> Image:
@@ -259,6 +261,7 @@ class Gallery(list[_Record]):
         """
         table = to_frame((record._row() for record in self), ["id", "score"] if isinstance(self, Hits) else ["id"])
         if any(_format_box(record) for record in self):
+            # Replace missing values with False.
             table["verified"] = table["verified"].eq(True)
         embedding_fields = {name for record in self if isinstance(record, Image) for name in record.embeddings}
         is_single = len(embedding_fields) == 1 and "embedding" not in table
@@ -266,20 +269,26 @@ class Gallery(list[_Record]):
 
     def __repr__(self) -> str:
         """One line for each image, for terminals. Notebooks display thumbnails instead."""
-        lines = [_format_line(record) for record in self[:_MAX_DISPLAYED]] or ["no images"]
-        return "\n".join(lines + ([f"… and {len(self) - _MAX_DISPLAYED:,} more"] if len(self) > _MAX_DISPLAYED else []))
+        lines = [_format_line(record) for record in self[:_MAX_DISPLAYED_IMAGES]] or ["no images"]
+        return "\n".join(
+            lines + ([f"… and {len(self) - _MAX_DISPLAYED_IMAGES:,} more"] if len(self) > _MAX_DISPLAYED_IMAGES else [])
+        )
 
     def _repr_html_(self) -> str:
-        displayed = self[:_MAX_DISPLAYED]
+        displayed = self[:_MAX_DISPLAYED_IMAGES]
         # The records may come from several collections.
-        missing = [(record._thumbnails, record.id) for record in displayed if record._thumbnails and not record.thumbnail]
+        ids_by_loader: dict[ThumbnailLoader, list[str]] = {}
+        for record in displayed:
+            if record._thumbnail_loader and not record.thumbnail:
+                ids_by_loader.setdefault(record._thumbnail_loader, []).append(record.id)
         fetched: dict[ThumbnailLoader | None, Mapping[str, bytes]] = {
-            source: source.fetch([id for loader, id in missing if loader is source]) for source in dict(missing)
+            loader: loader.fetch(ids) for loader, ids in ids_by_loader.items()
         }
-        rest = f"<p>… and {len(self) - _MAX_DISPLAYED:,} more</p>" if len(self) > _MAX_DISPLAYED else ""
+
+        rest = f"<p>… and {len(self) - _MAX_DISPLAYED_IMAGES:,} more</p>" if len(self) > _MAX_DISPLAYED_IMAGES else ""
         cards = (
             "".join(
-                _render_card(record, record.thumbnail or fetched.get(record._thumbnails, {}).get(record.id))
+                _render_card(record, record.thumbnail or fetched.get(record._thumbnail_loader, {}).get(record.id))
                 for record in displayed
             )
             or "<p>No images.</p>"
@@ -326,7 +335,7 @@ def _format_line(record: Hit | Image) -> str:
 def _render_card(record: Hit | Image, thumbnail: bytes | None) -> str:
     title = html.escape(record.id)
     box = record.box if isinstance(record, Hit) else None
-    # An outline needs an element that is just as large as the image.
+    # The box is positioned in percent, so the element must have exactly the image's size.
     style = "display:block;max-height:140px;max-width:260px" if box else "height:140px;max-width:260px;object-fit:contain"
     source = base64.b64encode(thumbnail or b"").decode()
     image_html = f'<img alt="{title}" style="{style}" src="data:image/jpeg;base64,{source}">' if thumbnail else ""
@@ -336,7 +345,7 @@ def _render_card(record: Hit | Image, thumbnail: bytes | None) -> str:
         image_html = f'<div style="position:relative;width:fit-content">{image_html}{outline}</div></div>'
 
     details = [f"{record.score:.3f}", *_format_relevance(record), *_format_seed(record)] if isinstance(record, Hit) else []
-    details += [f"{name}: {value}" for name, value in list(record.attributes.items())[:4]]
+    details += [f"{name}: {value}" for name, value in list(record.attributes.items())[:_MAX_CAPTION_ATTRIBUTES]]
     text = html.escape(" · ".join(details))
     return f'<figure style="margin:0;max-width:260px">{image_html}<figcaption><b>{title}</b><br>{text}</figcaption></figure>'
 
@@ -345,7 +354,7 @@ class Images(Gallery[Image]):
     """Stored images."""
 
     next_page: str = ""
-    """For `Collection.page`: pass it to get the next page. Empty after the last one."""
+    """Pass this to `Collection.page` as `after` to get the next page. Empty on the last page."""
 
 
 class Hits(Gallery[Hit]):
@@ -368,7 +377,7 @@ class Hits(Gallery[Hit]):
     missing_counts: Mapping[str, int] = MappingProxyType({})
     """For each searched field that is incomplete, the number of images that have no value and could not be matched."""
     next_page: str = ""
-    """Pass it to `Collection.search` as `after` to get the next hits. Empty after the last ones."""
+    """Pass this to `Collection.search` as `after` to get the next page. Empty on the last page."""
 
     def _notes(self) -> list[str]:
         notes = []
@@ -403,7 +412,9 @@ class BatchHits(list[Hits]):
     """The hits of each query of `Collection.search_many`."""
 
     def to_pandas(self) -> pandas.DataFrame:
-        """Returns a row for each hit: its `query` from 0, its `rank` from 1, and all of `Gallery.to_pandas`."""
+        """Returns a row for each hit, with the zero-based `query` index, the one-based `rank`, and the columns of
+        `Gallery.to_pandas`.
+        """
         rows = ((query, rank, hit._row()) for query, hits in enumerate(self) for rank, hit in enumerate(hits, 1))
-        numbered = (row | {"": {"query": query, "rank": rank, **row[""]}} for query, rank, row in rows)
+        numbered = (row | {BASE_COLUMNS: {"query": query, "rank": rank, **row[BASE_COLUMNS]}} for query, rank, row in rows)
         return to_frame(numbered, ["query", "rank", "id", "score"])

@@ -10,7 +10,7 @@ import omma
 
 
 def content(spec: dict[str, Any]) -> Any:
-    return spec.get("picture") or spec["embedding"]
+    return spec.get("file") or spec["embedding"]
 
 
 def search(images: omma.Collection, command: dict[str, Any]) -> list[str]:
@@ -31,7 +31,7 @@ def execute(db: omma.Client, command: dict[str, Any]) -> dict[str, Any]:
         case {"op": "create"}:
             db.collection(images.name, create=True, dimension=command.get("dimension"), vector_space="scenarios")
             return {}
-        case {"op": "put", "image": image}:
+        case {"op": "upsert", "image": image}:
             parts = (image["id"], content(image), image.get("attributes"))
             return {"effect": images.upsert_if(None, *parts) if command.get("if_absent") else images.upsert(*parts)}
         case {"op": "upload"}:

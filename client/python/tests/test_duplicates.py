@@ -83,7 +83,7 @@ def test_groups_are_found_and_listed(db: omma.Client, album: omma.Collection, mo
     assert (started.kind, started.ended) == ("find_duplicates", None)
 
     job = db.jobs.wait(started)
-    assert (job.state, job.done) == ("done", 1) and f"duplicates in {album.name}: done" in repr(job)
+    assert (job.state, job.done_count) == ("done", 1) and f"duplicates in {album.name}: done" in repr(job)
     assert groups(album)["d"] == (["d"], ["d-again"])
 
 
@@ -113,7 +113,7 @@ def test_search_collapses_and_hides_duplicates(album: omma.Collection, monkeypat
     redundant = ["a-again", "b-small", "c-crop"]
     assert len(all_ids) == 7 and sorted(id[0] for id in search_ids(album, collapse_duplicates=True)) == [*"abcd"]
 
-    monkeypatch.setattr(_duplicates, "_MAX_DECIDED_IDS", 2)
+    monkeypatch.setattr(_duplicates, "_MAX_IDS_PER_DECISION", 2)
     album.duplicates.hide("a-again", redundant)
     assert (search_ids(album), search_ids(album, include_hidden=True), album.count()) == ({*"abcd"}, all_ids, 7)
     assert [len(hits) for hits in album.search_many([{"image_id": "d"}, {"image_id": "d", "include_hidden": True}])] == [
@@ -163,12 +163,12 @@ def test_copies_in_another_collection(db: omma.Client, photos: omma.Collection, 
     leaks = photos.duplicates.compare(training)
     expected = [("a", [("0", "same_image")]), ("c", [("2", "part_of")])]
     assert [(id, [(copy.id, copy.kind) for copy in copies]) for id, copies in leaks] == expected
-    assert (leaks.checked, leaks.skipped) == (3, 0)
+    assert (leaks.checked_count, leaks.incomplete_count) == (3, 0)
 
     photos.upsert("bare", photos.get("b", embeddings=True).embedding)
     with pytest.warns(UserWarning, match="1 of 4 images could not be compared fully"):
         assert [id for id, _ in leaks] == ["a", "c"]
-    assert (leaks.checked, leaks.skipped) == (4, 1)
+    assert (leaks.checked_count, leaks.incomplete_count) == (4, 1)
     with pytest.raises(errors.NotFoundError):
         list(photos.duplicates.compare("misspelled"))
 

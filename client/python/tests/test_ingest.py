@@ -314,7 +314,7 @@ def test_window_is_bounded_but_accepts_one_large_image() -> None:
     window.push("c", image("large", 20_000))
     assert not window.has_room()
 
-    window.remove(*window.take(9))
+    window.remove(*window.take_for_lookup(9))
     assert window.is_empty() and window.has_room()
     window.push("c", image("a"))
     assert window.has_room()
@@ -327,10 +327,10 @@ def test_images_with_the_same_id_wait_for_each_other() -> None:
     window = Window()
     for id in ("a", "a", "b"):
         window.push("c", image(id))
-    (first,) = window.take(9)
-    assert not window.can_take()
+    (first,) = window.take_for_lookup(9)
+    assert not window.has_pending_lookup()
     window.remove(first)
-    assert [entry.request.image.id for entry in window.take(9)] == ["a", "b"]
+    assert [entry.request.image.id for entry in window.take_for_lookup(9)] == ["a", "b"]
 
 
 def test_last_write_to_an_id_wins(photos: omma.Collection) -> None:

@@ -16,46 +16,49 @@ from tests.drawing import draw, jpeg
 
 REPOSITORY = Path(__file__).resolve().parents[3]
 TINY_MODELS = REPOSITORY / "shard/encoder/models/fixtures/publishers"
-BUILT_IN, COMPACT = _model_files.BUILT_IN
+BUILT_IN_MODELS, COMPACT = _model_files.BUILT_IN_MODELS
 
 
 def test_model_upload_backfill_selection_and_drop(
     db: omma.Client, photos: omma.Collection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # Use small chunks, so that uploading the weights takes several requests.
-    monkeypatch.setattr(_model_files, "PART_BYTES", 30_000)
+    monkeypatch.setattr(_model_files, "CHUNK_BYTES", 30_000)
     photos.ingest((number, draw(number)) for number in range(6))
     job = photos.add_model(TINY_MODELS / "dinov2")
-    assert (job.state, job.kind, job.field, job.done, job.progress) == ("done", "backfill", "dinov2", 6, 1)
+    assert (job.state, job.kind, job.field, job.done_count, job.progress) == ("done", "backfill", "dinov2", 6, 1)
     assert db.jobs.list(photos.name) == [db.jobs.get(job.id)] and "dinov2" in db.status().nodes[0].models
 
     info = photos.info()
     assert [(field.name, field.ready, field.images) for field in info.fields.values()] == [
-        (BUILT_IN, True, 6),
+        (BUILT_IN_MODELS, True, 6),
         ("dinov2", True, 6),
     ]
     assert (info.default_field, photos.search(image_id="0").fields) == ("dinov2", ("dinov2",))
-    assert photos.search(text="a zebra").fields == (BUILT_IN,), "text queries use a model with a text encoder"
+    assert photos.search(text="a zebra").fields == (BUILT_IN_MODELS,), "text queries use a model with a text encoder"
 
     def scores(model: omma.Fields) -> dict[str, float]:
         return {hit.id: hit.score for hit in photos.search(image_id="0", fields=model)}
 
-    old = scores(BUILT_IN)
+    old = scores(BUILT_IN_MODELS)
     new = scores("dinov2")
     assert old != pytest.approx(new, abs=0.02)
-    assert scores({BUILT_IN: 100, "dinov2": 0.001}) == pytest.approx(old, abs=0.01)
-    assert photos.search_many([{"image_id": "0"}], fields=[BUILT_IN, "dinov2"])[0].fields == (BUILT_IN, "dinov2")
-    assert {*photos.get("0", embeddings=True).embeddings} == {BUILT_IN, "dinov2"}
+    assert scores({BUILT_IN_MODELS: 100, "dinov2": 0.001}) == pytest.approx(old, abs=0.01)
+    assert photos.search_many([{"image_id": "0"}], fields=[BUILT_IN_MODELS, "dinov2"])[0].fields == (
+        BUILT_IN_MODELS,
+        "dinov2",
+    )
+    assert {*photos.get("0", embeddings=True).embeddings} == {BUILT_IN_MODELS, "dinov2"}
     with pytest.raises(errors.PreconditionError, match="JOB_ENDED"):
         db.jobs.pause(job)
 
     # Another collection needs only the name.
-    other = db.collection("begins-with-two", create=True, models=["dinov2", BUILT_IN])
-    assert ([*other.info().fields], other.info().default_field) == (["dinov2", BUILT_IN], "dinov2")
-    assert photos.update(default_field=BUILT_IN).default_field == BUILT_IN
-    assert photos.drop_field(BUILT_IN).default_field == "dinov2"
+    other = db.collection("begins-with-two", create=True, models=["dinov2", BUILT_IN_MODELS])
+    assert ([*other.info().fields], other.info().default_field) == (["dinov2", BUILT_IN_MODELS], "dinov2")
+    assert photos.update(default_field=BUILT_IN_MODELS).default_field == BUILT_IN_MODELS
+    assert photos.drop_field(BUILT_IN_MODELS).default_field == "dinov2"
     with pytest.raises(errors.NotFoundError, match="FIELD_NOT_FOUND"):
-        photos.search(image_id="0", fields=BUILT_IN)
+        photos.search(image_id="0", fields=BUILT_IN_MODELS)
     with pytest.raises(errors.PreconditionError, match="FIELD_IN_USE"):
         photos.drop_field("dinov2")
 
@@ -68,7 +71,7 @@ def test_ingest_sends_the_images_that_a_new_model_needs(db: omma.Client, tmp_pat
     photos.ingest(tmp_path)
     with pytest.warns(UserWarning, match="has no value for 3 images, which have no usable thumbnail"):
         job = photos.add_model(COMPACT)
-    assert (job.state, job.skipped, photos.get("0.jpg").needs_content) == ("waiting", 3, True)
+    assert (job.state, job.skipped_count, photos.get("0.jpg").needs_content) == ("waiting", 3, True)
     assert list(db.jobs.skipped(job)) == [(f"{number}.jpg", "no_thumbnail") for number in range(3)]
     assert photos.search(draw(0), fields=COMPACT).missing_counts == {COMPACT: 3}
     assert db.jobs.pause(job).state == "paused"
@@ -156,10 +159,10 @@ def test_damaged_model_file_is_rejected(tmp_path: Path, digest: str, in_hub_cach
         (tmp_path / "omma-model.json").write_text(json.dumps({"files": {weights.name: digest}}))
 
     weights.write_bytes(b"hello\n")
-    assert len(_model_files.describe(tmp_path)) == 1
+    assert len(_model_files.list_model_files(tmp_path)) == 1
     weights.write_bytes(b"hallo\n")
     with pytest.raises(errors.InvalidArgumentError, match=r"model\.safetensors is missing or damaged"):
-        _model_files.describe(tmp_path)
+        _model_files.list_model_files(tmp_path)
 
 
 def test_only_model_files_are_uploaded(tmp_path: Path) -> None:
@@ -173,13 +176,13 @@ def test_only_model_files_are_uploaded(tmp_path: Path) -> None:
         (snapshot / name).symlink_to(blobs / name)
     for stray in ("notes.json", "old.safetensors", ".token"):
         (snapshot / stray).touch()
-    assert [file.path for file in _model_files.describe(snapshot)] == names
+    assert [file.path for file in _model_files.list_model_files(snapshot)] == names
     assert _model_files.name_in_cluster(snapshot) == "tiny-clip"
 
 
 def test_model_names_match_the_cli() -> None:
     source = (REPOSITORY / "common/src/models.rs").read_text()
-    assert dict(re.findall(r'name: "(.+)",\s+repository: "(.+)"', source)) == _model_files.RECOMMENDED
+    assert dict(re.findall(r'name: "(.+)",\s+repository: "(.+)"', source)) == _model_files.RECOMMENDED_MODELS
     layout_source = (REPOSITORY / "shard/encoder/src/model/layout.rs").read_text().split("#[cfg(test)]")[0]
     names = re.findall(r'"(?:[\w/]+/)?(\w+\.(?:onnx|json))"', layout_source)
     assert len(names) > 20 and [name for name in names if not _model_files._MODEL_FILE_PATTERN.fullmatch(name)] == []

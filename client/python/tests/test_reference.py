@@ -28,7 +28,7 @@ def test_each_class_of_errors_lists_its_reasons() -> None:
     assert len(reasons) > 40
 
     for reason, code in reasons:
-        error = errors._CLASSES.get(re.sub(r"(?<=[a-z])(?=[A-Z])", "_", code).upper(), errors.OmmaError)
+        error = errors._ERROR_CLASS_BY_CODE.get(re.sub(r"(?<=[a-z])(?=[A-Z])", "_", code).upper(), errors.OmmaError)
         assert (reason in documented_reasons(error)) == (reason not in ADMIN_REASONS), (reason, error)
 
     sources = "".join(path.read_text() for path in (HERE / "omma").glob("**/*.py"))

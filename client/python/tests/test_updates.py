@@ -63,7 +63,7 @@ def test_writes_report_dropped_fields(photos: omma.Collection) -> None:
 
     photos.add_field("mine", 2)
     photos.upsert("b", draw(2), embeddings={"mine": [1, 0]})
-    with pytest.warns(UserWarning, match="'b' has lost its values of mine"):
+    with pytest.warns(UserWarning, match="upserting 'b' dropped these fields: mine"):
         photos.upsert("b", draw(3))
     assert photos.upsert("b", matrix[0], drop_content=True) == "updated"
 

@@ -1,8 +1,19 @@
 import { Collection } from "./collection.js";
 import { clientError } from "./error.js";
 import { toJson } from "./json.js";
-import { type Api, type CallOptions, type ClientOptions, data, pages, sleep, Transport, type WriteOptions } from "./transport.js";
+import {
+  type Api,
+  type CallOptions,
+  type ClientOptions,
+  paginate,
+  responseBody,
+  sleep,
+  Transport,
+  type WriteOptions,
+} from "./transport.js";
 import type { Body, Job, Schemas } from "./types.js";
+
+const JOB_POLL_INTERVAL_MS = 500;
 
 /** A client for an Omma cluster. It does not need to be closed. Methods throw an `OmmaError` if retries fail. */
 export class Omma {
@@ -43,21 +54,22 @@ export class Omma {
   /** Yields all collections that the API key has access to. */
   async *collections(options?: CallOptions): AsyncGenerator<Schemas["Collection"]> {
     const fetch = this.#transport.fetcher(options);
-    const fetchPage = (page_token: string) => data(this.api.GET("/v1/collections", { params: { query: { page_token } }, fetch }));
-    for await (const page of pages(fetchPage)) yield* page.collections;
+    const fetchPage = (page_token: string) =>
+      responseBody(this.api.GET("/v1/collections", { params: { query: { page_token } }, fetch }));
+    for await (const page of paginate(fetchPage)) yield* page.collections;
   }
 
   /** Waits until a job is done, or `signal` is aborted. Throws `JOB_STOPPED` if it fails or is cancelled. */
   async waitForJob(job_id: number, options?: CallOptions): Promise<Job> {
     const fetch = this.#transport.fetcher(options);
     for (;;) {
-      const job = await data(this.api.GET("/v1/jobs/{job_id}", { params: { path: { job_id } }, fetch }));
+      const job = await responseBody(this.api.GET("/v1/jobs/{job_id}", { params: { path: { job_id } }, fetch }));
       if (job.state === "done") return job;
       if (job.state === "failed" || job.state === "cancelled") {
         const outcome = job.state === "failed" ? `has failed: ${job.last_error}` : "was cancelled";
         throw clientError("FAILED_PRECONDITION", "JOB_STOPPED", `job ${job_id} ${outcome}`);
       }
-      await sleep(500, options?.signal);
+      await sleep(JOB_POLL_INTERVAL_MS, options?.signal);
     }
   }
 }

@@ -1,11 +1,20 @@
 import { clientError, unwrapSingle } from "./error.js";
 import { batches, upsertBatch } from "./ingest.js";
 import { toJson } from "./json.js";
-import { type Api, type CallOptions, data, pages, type ReadOptions, type Transport, type WriteOptions } from "./transport.js";
+import {
+  type Api,
+  type CallOptions,
+  paginate,
+  type ReadOptions,
+  responseBody,
+  type Transport,
+  type WriteOptions,
+} from "./transport.js";
 import type { AttributeUpdate, Body, EventQuery, Hit, Image, Job, NewImage, Query, Schemas, WriteResult } from "./types.js";
 
 const PATH = "/v1/collections/{collection}";
 const SUBSCRIPTION_PATH = `${PATH}/subscriptions/{subscription}` as const;
+const LONG_POLL_SECONDS = 10;
 
 type IncludeOptions = Omit<Body<"BatchGetImages">, "ids">;
 
@@ -32,7 +41,7 @@ export class Collection {
 
   /** Returns the collection's settings, fields and sizes. */
   info(options?: CallOptions): Promise<Schemas["Collection"]> {
-    return data(this.#api.GET(PATH, this.#requestInit(options)));
+    return responseBody(this.#api.GET(PATH, this.#requestInit(options)));
   }
 
   /** Stores an image, or replaces the one with its ID. The next search can find it. */
@@ -42,8 +51,8 @@ export class Collection {
 
   /** Upserts 1 to 256 images. Returns one result per image, in order, with either an `effect` or an `error`. */
   async upsertMany(images: readonly NewImage[], options?: WriteOptions): Promise<WriteResult[]> {
-    return (await data(this.#api.POST(`${PATH}/images`, { ...this.#requestInit(options), body: await toJson({ images }) })))
-      .results;
+    const call = this.#api.POST(`${PATH}/images`, { ...this.#requestInit(options), body: await toJson({ images }) });
+    return (await responseBody(call)).results;
   }
 
   /**
@@ -76,26 +85,26 @@ export class Collection {
 
   /** Applies 1 to 1000 updates. Returns one result per update, in order, with either an `effect` or an `error`. */
   async updateMany(updates: readonly AttributeUpdate[], options?: WriteOptions): Promise<WriteResult[]> {
-    return (await data(this.#api.POST(`${PATH}/update`, { ...this.#requestInit(options), body: await toJson({ updates }) })))
-      .results;
+    const call = this.#api.POST(`${PATH}/update`, { ...this.#requestInit(options), body: await toJson({ updates }) });
+    return (await responseBody(call)).results;
   }
 
   /** Starts a job that updates the images that match a filter: see `Omma.waitForJob`. */
   async updateMatching(request: Body<"UpdateMatchingImages">, options?: WriteOptions): Promise<Job> {
-    return (await data(this.#api.POST(`${PATH}/update-matching`, { ...this.#requestInit(options), body: await toJson(request) })))
-      .job as Job;
+    const call = this.#api.POST(`${PATH}/update-matching`, { ...this.#requestInit(options), body: await toJson(request) });
+    return (await responseBody(call)).job as Job;
   }
 
   /** Deletes 1 to 1000 images, and returns how many of them existed. */
   async delete(ids: readonly string[], options?: WriteOptions): Promise<number> {
-    return (await data(this.#api.POST(`${PATH}/delete`, { ...this.#requestInit(options), body: await toJson({ ids }) })))
-      .deleted_count;
+    const call = this.#api.POST(`${PATH}/delete`, { ...this.#requestInit(options), body: await toJson({ ids }) });
+    return (await responseBody(call)).deleted_count;
   }
 
   /** Starts a job that deletes the images that match a filter: see `Omma.waitForJob`. */
   async deleteMatching(request: Body<"DeleteMatchingImages">, options?: WriteOptions): Promise<Job> {
-    return (await data(this.#api.POST(`${PATH}/delete-matching`, { ...this.#requestInit(options), body: await toJson(request) })))
-      .job as Job;
+    const call = this.#api.POST(`${PATH}/delete-matching`, { ...this.#requestInit(options), body: await toJson(request) });
+    return (await responseBody(call)).job as Job;
   }
 
   /** Returns the image with this ID, if there is one. */
@@ -106,7 +115,7 @@ export class Collection {
   /** Returns up to 1000 images in the order of `ids`, omitting those that do not exist. */
   async getMany(ids: readonly string[], include?: IncludeOptions, options?: ReadOptions): Promise<Image[]> {
     if (ids.length === 0) return [];
-    const response = await data(
+    const response = await responseBody(
       this.#api.POST(`${PATH}/get`, { ...this.#readInit(options), body: await toJson({ ...include, ids }) }),
     );
     return [...response.images, ...(await this.getMany(response.remaining_ids ?? [], include, options))];
@@ -115,13 +124,15 @@ export class Collection {
   /** Yields all images that match an optional filter, ordered by ID by default. */
   async *list(request: Body<"ListImagesByBody"> = {}, options?: ReadOptions): AsyncGenerator<Image> {
     const fetchPage = async (page_token: string) =>
-      data(this.#api.POST(`${PATH}/list`, { ...this.#readInit(options), body: await toJson({ ...request, page_token }) }));
-    for await (const page of pages(fetchPage, request.page_token)) yield* page.images;
+      responseBody(
+        this.#api.POST(`${PATH}/list`, { ...this.#readInit(options), body: await toJson({ ...request, page_token }) }),
+      );
+    for await (const page of paginate(fetchPage, request.page_token)) yield* page.images;
   }
 
   /** Counts images, in total and for each value of some attributes. */
   async count(request: Body<"CountImagesByBody"> = {}, options?: ReadOptions): Promise<Schemas["CountImagesResponse"]> {
-    return data(this.#api.POST(`${PATH}/count`, { ...this.#readInit(options), body: await toJson(request) }));
+    return responseBody(this.#api.POST(`${PATH}/count`, { ...this.#readInit(options), body: await toJson(request) }));
   }
 
   /**
@@ -129,23 +140,25 @@ export class Collection {
    * page, repeat the query with `next_page_token` as `page_token`. The token is empty on the last page.
    */
   async search(query: Query, options?: ReadOptions): Promise<Schemas["SearchResponse"]> {
-    return data(this.#api.POST(`${PATH}/search`, { ...this.#readInit(options), body: await toJson<Schemas["Query"]>(query) }));
+    return responseBody(
+      this.#api.POST(`${PATH}/search`, { ...this.#readInit(options), body: await toJson<Schemas["Query"]>(query) }),
+    );
   }
 
   /** Yields all hits, and fetches pages as needed. Throws `INVALID_ARGUMENT` after 10,000 hits. */
   async *hits(query: Query, options?: ReadOptions): AsyncGenerator<Hit> {
-    for await (const page of pages((page_token) => this.search({ ...query, page_token }, options), query.page_token))
+    for await (const page of paginate((page_token) => this.search({ ...query, page_token }, options), query.page_token))
       yield* page.hits;
   }
 
   /** Returns a page of recommendations, given a user's liked and disliked images. */
   async recommend(request: Body<"Recommend">, options?: ReadOptions): Promise<Schemas["RecommendResponse"]> {
-    return data(this.#api.POST(`${PATH}/recommend`, { ...this.#readInit(options), body: await toJson(request) }));
+    return responseBody(this.#api.POST(`${PATH}/recommend`, { ...this.#readInit(options), body: await toJson(request) }));
   }
 
   /** Embeds 1 to 64 images or texts without storing them. Each input succeeds or fails independently. */
   async embed(request: Body<"Embed">, options?: CallOptions): Promise<Schemas["EmbedResponse"]> {
-    return data(this.#api.POST(`${PATH}/embed`, { ...this.#requestInit(options), body: await toJson(request) }));
+    return responseBody(this.#api.POST(`${PATH}/embed`, { ...this.#requestInit(options), body: await toJson(request) }));
   }
 
   /**
@@ -158,7 +171,7 @@ export class Collection {
     options?: WriteOptions,
   ): Promise<Schemas["Subscription"]> {
     const params = { path: { collection: this.name, subscription } };
-    return data(this.#api.PUT(SUBSCRIPTION_PATH, { ...this.#requestInit(options), params, body: await toJson(query) }));
+    return responseBody(this.#api.PUT(SUBSCRIPTION_PATH, { ...this.#requestInit(options), params, body: await toJson(query) }));
   }
 
   /** Deletes a subscription and its events. */
@@ -184,8 +197,9 @@ export class Collection {
     let query = { ...from, wait: 0 };
     for (;;) {
       // Allow for a full long poll both before and after an outage.
-      const timeout = (options.timeout ?? this.#transport.timeout) + 2000 * query.wait;
-      const page = await data(
+      const longPollMs = 1000 * query.wait;
+      const timeout = (options.timeout ?? this.#transport.timeout) + 2 * longPollMs;
+      const page = await responseBody(
         this.#api.GET(`${SUBSCRIPTION_PATH}/events`, { ...this.#requestInit({ ...options, timeout }), params: { path, query } }),
       );
       if (page.missed) {
@@ -194,7 +208,7 @@ export class Collection {
         options.onMissed();
       }
       yield* page.events;
-      query = { ...from, cursor: page.cursor, wait: 10 };
+      query = { ...from, cursor: page.cursor, wait: LONG_POLL_SECONDS };
     }
   }
 }

@@ -9,7 +9,7 @@ import type { AttributeValue, Filter } from "./types.js";
 export function where(parts: TemplateStringsArray, ...values: (AttributeValue | readonly (number | Date)[])[]): Filter {
   if (values.some((value) => value === undefined || value === null))
     throw invalidArgument(`a value is missing in ${parts.join("…")}`);
-  // The space ends the parameter's name.
+  // Insert the placeholders $p1, $p2 and so on. Add a space if the following text would become part of the name.
   const text = parts.reduce((text, part, i) => `${text}$p${i}${/^\w/.test(part) ? " " : ""}${part}`);
   return { text, parameters: Object.fromEntries(values.map((value, i) => [`p${i + 1}`, value])) };
 }

@@ -37,7 +37,7 @@ export async function upsertBatch(images: NewImage[], upsert: Upsert): Promise<W
     if (!(error instanceof OmmaError && (error.code === "INVALID_ARGUMENT" || error.reason === "MESSAGE_TOO_LARGE"))) throw error;
     // One malformed image makes the server reject the whole batch. Bisect the batch to isolate it.
     if (images.length === 1) return images.map(({ id }) => ({ id, error: error.toJSON() }));
-    const half = images.length >> 1;
+    const half = Math.floor(images.length / 2);
     return [...(await upsertBatch(images.slice(0, half), upsert)), ...(await upsertBatch(images.slice(half), upsert))];
   }
 

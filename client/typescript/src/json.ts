@@ -1,6 +1,8 @@
 import { invalidArgument } from "./error.js";
 import type { Input } from "./types.js";
 
+const BASE64_CHUNK_BYTES = 8192;
+
 /**
  * Converts a request to the JSON format of the REST API. Rejects values that would be serialized as `null` or `{}`.
  */
@@ -29,6 +31,7 @@ async function convert(value: unknown, name: string): Promise<unknown> {
     throw invalidArgument(`${name} is a ${value.constructor.name}: use a plain object, an array or bytes`);
   }
 
+  // `set` and `attributes` hold user-defined attributes, in which `if_match` is an ordinary name.
   const undefinedEntry = name === "set" && Object.entries(value).find(([, item]) => item === undefined);
   if (undefinedEntry) throw invalidArgument(`set.${undefinedEntry[0]} is undefined: leave it out, or name it in remove`);
   if (name !== "set" && name !== "attributes" && "if_match" in value && !value.if_match) {
@@ -41,7 +44,7 @@ function base64(bytes: Uint8Array): string {
   if (globalThis.Buffer) return globalThis.Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
   let text = "";
   // Convert in chunks, because the number of function arguments is limited.
-  for (let offset = 0; offset < bytes.length; offset += 8192)
-    text += String.fromCharCode(...bytes.subarray(offset, offset + 8192));
+  for (let offset = 0; offset < bytes.length; offset += BASE64_CHUNK_BYTES)
+    text += String.fromCharCode(...bytes.subarray(offset, offset + BASE64_CHUNK_BYTES));
   return btoa(text);
 }

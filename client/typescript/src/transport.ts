@@ -34,12 +34,14 @@ export type Api = Client<Omit<paths, `${string}/ingest` | `${string}/stream`>>;
 
 /** The maximum number of attempts if no server has ever responded, which suggests a wrong address. */
 const MAX_INITIAL_ATTEMPTS = 5;
-const MAX_TIMEOUT = 86_400_000;
+const MAX_TIMEOUT_MS = 86_400_000;
 /** Matches the batch write routes, which return a separate result for each image. */
 const BATCH_WRITE_PATH = /\/collections\/[^/]+\/(images|update)(\?|$)/;
+const BASE_BACKOFF_MS = 50;
+const MAX_BACKOFF_MS = 2000;
 
 /** An attempt has both a response and an error if some images of a batch should be retried. */
-type Attempt = { response: Response; error?: undefined } | { response?: Response; error: OmmaError; retryAfter?: number };
+type Attempt = { response: Response; error?: undefined } | { response?: Response; error: OmmaError; retryAfterMs?: number };
 
 /** Sends requests with credentials, a deadline and retries. */
 export class Transport {
@@ -69,7 +71,8 @@ export class Transport {
   }
 
   async #send(request: Request, { signal = request.signal, timeout = this.timeout, requestId }: WriteOptions) {
-    if (!(timeout > 0 && timeout <= MAX_TIMEOUT)) throw invalidArgument(`timeout must be from 1 to ${MAX_TIMEOUT} milliseconds`);
+    if (!(timeout > 0 && timeout <= MAX_TIMEOUT_MS))
+      throw invalidArgument(`timeout must be from 1 to ${MAX_TIMEOUT_MS} milliseconds`);
     const { method, url, headers } = request;
     if (method !== "GET" && !headers.has("Idempotency-Key")) headers.set("Idempotency-Key", requestId || newRequestId());
     const body = method === "GET" ? null : await request.blob();
@@ -82,7 +85,9 @@ export class Transport {
 
       signal.throwIfAborted();
       partialResponse = attempt.response ?? partialResponse;
-      const wait = (attempt.retryAfter || 0) + Math.min(50 * 2 ** attempts, 2000) * (0.5 + Math.random() / 2);
+      const backoff = Math.min(BASE_BACKOFF_MS * 2 ** attempts, MAX_BACKOFF_MS);
+      const jitter = 0.5 + Math.random() / 2;
+      const wait = (attempt.retryAfterMs || 0) + backoff * jitter;
       const isPermanent = !isTransient(attempt.error) || (!this.#hasResponded && attempts >= MAX_INITIAL_ATTEMPTS);
       if (isPermanent || performance.now() + wait >= deadline) {
         if (partialResponse) return partialResponse;
@@ -95,12 +100,12 @@ export class Transport {
   async #attempt(url: string, init: RequestInit & { headers: Headers }, deadline: number, signal: AbortSignal): Promise<Attempt> {
     const { apiKey, fetch = globalThis.fetch } = this.#options;
     if (apiKey) init.headers.set("Authorization", `Bearer ${typeof apiKey === "string" ? apiKey : await apiKey()}`);
-    const remaining = Math.max(1, Math.ceil(deadline - performance.now()));
-    init.headers.set("Grpc-Timeout", `${remaining}m`);
+    const remainingMs = Math.max(1, Math.ceil(deadline - performance.now()));
+    init.headers.set("Grpc-Timeout", `${remainingMs}m`);
     signal.throwIfAborted();
 
     const controller = new AbortController();
-    const cancel = onTimeoutOrAbort(remaining, signal, () => controller.abort());
+    const cancel = onTimeoutOrAbort(remainingMs, signal, () => controller.abort());
     try {
       const response = await fetch(url, { ...init, signal: controller.signal });
       this.#hasResponded = true;
@@ -109,7 +114,7 @@ export class Transport {
       if (!response.ok) {
         return {
           error: errorFromResponse(response.status, await body.text()),
-          retryAfter: 1000 * Number(response.headers.get("Retry-After")),
+          retryAfterMs: 1000 * Number(response.headers.get("Retry-After")),
         };
       }
 
@@ -158,12 +163,15 @@ export function sleep(milliseconds: number, signal?: AbortSignal): Promise<void>
 }
 
 /** Returns the body of an `api` response. It is always present, because the transport throws on errors. */
-export async function data<T>(call: Promise<{ data?: T }>): Promise<T> {
+export async function responseBody<T>(call: Promise<{ data?: T }>): Promise<T> {
   return (await call).data as T;
 }
 
 /** Yields pages, and fetches each one on demand. */
-export async function* pages<T extends { next_page_token: string }>(fetchPage: (token: string) => Promise<T>, firstToken = "") {
+export async function* paginate<T extends { next_page_token: string }>(
+  fetchPage: (token: string) => Promise<T>,
+  firstToken = "",
+) {
   let token = firstToken;
   do {
     const page = await fetchPage(token);

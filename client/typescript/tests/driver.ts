@@ -8,17 +8,17 @@ import { take } from "./server.js";
 const omma = new Omma(`https://${process.env.OMMA_ADDRESS}`, { apiKey: process.env.OMMA_API_KEY, timeout: 120_000 });
 
 /** Converts an image in a command to the format of the REST API. */
-function toNewImage({ picture: content, ...image }: NewImage & { picture?: Buffer }): NewImage {
+function toNewImage({ file: content, ...image }: NewImage & { file?: Buffer }): NewImage {
   return { ...image, content };
 }
 
 async function execute(line: string): Promise<object> {
-  const { op, collection, ...args } = JSON.parse(line, (key, value) => (key === "picture" ? readFileSync(value) : value));
+  const { op, collection, ...args } = JSON.parse(line, (key, value) => (key === "file" ? readFileSync(value) : value));
   const images = omma.collection(collection);
   switch (op) {
     case "create":
       return omma.createCollection(collection, args.dimension && { vector_space: { id: "scenarios", ...args } });
-    case "put":
+    case "upsert":
       return images.upsert({ ...toNewImage(args.image), if_absent: args.if_absent });
     case "upload": {
       const effects: Record<string, unknown> = {};
@@ -35,7 +35,7 @@ async function execute(line: string): Promise<object> {
     case "delete":
       return { deleted_count: await images.delete(args.ids) };
     case "search": {
-      const { pages, filter: text, parameters, picture: image, ...query } = args;
+      const { pages, filter: text, parameters, file: image, ...query } = args;
       const hits = await take(images.hits({ ...query, image, filter: { text, parameters } }), pages * query.k);
       return { ids: hits.map((hit) => hit.id) };
     }

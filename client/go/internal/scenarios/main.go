@@ -22,7 +22,7 @@ type image struct {
 	ID         string
 	Attributes omma.Attributes
 	Embedding  []float32
-	Path       string `json:"picture"`
+	Path       string `json:"file"`
 }
 
 type command struct {
@@ -72,7 +72,7 @@ func (c command) run(ctx context.Context, collection *omma.Collection) (response
 		}
 		_, err := collection.Create(ctx, settings)
 		return response{}, err
-	case "put":
+	case "upsert":
 		result, err := collection.Upsert(ctx, c.newImage(c.Image))
 		return response{"effect": result.Effect}, err
 	case "get":
@@ -90,7 +90,7 @@ func (c command) run(ctx context.Context, collection *omma.Collection) (response
 			images = append(images, c.newImage(image))
 		}
 		effects := response{}
-		ids, err := collectIDs(collection.Upload(ctx, slices.Values(images)), -1, func(result omma.Result) string {
+		ids, err := collectIDs(collection.Upload(ctx, slices.Values(images)), noLimit, func(result omma.Result) string {
 			effects[result.ID] = result.Effect
 			return result.ID
 		})
@@ -101,7 +101,7 @@ func (c command) run(ctx context.Context, collection *omma.Collection) (response
 		return response{"ids": ids}, err
 	case "list":
 		images := collection.List(ctx, omma.ListOptions{PageSize: c.PageSize})
-		ids, err := collectIDs(images, -1, func(image omma.Image) string { return image.ID })
+		ids, err := collectIDs(images, noLimit, func(image omma.Image) string { return image.ID })
 		return response{"ids": ids}, err
 	case "events":
 		ids, err := collectIDs(collection.Events(ctx, c.Subscription, c.Cursor), c.Count, func(event omma.Event) string {
@@ -113,7 +113,10 @@ func (c command) run(ctx context.Context, collection *omma.Collection) (response
 	return nil, fmt.Errorf("unknown op %q", c.Op)
 }
 
-// take returns the IDs of the first count items, or of all if count is negative.
+// noLimit makes collectIDs read all items.
+const noLimit = -1
+
+// collectIDs returns the IDs of the first count items.
 func collectIDs[T any](items func(func(T, error) bool), count int, id func(T) string) ([]string, error) {
 	ids := []string{}
 	for item, err := range items {

@@ -74,21 +74,23 @@ class CollectionAttributes(CollectionBase):
         Images that fail, for example because they do not exist, are listed in the report. An invalid ID or name, or an
         oversized value, raises InvalidArgumentError.
 
-        - `source`: a DataFrame whose column `id` or whose index has the IDs, and whose other columns are attributes; a
-          Series with such an index and a name; or a dict from IDs to dicts of attributes, or such pairs.
+        - `source`: one of the following:
+          a DataFrame with the IDs in its index or in a column `id`, and a column for each attribute;
+          a Series that is indexed by ID and named after the attribute;
+          a dict from IDs to dicts of attributes; or an iterable of `(id, attributes)` pairs.
         - `remove_missing`: None and NaN remove an attribute. By default they leave it as it is.
         """
         report = Report()
         started = time.monotonic()
         # Resolve an alias once, so that switching it does not redirect later batches.
         collection = CollectionAttributes(self._connection, (self._info()).name)
-        batches = _updates.batches(_updates.read(source, remove_missing, report))
+        batches = _updates.split_into_batches(_updates.read_updates(source, remove_missing, report))
 
         try:
             while batch := next(batches, None):
                 for result in collection._update(batch):
                     if not (error := from_status(result.error)):
-                        report._count(result)
+                        report._record_success(result)
                     elif error.reason in FATAL_REASONS:
                         raise error
                     else:
@@ -113,9 +115,10 @@ class CollectionAttributes(CollectionBase):
 
         Returns the number of updated images. Warns if images were skipped because they would exceed an attribute limit.
 
-        - `all_images`: confirms that there is no filter.
-        - `allow_unknown_attributes`: confirms a filter such as `not exists(seen)` although no image has that attribute,
-          or a negated comparison with values of another type.
+        - `all_images`: must be True to update all images without a filter.
+        - `allow_unknown_attributes`: by default, the server rejects a negated condition if no image has its attribute, or
+          if the value has the wrong type, because a typo would match every image. Set this to allow such a filter, for
+          example `not exists(seen)` before any image has `seen`.
         """
         request = pb.UpdateMatchingImagesRequest(
             collection=self.name,
@@ -130,9 +133,11 @@ class CollectionAttributes(CollectionBase):
             warn_about_filter(response)
 
         job = self._wait_for_job(response.job, "update")
-        if job.skipped:
-            warnings.warn(f"{job.skipped:,} images were not updated: their attributes would exceed a limit", stacklevel=2)
-        return job.done
+        if job.skipped_count:
+            warnings.warn(
+                f"{job.skipped_count:,} images were not updated: their attributes would exceed a limit", stacklevel=2
+            )
+        return job.done_count
 
     def _update(self, updates: list[pb.AttributeUpdate]) -> list[pb.WriteResult]:
         request = pb.UpdateAttributesRequest(collection=self.name, updates=updates, request_id=new_request_id())

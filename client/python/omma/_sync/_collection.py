@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any
 from omma import _filters, _queries
 from omma._facets import Period, to_period
 from omma._filters import Filter
-from omma._images import Array, ImageInput, matrix_rows
+from omma._images import Array, ImageInput, to_embedding_matrix
 from omma._proto import api_pb2 as pb
 from omma._queries import Fields, Order, Query, WeightedTarget
 from omma._settings import new_request_id
-from omma._values import check_ids, check_names, check_number, check_string
+from omma._values import check_ids, check_positive_int, check_string, to_string_list
 from omma._sync._attributes import CollectionAttributes
 from omma._sync._base import MAX_PAGE_SIZE, warn_about_filter
 from omma._sync._batches import fetch_full_page, fetch_images, search_in_batches
@@ -94,7 +94,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
             default_field=default_field,
             keep_gps=keep_gps,
             tenant=tenant,
-            text_attributes=check_names("text_attributes=", text_attributes) if text_attributes else [],
+            text_attributes=to_string_list("text_attributes=", text_attributes) if text_attributes else [],
             clear_text_attributes=text_attributes is not None,
             target_recall=target_recall,
             request_id=new_request_id(),
@@ -157,11 +157,11 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         - `min_relevance`: the lowest relevance to return, from 0 to 1. With 0.5, only images that really match remain.
         - `group_by`: an attribute. At most `group_size` hits are returned for each of its values, such as one per
           product.
-        - `collapse_duplicates`: only the best hit of each group that `duplicates.find` has found. Not together with
-          `group_by`.
+        - `collapse_duplicates`: return only the best hit from each duplicate group that `duplicates.find` has found.
+          Cannot be combined with `group_by`.
         - `diversity`: prefer hits that differ from each other, 0 to 1. With 0.5, diversity and score have equal weight.
         - `include_hidden`: also find images that `duplicates.hide` has hidden.
-        - `without_regions`: compare only whole images, even if the collection has regions.
+        - `without_regions`: compare only whole images, even if `add_regions` has also indexed parts of images.
         - `text_weight`: the weight of keyword matches in hybrid search, 0 to 100. Default: 1. See `Hit.matches`.
         - `parse_dates`: turn a date in `text`, such as `in March 2022`, into a filter on `taken`. See
           `Hits.date_filter`.
@@ -196,9 +196,9 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
 
         # Reading and encoding an image would block the event loop.
         query = _queries.create_query(target | options | thresholds | text_options | grouping | regions)
-        contents = _queries.hit_contents(attributes, thumbnail) | self._read_options()
+        request_options = _queries.hit_include_options(attributes, thumbnail) | self._read_options()
         request = pb.SearchRequest(
-            collection=self.name, query=query, allow_partial=allow_partial, page_token=after, **contents
+            collection=self.name, query=query, allow_partial=allow_partial, page_token=after, **request_options
         )
         response = fetch_full_page(self._connection, request, pb.SearchResponse)
         warn_about_filter(response)
@@ -206,7 +206,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
             self._warn_if_unknown(group_by)
         if response.unknown_words:
             warnings.warn(unknown_words_message(response.unknown_words), stacklevel=2)
-        return Hits._from_proto(response, self._thumbnails)
+        return Hits._from_proto(response, self._thumbnail_loader)
 
     def search_many(
         self,
@@ -230,15 +230,17 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         """
         defaults = {"fields": fields, "k": k, "filter": filter, "min_score": min_score, "min_relevance": min_relevance}
         defaults["without_regions"] = without_regions
-        query_specs: Any = queries if (matrix := matrix_rows(queries)) is None else ({"embedding": row} for row in matrix)
+        query_specs: Any = (
+            queries if (matrix := to_embedding_matrix(queries)) is None else ({"embedding": row} for row in matrix)
+        )
         all_queries = (_queries.create_query(query, defaults) for query in query_specs)
-        contents = _queries.hit_contents(attributes, thumbnail) | self._read_options()
-        request = pb.BatchSearchRequest(collection=self.name, allow_partial=allow_partial, **contents)
+        request_options = _queries.hit_include_options(attributes, thumbnail) | self._read_options()
+        request = pb.BatchSearchRequest(collection=self.name, allow_partial=allow_partial, **request_options)
         results = BatchHits()
         empty_responses = []
 
         for _, response in search_in_batches(self._connection, request, all_queries):
-            results.append(Hits._from_proto(response, self._thumbnails))
+            results.append(Hits._from_proto(response, self._thumbnail_loader))
             if not response.hits:
                 empty_responses.append(response)
 
@@ -252,7 +254,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         fields = {"include_embeddings": embeddings, "include_thumbnail": thumbnail, **self._read_options()}
         request = pb.GetImageRequest(collection=self.name, id=check_string("the ID", id), **fields)
         response = self._connection.call("ImageService/GetImage", request, pb.GetImageResponse)
-        return Image._from_proto(response.image)._with_thumbnail_loader(self._thumbnails)
+        return Image._from_proto(response.image)._with_thumbnail_loader(self._thumbnail_loader)
 
     def get_many(self, ids: Iterable[str], *, embeddings: bool = False, thumbnail: bool = False) -> Images:
         """Returns the images that exist, in the order of `ids`. There is no limit on the number of IDs."""
@@ -267,7 +269,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
                 **self._read_options(),
             )
             images += fetch_images(self._connection, request)
-        return Images(map(Image._from_proto, images), self._thumbnails)
+        return Images(map(Image._from_proto, images), self._thumbnail_loader)
 
     def thumbnail(self, id: str) -> bytes:
         """Returns the thumbnail of an image: a JPEG whose shorter side has at most 512 pixels. Raises NotFoundError if
@@ -339,7 +341,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
             filter=_filters.to_filter(filter),
             id_prefix=prefix,
             order=_queries.image_order(order_by, order),
-            page_size=check_number("size", size, MAX_PAGE_SIZE),
+            page_size=check_positive_int("size", size, MAX_PAGE_SIZE),
             page_token=after,
             include_embeddings=embeddings,
             include_thumbnail=thumbnail,
@@ -354,7 +356,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         ):
             warnings.warn(f"no image has a number or time {request.order.attribute!r} to order by", stacklevel=2)
 
-        images = Images((Image._from_proto(image) for image in response.images), self._thumbnails)
+        images = Images((Image._from_proto(image) for image in response.images), self._thumbnail_loader)
         images.next_page = response.next_page_token
         return images
 
@@ -378,7 +380,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         value first.
 
         - `limit`: the maximum number of values to return, 1 to 1000.
-        - `period`: count each time as the beginning of its `day`, `month` or `year`, in UTC.
+        - `period`: group timestamps by `day`, `month` or `year`, in UTC. Each group's value is the start of its period.
 
         Each string in a list attribute is counted separately.
         """

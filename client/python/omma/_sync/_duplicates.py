@@ -21,7 +21,7 @@ from omma.results import Duplicate, DuplicateCount, DuplicateGroup, DuplicateKin
 if TYPE_CHECKING:
     import pandas
 
-_MAX_DECIDED_IDS = 1000
+_MAX_IDS_PER_DECISION = 1000
 _INCOMPLETE_CAUSES = (
     "both images of a pair need a thumbnail and an embedding in the same vector space; "
     "without thumbnails, only identical files are found"
@@ -33,12 +33,14 @@ _PAGE_SIZE = 0
 class Duplicates:
     """Duplicate detection for a collection, available as `Collection.duplicates`. It never deletes images.
 
-    The vector index finds candidates, which are verified by comparing their thumbnails: see `DuplicateKind`. Without
-    thumbnails, only identical files are found.
+        The vector index finds candidates, which are verified by comparing their thumbnails: see `DuplicateKind`. Without
+        thumbnails, only identical files are found.
 
-    The methods that store decisions accept IDs or lists of IDs. A decision lasts until it is reset or the image file is
-    replaced. These methods raise NotFoundError if an image does not exist. They send batches of 1000 IDs, so earlier
-    batches may have been applied by then.
+    Duplicates form groups. Each group has a representative, with which its other members are compared.
+
+        The methods that store decisions accept IDs or lists of IDs. A decision lasts until it is reset or the image file is
+        replaced. These methods raise NotFoundError if an image does not exist. They send batches of 1000 IDs, and an error
+        does not roll back earlier batches.
     """
 
     def __init__(self, connection: Connection, collection: str) -> None:
@@ -48,8 +50,8 @@ class Duplicates:
     def find(self, *, wait: bool = True, progress: bool | None = None) -> Job:
         """Starts a job that groups duplicates, and returns it.
 
-        The job only checks images that were added or changed since the previous run. It covers every write before this
-        call, so it is queued if another job is running.
+        The job only checks images that were added or changed since the previous run. If another job is running, the new
+        job is queued behind it, so that every write before this call is covered.
 
         - `wait`: whether to wait for the job, as `Jobs.wait` does.
         - `progress`: whether to show progress. Default: in terminals and in notebooks.
@@ -62,7 +64,8 @@ class Duplicates:
     def groups(self, kind: DuplicateKind | None = None) -> Iterator[DuplicateGroup]:
         """Yields the groups that the latest `find` has found, in the order of their IDs, and loads them page by page.
 
-        - `kind`: only groups with an image of this kind. Default: all but those that only have similar shots.
+        - `kind`: return only groups that contain a duplicate of this kind. By default, all groups are returned except
+          groups that consist only of similar shots.
         """
         request = pb.ListDuplicatesRequest(collection=self._collection, kind=kind_to_proto(kind), page_size=_PAGE_SIZE)
         while True:
@@ -74,8 +77,8 @@ class Duplicates:
             request.page_token = response.next_page_token
 
     def to_pandas(self, kind: DuplicateKind | None = None) -> pandas.DataFrame:
-        """Returns `groups` with a row for each image: the ID of its `group`, and the fields of `DuplicateImage`, of its
-        `Relation` and of its file. Requires pandas.
+        """Returns the result of `groups` as a table with a row for each image. The columns are the `group` ID, the
+        fields of `DuplicateImage` and `Relation`, and the file metadata. Requires pandas.
         """
         return groups_to_frame([group for group in self.groups(kind)])
 
@@ -141,7 +144,7 @@ class Duplicates:
 
         The comparison runs while you iterate over the result. It does not require `find`, and stores nothing.
 
-        - `reference`: a `Collection` of the same cluster, or its name. It may have other models.
+        - `reference`: a `Collection` of the same cluster, or its name. It may use different models.
         """
         name = reference.name if isinstance(reference, CollectionBase) else check_string("the other collection", reference)
         return Comparison(self._connection, self._collection, name)
@@ -151,8 +154,8 @@ class Duplicates:
 
     def _decide_each(self, decision: str, ids: Iterable[str | Iterable[str]]) -> None:
         all_ids = [*dict.fromkeys(flatten_ids(ids))]
-        for begin in range(0, len(all_ids), _MAX_DECIDED_IDS):
-            self._decide(**{decision: all_ids[begin : begin + _MAX_DECIDED_IDS]})
+        for begin in range(0, len(all_ids), _MAX_IDS_PER_DECISION):
+            self._decide(**{decision: all_ids[begin : begin + _MAX_IDS_PER_DECISION]})
 
     def _decide(self, **decisions: Any) -> None:
         request = pb.DecideDuplicatesRequest(collection=self._collection, request_id=new_request_id(), **decisions)
@@ -165,9 +168,9 @@ class Comparison:
     similar shots in the other collection, in the order of the IDs. Warns at the end if copies may be missing.
     """
 
-    checked: int = 0
+    checked_count: int = 0
     """The number of images checked so far."""
-    skipped: int = 0
+    incomplete_count: int = 0
     """How many of them could not be compared fully, for example because either collection has no thumbnails."""
 
     def __init__(self, connection: Connection, collection: str, reference: str) -> None:
@@ -176,17 +179,18 @@ class Comparison:
         self._reference = reference
 
     def __repr__(self) -> str:
-        return f"<copies of {self._collection} in {self._reference}: {self.checked:,} checked, {self.skipped:,} skipped>"
+        counts = f"{self.checked_count:,} checked, {self.incomplete_count:,} incomplete"
+        return f"<copies of {self._collection} in {self._reference}: {counts}>"
 
     def __iter__(self) -> Iterator[tuple[str, list[Duplicate]]]:
         request = pb.CompareCollectionsRequest(collection=self._collection, reference=self._reference, page_size=_PAGE_SIZE)
-        self.checked = self.skipped = 0
+        self.checked_count = self.incomplete_count = 0
         while True:
             response = self._connection.call(
                 "DuplicateService/CompareCollections", request, pb.CompareCollectionsResponse
             )
-            self.checked += response.checked_count
-            self.skipped += response.skipped_count
+            self.checked_count += response.checked_count
+            self.incomplete_count += response.skipped_count
 
             for image in response.images:
                 yield image.id, [Duplicate._from_proto(copy) for copy in image.duplicates]
@@ -194,6 +198,6 @@ class Comparison:
                 break
             request.page_token = response.next_page_token
 
-        if self.skipped:
-            counts = f"{self.skipped:,} of {self.checked:,} images could not be compared fully"
+        if self.incomplete_count:
+            counts = f"{self.incomplete_count:,} of {self.checked_count:,} images could not be compared fully"
             warnings.warn(f"{counts}, so copies may be missing: {_INCOMPLETE_CAUSES}", stacklevel=2)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from omma._exploration import Tags, check_settings_match, new_field, to_row
 from omma._filters import Filter
 from omma._proto import api_pb2 as pb
-from omma._tables import to_frame
+from omma._tables import BASE_COLUMNS, to_frame
 from omma._sync._fields import CollectionFields
 from omma.errors import AccessError
 
@@ -27,7 +27,8 @@ class CollectionExploration(CollectionFields):
     later calls only read it, and its values can be used to filter, count and sort.
 
     - `name`: the name of the field. Raises AlreadyExistsError if it exists with different settings.
-    - `input`: the field whose embeddings are used. Default: the one that was used before, or else the default field.
+    - `input`: the embedding field to compute from. Default: the existing field's input, or for a new field, the
+      collection's default field.
     - `filter`: selects the rows to return. The field is always computed for all images.
     - `refresh`: drop the field, and recompute it from the current images.
     - `progress`: whether to show progress. Default: in terminals and in notebooks.
@@ -114,7 +115,7 @@ class CollectionExploration(CollectionFields):
     def quality(self, *, filter: Filter | None = None, progress: bool | None = None) -> pandas.DataFrame:
         """Returns image quality metrics: the columns `id`, `darkness`, `overexposure`, `sharpness` and `emptiness`."""
         for name in _QUALITY_FIELDS:
-            self._ensure_field(new_field(name, name), refresh=False, progress=progress)
+            self._ensure_field(new_field(name, source=name), refresh=False, progress=progress)
         return self._read_table({name: name for name in _QUALITY_FIELDS}, filter)
 
     def _ensure_field(self, field: pb.Field, refresh: bool, progress: bool | None) -> None:
@@ -134,14 +135,15 @@ class CollectionExploration(CollectionFields):
             if refresh:
                 self.drop_field(field.name)
             elif not field.tags.embeddings.data:
-                # Without settings, the server keeps the existing ones and returns the field's job.
+                # Adding the field again without settings keeps its existing settings, and returns its backfill job.
                 field.ClearField("tags")
                 field.ClearField("map")
 
         try:
             self._add_and_backfill(field, wait=True, progress=progress, stacklevel=4)
         except AccessError:
-            # Adding a field requires admin permission, even if it only resumes a backfill.
+            # Waiting for the backfill means adding the field again, which requires admin permission. Without that
+            # permission, use the values that exist so far.
             if refresh or not existing:
                 raise
             missing_count = (info.images or 0) - (existing.images or 0)
@@ -154,7 +156,7 @@ class CollectionExploration(CollectionFields):
             warnings.warn(f"{field.name} has no value for {missing_count:,} images, which lack {input.name}", stacklevel=3)
 
     def _read_table(self, columns: Mapping[str, str], filter: Filter | None) -> pandas.DataFrame:
-        rows = [{"": to_row(image, columns)} for page in self._pages(filter) for image in page.images]
+        rows = [{BASE_COLUMNS: to_row(image, columns)} for page in self._list_pages(filter) for image in page.images]
         return to_frame(rows, ["id", *columns])
 
 

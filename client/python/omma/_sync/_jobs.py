@@ -14,7 +14,7 @@ from omma._sync._connection import Connection
 from omma.errors import DeadlineError, PreconditionError, invalid_argument
 from omma.results import Job
 
-# The maximum number of seconds that a waiting job needs to notice new images.
+# A job in the state `waiting` is idle until new images arrive. It notices them within this many seconds.
 _WAKE_TIMEOUT = 10
 
 
@@ -36,16 +36,16 @@ class Jobs:
 
     def get(self, job: Job | int) -> Job:
         """Returns the current state of a job."""
-        response = self._connection.call("JobService/GetJob", pb.GetJobRequest(job_id=_id(job)), pb.GetJobResponse)
+        response = self._connection.call("JobService/GetJob", pb.GetJobRequest(job_id=_job_id(job)), pb.GetJobResponse)
         self._connection.session.record(response.job.session_token)
         return Job._from_proto(response.job)
 
     def skipped(self, job: Job | int) -> Iterator[tuple[str, str]]:
-        """Yields the IDs of the images that a job has skipped, each with `no_thumbnail`, `needs_content`,
-        `no_embedding` or `unusable`.
+        """Yields `(id, reason)` for each image that a job has skipped. The reason is `no_thumbnail`, `needs_content`
+        (the image file must be uploaded again), `no_embedding` or `unusable`.
         """
         reasons = {number: name.removeprefix("SKIP_REASON_").lower() for name, number in pb.SkipReason.items()}
-        request = pb.ListSkippedImagesRequest(job_id=_id(job), page_size=1000)
+        request = pb.ListSkippedImagesRequest(job_id=_job_id(job), page_size=1000)
         while True:
             page = self._connection.call("JobService/ListSkippedImages", request, pb.ListSkippedImagesResponse)
             for image in page.images:
@@ -63,7 +63,7 @@ class Jobs:
         - `progress`: whether to show progress. Default: in terminals and in notebooks.
         """
         progress_line = ProgressLine(progress)
-        backoff = Backoff(0.05, 1)
+        backoff = Backoff(initial=0.05, maximum=1)
         started = time.monotonic()
         try:
             waiting_since = None
@@ -87,7 +87,7 @@ class Jobs:
             progress_line.clear()
 
     def _is_up_to_date(self, job: Job) -> bool:
-        """Whether a waiting job has noticed the latest writes: only the images that it has skipped lack its field."""
+        """Whether a waiting job has caught up, which means that every image either has the job's field or was skipped."""
         request = pb.GetCollectionRequest(collection=job.collection)
         response = self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
         collection = response.collection
@@ -95,29 +95,29 @@ class Jobs:
 
         for field in collection.fields:
             if field.name == job.field:
-                # A job does not count images that lack the embeddings of its input, not even as skipped.
+                # If the field is derived from another field, the job ignores images that lack that input field.
                 total = counts[field.input] if field.input and field.source != "regions" else collection.image_count
                 missing_count = max(total - field.image_count, 0)
-                return missing_count == job.skipped and (missing_count > 0 or field.state == pb.FIELD_STATE_READY)
+                return missing_count == job.skipped_count and (missing_count > 0 or field.state == pb.FIELD_STATE_READY)
         return True
 
     def pause(self, job: Job | int) -> Job:
         """Pauses a job, within about two seconds. Raises PreconditionError if it has ended."""
-        request = pb.PauseJobRequest(job_id=_id(job), request_id=new_request_id())
+        request = pb.PauseJobRequest(job_id=_job_id(job), request_id=new_request_id())
         return Job._from_proto((self._connection.call("JobService/PauseJob", request, pb.PauseJobResponse)).job)
 
     def resume(self, job: Job | int) -> Job:
         """Resumes a job where it was paused, or where it has failed. Raises PreconditionError if it has ended."""
-        request = pb.ResumeJobRequest(job_id=_id(job), request_id=new_request_id())
+        request = pb.ResumeJobRequest(job_id=_job_id(job), request_id=new_request_id())
         return Job._from_proto((self._connection.call("JobService/ResumeJob", request, pb.ResumeJobResponse)).job)
 
     def cancel(self, job: Job | int) -> Job:
         """Cancels a job. Completed work is kept, and calling `add_model` again continues a cancelled backfill."""
-        request = pb.CancelJobRequest(job_id=_id(job), request_id=new_request_id())
+        request = pb.CancelJobRequest(job_id=_job_id(job), request_id=new_request_id())
         return Job._from_proto((self._connection.call("JobService/CancelJob", request, pb.CancelJobResponse)).job)
 
 
-def _id(job: Job | int) -> int:
+def _job_id(job: Job | int) -> int:
     if isinstance(job, Job):
         return job.id
     if not isinstance(job, int) or not 0 < job < 2**64:

@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING
 
 from omma._filters import Filter
 from omma._images import ImageInput, to_content
-from omma._matrices import stack
+from omma._matrices import stack_embeddings
 from omma._progress import ProgressLine
 from omma._proto import api_pb2 as pb
-from omma._queries import batches
-from omma._values import check_names
+from omma._queries import split_into_batches
+from omma._values import to_string_list
 from omma._sync._base import CollectionBase
 from omma._sync._batches import send_batch
 from omma.errors import from_status, invalid_argument
@@ -34,10 +34,10 @@ class CollectionEmbeddings(CollectionBase):
     """
 
     def embeddings(self, filter: Filter | None = None, *, field: str = "") -> Embeddings:
-        """Returns the IDs and the matrix of the images that match the filter. Warns about images that lack the field."""
+        """Returns the IDs and embeddings of the images that match the filter. Warns about images that lack the field."""
         import numpy as np
 
-        parts = [part for part in self._matrices(filter, self._vector_field(field))]
+        parts = [part for part in self._embedding_pages(filter, self._vector_field(field))]
         return Embeddings([id for part in parts for id in part.ids], np.concatenate([part.matrix for part in parts]))
 
     def embed(
@@ -67,20 +67,22 @@ class CollectionEmbeddings(CollectionBase):
     ) -> Classification:
         """Scores each image that matches the filter for each class, without any labels (zero-shot). Stores nothing.
 
-        - `classes`: class names, or a dict from names to descriptions: `{"outwear": "a jacket or a coat"}`. A class
+        - `classes`: class names, or a dict from names to descriptions: `{"outerwear": "a jacket or a coat"}`. A class
           outside the model's vocabulary is never assigned, and causes a warning. Raises InvalidArgumentError if all
           classes are unknown.
         - `field`: the field to use. Default: the same field as for text search.
         """
         import numpy as np
 
-        descriptions = classes if isinstance(classes, Mapping) else {name: name for name in check_names("classes", classes)}
-        texts, vector_field = self._embed(
+        descriptions = (
+            classes if isinstance(classes, Mapping) else {name: name for name in to_string_list("classes", classes)}
+        )
+        class_embeddings, vector_field = self._embed(
             _text_inputs(descriptions.values()), self._vector_field(field) if field else None
         )
-        if np.isnan(texts).all():
+        if np.isnan(class_embeddings).all():
             raise invalid_argument(f"{vector_field.name} knows none of the classes; describe them in other words")
-        parts = [(ids, matrix @ texts.T) for ids, matrix in self._matrices(filter, vector_field)]
+        parts = [(ids, matrix @ class_embeddings.T) for ids, matrix in self._embedding_pages(filter, vector_field)]
         return Classification(
             [id for ids, _ in parts for id in ids], [*descriptions], np.concatenate([scores for _, scores in parts])
         )
@@ -109,7 +111,7 @@ class CollectionEmbeddings(CollectionBase):
         progress_line = ProgressLine(progress)
         try:
             with export_to(path) as export:
-                for page in self._pages(filter, embeddings=True):
+                for page in self._list_pages(filter, embeddings=True):
                     export.add(page, info.embedding_field, projection_fields)
                     progress_line.show(f"{export.count:,} images")
                 renamed = export.write()
@@ -121,30 +123,32 @@ class CollectionEmbeddings(CollectionBase):
         ]:
             warnings.warn(f"the file lacks the fields that `ingest` cannot store: {', '.join(computed)}", stacklevel=2)
         if renamed:
-            message = f"attributes with several types or reserved names have other columns: {', '.join(renamed)}"
+            message = (
+                f"attributes with several types or reserved names were written to renamed columns: {', '.join(renamed)}"
+            )
             warnings.warn(message, stacklevel=2)
         return export.count
 
     def _vector_field(self, name: str) -> Field:
-        """Returns the field of this name; without a name, the only one with embeddings."""
+        """Returns the vector field `name`. If `name` is empty, the collection must have exactly one vector field."""
         fields = [field for field in (self._info()).fields.values() if field.kind == "vector"]
         if len(candidates := [field for field in fields if name in ("", field.name)]) != 1:
             raise invalid_argument(f"pass field= with one of {', '.join(repr(field.name) for field in fields)}")
         return candidates[0]
 
-    def _matrices(self, filter: Filter | None, field: Field) -> Iterator[Embeddings]:
+    def _embedding_pages(self, filter: Filter | None, field: Field) -> Iterator[Embeddings]:
         missing_count = 0
-        for page in self._pages(filter, embeddings=True):
+        for page in self._list_pages(filter, embeddings=True):
             rows = {image.id: image.embeddings[field.name] for image in page.images if field.name in image.embeddings}
             missing_count += len(page.images) - len(rows)
-            yield Embeddings([*rows], stack([*rows.values()], field.dimension))
+            yield Embeddings([*rows], stack_embeddings([*rows.values()], field.dimension))
         if missing_count:
             warnings.warn(f"{missing_count:,} images lack {field.name}, and were left out", stacklevel=4)
 
     def _embed(self, inputs: Iterable[pb.EmbedInput], field: Field | None) -> tuple[NDArray[np.float32], Field]:
         """Returns the embeddings of `inputs` and the field that was used. If `field` is None, the server chooses it."""
         request = pb.EmbedRequest(collection=self.name, field=field.name if field else "")
-        all_batches = batches(inputs)
+        all_batches = split_into_batches(inputs)
         results: list[pb.EmbedResult] = []
 
         # Reading and encoding images would block the event loop.
@@ -163,13 +167,12 @@ class CollectionEmbeddings(CollectionBase):
 
         field = field or self._vector_field(request.field)
         nan_embedding = pb.Embedding(values=[math.nan] * field.dimension)
-        return stack(
-            [result.embedding if result.embedding.values else nan_embedding for result in results], field.dimension
-        ), field
+        embeddings = [result.embedding if result.embedding.values else nan_embedding for result in results]
+        return stack_embeddings(embeddings, field.dimension), field
 
 
 def _text_inputs(texts: Iterable[str] | None) -> list[pb.EmbedInput]:
-    return [pb.EmbedInput(text=text) for text in check_names("the texts", texts)]
+    return [pb.EmbedInput(text=text) for text in to_string_list("the texts", texts)]
 
 
 def _image_input(image: ImageInput) -> pb.EmbedInput:

@@ -18,13 +18,13 @@ from omma._sync._connection import Connection
 from omma.errors import invalid_argument
 from omma.results import Event, Subscription
 
-# The long-polling timeout, in seconds.
-_MAX_WAIT = 15
+_LONG_POLL_SECONDS = 15
 
 
 class Subscriptions:
-    """The subscriptions of a collection, up to 1000: `Collection.subscriptions`. Each upsert or update that creates or
-    changes a matching image emits exactly one event.
+    """The stored queries of a collection, available as `Collection.subscriptions`. A collection can have up to 1000.
+
+    Each write that creates or changes a matching image emits exactly one event.
     """
 
     def __init__(self, connection: Connection, collection: str) -> None:
@@ -108,7 +108,7 @@ class Subscriptions:
 
         - `cursor`: the `Event.cursor` of the last event that you processed. Default: start at the oldest retained
           event.
-        - `only_new`: without a cursor, leave out the events from before the iteration begins.
+        - `only_new`: skip existing events. Only applies if there is no cursor.
         - `wait`: if False, stop after the existing events.
         - `attributes`: also read `Event.attributes`.
 
@@ -119,7 +119,7 @@ class Subscriptions:
         request.only_new = only_new
         after_gap = False
         request.include_attributes = attributes
-        request.wait.FromSeconds(_MAX_WAIT if wait else 0)
+        request.wait.FromSeconds(_LONG_POLL_SECONDS if wait else 0)
 
         while True:
             page = self._connection.call("SubscriptionService/ListEvents", request, pb.ListEventsResponse)

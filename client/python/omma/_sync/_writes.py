@@ -18,13 +18,13 @@ from omma._sync._base import CollectionBase
 from omma.errors import invalid_argument
 from omma.results import Effect, Image, Report, WriteResult
 
-_MAX_DELETED_IDS = 1000
+_MAX_IDS_PER_DELETE = 1000
 
 
 def _as_row(embeddings: Mapping[str, Any] | None, boxes: Iterable[Any] | None) -> dict[str, Any]:
     """Converts upsert options to the row format of `ingest`.
 
-    Raises InvalidArgumentError for a value that such a row would store as an attribute.
+    Raises InvalidArgumentError for a value of the wrong type, which would otherwise be stored as an ordinary attribute.
     """
     row = {"embeddings": embeddings or None, "boxes": boxes}
     if embeddings is not None and not isinstance(embeddings, Mapping):
@@ -92,11 +92,11 @@ class CollectionWrites(CollectionBase):
           zone are in UTC. None is skipped. Keyword arguments are always options, never attributes.
         - `embeddings={"mine": [0.1, …]}`: embeddings that you computed, by field name. With them, `content` may be
           None.
-        - `boxes=[(left, top, width, height), …]`: up to 16 bounding boxes, in fractions from 0 to 1. They replace the
-          default grid of regions until the image file changes. The collection must have a regions field.
+        - `boxes=[(left, top, width, height), …]`: up to 16 parts of the image to index separately, in fractions from 0
+          to 1. They replace the default grid of regions until the image file changes. Requires `add_regions`.
         - `find_duplicates`: also search for duplicates of the image. It is stored either way.
-        - `drop_content`: let an embedding replace an image that was stored from a file, and so lose its thumbnail. To
-          change only attributes, use `update_attributes`.
+        - `drop_content`: allow an embeddings-only upsert to overwrite an image that was uploaded as a file. This deletes
+          its thumbnail. To change only attributes, use `update_attributes`.
 
         Returns `created`, `updated` or `unchanged`, or a `WriteResult` if `find_duplicates` is set. Raises
         InvalidArgumentError if the file cannot be decoded. Warns if replacing the image drops field values.
@@ -203,20 +203,21 @@ class CollectionWrites(CollectionBase):
 
         all_ids = flatten_ids(ids)
         # Pin the collection by its UID after the first batch, in case its alias is switched.
-        deleted = uid = 0
-        for begin in range(0, len(all_ids), _MAX_DELETED_IDS):
-            batch = all_ids[begin : begin + _MAX_DELETED_IDS]
+        collection_uid = 0
+        deleted_count = 0
+        for begin in range(0, len(all_ids), _MAX_IDS_PER_DELETE):
+            batch = all_ids[begin : begin + _MAX_IDS_PER_DELETE]
             request = pb.DeleteImagesRequest(
-                collection=self.name, collection_uid=uid, ids=batch, request_id=new_request_id()
+                collection=self.name, collection_uid=collection_uid, ids=batch, request_id=new_request_id()
             )
             response = self._connection.call("ImageService/DeleteImages", request, pb.DeleteImagesResponse)
             self._connection.session.record(response.session_token)
-            deleted += response.deleted_count
-            uid = response.collection_uid
-        return deleted
+            deleted_count += response.deleted_count
+            collection_uid = response.collection_uid
+        return deleted_count
 
     def delete_if(self, stored: Image) -> bool:
-        """Deletes an image, unless another client has changed or deleted it since it was read. Returns whether it did."""
+        """Deletes an image if it has not changed since it was read. Returns whether it was deleted."""
         request = pb.DeleteImagesRequest(
             collection=self.name, ids=[stored.id], if_match={stored.id: stored.etag}, request_id=new_request_id()
         )

@@ -28,7 +28,8 @@ def warn_about_filter(*responses: Any, stacklevel: int = 3) -> None:
     for name in sorted({name for response in responses for name in response.unknown_attributes}):
         warnings.warn(f"no image has an attribute {name!r}", stacklevel=stacklevel)
     for name in sorted({name for response in responses for name in getattr(response, "mistyped_attributes", ())}):
-        warnings.warn(f"the filter compares {name!r} with a value of another type: '8' is not 8", stacklevel=stacklevel)
+        message = f"the filter compares {name!r} with a value of another type, such as the string '8' with the number 8"
+        warnings.warn(message, stacklevel=stacklevel)
 
     # Search results expose `missing_counts`. Lists, counts and jobs can only report it as a warning.
     for response in responses:
@@ -44,7 +45,7 @@ class CollectionBase:
     def __init__(self, connection: Connection, name: str) -> None:
         self._connection = connection
         self.name = name
-        self._thumbnails = ThumbnailLoader(connection.settings, name)
+        self._thumbnail_loader = ThumbnailLoader(connection.settings, name)
 
     async def _info(self) -> CollectionInfo:
         request = pb.GetCollectionRequest(collection=self.name)
@@ -63,7 +64,8 @@ class CollectionBase:
                     error.add_note(f"The image {result.id!r} failed.")
                 raise error
             if result.dropped_fields and not image.drop_content:
-                warnings.warn(f"{result.id!r} has lost its values of {', '.join(result.dropped_fields)}", stacklevel=4)
+                dropped_fields = ", ".join(result.dropped_fields)
+                warnings.warn(f"upserting {result.id!r} dropped these fields: {dropped_fields}", stacklevel=4)
         return [WriteResult._from_proto(result) for result in response.results]
 
     async def _write(self, method: str, request: Message, response_type: type[_WriteResponse]) -> _WriteResponse:
@@ -82,7 +84,7 @@ class CollectionBase:
                 return response
             await self._connection.pause(delay)
 
-    async def _pages(self, filter: Filter | None, *, embeddings: bool = False) -> AsyncIterator[pb.ListImagesResponse]:
+    async def _list_pages(self, filter: Filter | None, *, embeddings: bool = False) -> AsyncIterator[pb.ListImagesResponse]:
         """Yields all images that match the filter, using the maximum page size."""
         request = pb.ListImagesRequest(collection=self.name, filter=_filters.to_filter(filter), **self._read_options())
         request.page_size = MAX_PAGE_SIZE
@@ -107,14 +109,17 @@ class CollectionBase:
         condition = _filters.to_filter(filter)
         counts = await self._count(condition)
         warn_about_filter(counts, stacklevel=4)
-        matching = counts.image_count
-        if matching and matching == (await self._count(None)).image_count:
-            message = f"nothing was deleted: the filter matches all {matching:,} images; check the names of its attributes"
+        match_count = counts.image_count
+        if match_count and match_count == (await self._count(filter=None)).image_count:
+            message = (
+                f"nothing was deleted: the filter matches all {match_count:,} images; check the names of its attributes"
+            )
             raise invalid_argument(f"{message}, or delete the collection")
 
         request = pb.DeleteMatchingImagesRequest(collection=self.name, filter=condition, request_id=new_request_id())
         response = await self._connection.call("ImageService/DeleteMatchingImages", request, pb.DeleteMatchingImagesResponse)
-        return (await self._wait_for_job(response.job, "deletion")).done
+        job = await self._wait_for_job(response.job, "deletion")
+        return job.done_count
 
     async def _wait_for_job(self, started_job: pb.Job, operation: str) -> Job:
         """Waits for a job that updates or deletes by filter. Raises PreconditionError if it is cancelled."""
@@ -123,7 +128,7 @@ class CollectionBase:
         if job.state != "done":
             job = await Jobs(self._connection).wait(job)
         if job.state != "done":
-            message = f"the {operation} was cancelled after {job.done:,} images"
+            message = f"the {operation} was cancelled after {job.done_count:,} images"
             raise PreconditionError(message, code="FAILED_PRECONDITION", reason="JOB_ENDED", advice="call again to continue")
         return job
 

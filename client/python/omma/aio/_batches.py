@@ -48,22 +48,23 @@ async def search_in_batches(
     connection: Connection, request: pb.BatchSearchRequest, queries: Iterable[pb.Query]
 ) -> AsyncIterator[tuple[pb.Query, pb.SearchResponse]]:
     """Yields each query with its response, in order. `request` provides the shared options. Raises the first error."""
-    batches = _queries.batches(queries)
-    count = 0
+    batches = _queries.split_into_batches(queries)
+    query_index = 0
     # Reading and encoding images would block the event loop.
     while batch := await to_thread(next, batches, None):
         for query, result in zip(batch, await send_batch(connection, request, batch), strict=True):
             error = from_status(result.error)
             if error and error.reason == "MESSAGE_TOO_LARGE":
+                # The hits do not fit into a batch response, so repeat this query on its own.
                 options = {field.name: value for field, value in request.ListFields() if field.name != "queries"}
                 single_request = pb.SearchRequest(query=query, **options)
                 result.response.CopyFrom(await fetch_full_page(connection, single_request, pb.SearchResponse))
             elif error:
-                error.add_note(f"Query {count} failed.")
+                error.add_note(f"Query {query_index} failed.")
                 raise error
 
             yield query, result.response
-            count += 1
+            query_index += 1
 
 
 async def send_batch(

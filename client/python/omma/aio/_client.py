@@ -15,7 +15,7 @@ from omma._proto import api_pb2 as pb
 from omma._server import Server
 from omma._session import Session
 from omma._settings import Consistency, Settings, new_request_id
-from omma._values import MAX_DIMENSION, check_names, check_number, check_string
+from omma._values import MAX_DIMENSION, check_positive_int, check_string, to_string_list
 from omma.aio._collection import Collection
 from omma.aio._connection import Connection
 from omma.aio._fields import ensure_model
@@ -47,7 +47,7 @@ def connect(
     - `endpoint`: such as `localhost:7700`, or `https://omma.example:7700` for TLS. Default: `OMMA_ENDPOINT`, or port
       7700 of this machine.
     - `api_key`: an API key, or a token of the identity provider. Default: `OMMA_API_KEY`.
-    - `ca`: a PEM file with certificate authorities. Default: `OMMA_CA`, or the public authorities.
+    - `ca`: a PEM file with trusted CA certificates. Default: `OMMA_CA`, or the default root certificates.
     - `timeout`: seconds per request, including retries.
     - `consistency`: which writes a read sees. See `Consistency`.
 
@@ -64,12 +64,12 @@ async def local(
     model: str | os.PathLike[str] | None = None,
     arguments: Sequence[str] = (),
 ) -> Client:
-    """Starts a server on this machine, and connects to it. The server stops with the program, even if that is killed.
+    """Starts a server on this machine, and connects to it. The server stops with the program, even after SIGKILL.
 
     - `folder`: the server's data folder. It is created if it does not exist, and keeps all collections for the next
       start.
-    - `model`: a model's name or folder. Default: the built-in model. "siglip2" understands sentences; the first start
-      downloads 1.5 GB, which `omma model get siglip2` does ahead, with a progress bar.
+    - `model`: a model's name or folder. Default: the built-in model. "siglip2" understands full sentences, but the
+      first start downloads 1.5 GB. Run `omma model get siglip2` to download it in advance, with a progress bar.
     - `arguments`: more arguments of `omma serve`, such as `["--device", "cuda:0"]`.
 
     The server listens on free ports of the loopback interface: see `Client.address` and `Client.http_url`. A second
@@ -81,7 +81,9 @@ async def local(
     all_arguments = ["--model", str(Path(model).expanduser()), *arguments] if model else [*arguments]
     server = await to_thread(Server.get_or_start, folder, all_arguments)
     # Ignore the environment, whose API key is meant for other servers.
-    settings = Settings.create(server.address, None, None, 30.0, "linearizable", environment={})
+    settings = Settings.create(
+        server.address, api_key=None, ca=None, timeout=30.0, consistency="linearizable", environment={}
+    )
     return Client(Connection(replace(settings, server=server), Session()))
 
 
@@ -161,7 +163,7 @@ class Client:
     ) -> Collection:
         """Returns a collection.
 
-        - `name`: 1 to 64 of a-z, 0-9, `-` and `_`.
+        - `name`: 1 to 64 characters from a-z, 0-9, `-` and `_`.
         - `create`: create the collection if it does not exist. The following options only apply to new collections.
         - `models`: up to 8 model names or folders (see `CollectionFields.add_model`). The first is the default. Without
           them, the collection has the model that the server was started with.
@@ -174,8 +176,8 @@ class Client:
         - `expiry_attribute`: an attribute with the time at which an image expires: it is no longer found from then on,
           and deleted soon after. Images without the attribute do not expire.
         - `quantization`: the precision of the embeddings in the search index. Default: the server's, usually `i16`.
-        - `tenant`: the tenant to charge. Setting it requires admin permission on all collections. Default: the API
-          key's tenant.
+        - `tenant`: the tenant whose quota the collection counts against. Setting it requires admin permission on all
+          collections. Default: the API key's tenant.
         - `text_attributes`: up to 8 attributes for keyword search, in addition to the ID, title, caption and keywords.
         - `target_recall`: the recall@10 that the vector index is tuned for, 0.5 to 0.999. Default: 0.97.
 
@@ -187,11 +189,11 @@ class Client:
         if isinstance(models, (str, os.PathLike)):
             raise invalid_argument(f"models= must be a list: [{models!r}]")
         if dimension is not None and models:
-            raise invalid_argument("pass either models= or dimension=; add_field(…) adds your own later")
+            raise invalid_argument("pass either models= or dimension=; add_field(…) adds a field for your own embeddings")
         if dimension is not None and regions:
             raise invalid_argument("pass either regions= or dimension=; regions need a model that Omma runs")
         if dimension is not None:
-            check_number("dimension", dimension, MAX_DIMENSION)
+            check_positive_int("dimension", dimension, MAX_DIMENSION)
 
         collection = Collection(self._connection, check_string("the name", name))
         if not create:
@@ -200,7 +202,7 @@ class Client:
             info = await collection.info()
         except NotFoundError:
             space = pb.VectorSpace(id=vector_space or "custom", dimension=dimension) if dimension else None
-            fields = [pb.Field(model=await ensure_model(self._connection, model, None)) for model in models]
+            fields = [pb.Field(model=await ensure_model(self._connection, model, progress=None)) for model in models]
             fields += [pb.Field(source="regions")] if regions else []
             request = pb.CreateCollectionRequest(
                 collection=name,
@@ -213,7 +215,7 @@ class Client:
                 expiry_attribute=expiry_attribute,
                 quantization=QUANTIZATIONS[quantization] if quantization else None,
                 tenant=tenant,
-                text_attributes=check_names("text_attributes=", text_attributes) if text_attributes else [],
+                text_attributes=to_string_list("text_attributes=", text_attributes) if text_attributes else [],
                 target_recall=target_recall,
             )
 
@@ -224,12 +226,12 @@ class Client:
                 # Another client created it in the meantime.
                 info = await collection.info()
 
-        if dimension not in (None, *(model.dimension for model in info.fields.values())):
+        if dimension not in (None, *(field.dimension for field in info.fields.values())):
             raise invalid_argument(f"the collection {name} exists with dimension {info.dimension}, not {dimension}")
         return collection
 
     async def collections(self) -> list[CollectionInfo]:
-        """Returns all collections by name, without their number of images."""
+        """Returns all collections, sorted by name. The results do not include image counts."""
         collections: list[CollectionInfo] = []
         request = pb.ListCollectionsRequest(page_size=1000)
         while True:

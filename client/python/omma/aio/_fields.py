@@ -18,7 +18,7 @@ from omma._images import new_image
 from omma._progress import ProgressLine
 from omma._proto import api_pb2 as pb
 from omma._settings import Backoff, new_request_id
-from omma._values import MAX_DIMENSION, check_number, check_string
+from omma._values import MAX_DIMENSION, check_positive_int, check_string
 from omma.aio._base import CollectionBase
 from omma.aio._connection import Connection
 from omma.aio._jobs import Jobs
@@ -58,7 +58,8 @@ class CollectionFields(CollectionBase):
         - `name`: the name of the new field. Default: the model's name.
         - `as_published`: use the publisher's preprocessing, which is usually a center crop. This is faster, and
           compatible with embeddings from other programs. By default, the whole image is embedded.
-        - `prefilter`: for the `ocr` model, which needs the original files: skip images whose thumbnail shows no text.
+        - `prefilter`: only for the `ocr` model. Skips OCR for images whose thumbnail shows no text, so that their
+          original files are not needed.
         - `background`: compute embeddings in the background instead of during writes. `Hits.missing_counts` shows the
           backlog.
         - `wait`: whether to wait for the job, as `Jobs.wait` does.
@@ -101,9 +102,9 @@ class CollectionFields(CollectionBase):
         job_id = (await self._add(field)).job_id
         jobs = Jobs(self._connection)
         job = await (jobs.wait(job_id, progress=progress) if wait else jobs.get(job_id))
-        if wait and job.skipped:
+        if wait and job.skipped_count:
             advice = "ingest their files again, and the job resumes automatically"
-            message = f"{job.field} has no value for {job.skipped:,} images, which have no usable thumbnail"
+            message = f"{job.field} has no value for {job.skipped_count:,} images, which have no usable thumbnail"
             warnings.warn(f"{message}: {advice}", stacklevel=stacklevel)
         return job
 
@@ -129,8 +130,8 @@ class CollectionFields(CollectionBase):
           this name.
         - `dimension`: the dimension of your own embeddings, 1 to 8192. Send them with `update_embeddings` and `upsert`.
         - `vector_space`: an ID for the model that computed your embeddings. Default: the field's name.
-        - `source`: the source of a computed field. Default: the field's name. The error for an unknown source lists the
-          valid ones. A job backfills existing images: see `add_model` for `background`, `wait` and `progress`.
+        - `source`: what computes the values, such as `tags` or `sharpness`. Default: the field's name. A job backfills
+          existing images: see `add_model` for `background`, `wait` and `progress`.
         - `input`, `tags`, `cluster_names`, `labels`, `min_score`: the settings of the sources `tags`, `map`, `outlier`
           and `mislabeled`. `CollectionExploration` explains them, and returns the values as tables.
         """
@@ -144,7 +145,7 @@ class CollectionFields(CollectionBase):
             return await self._info()
 
         field.vector_space.id = check_string("vector_space=", vector_space) or name
-        field.vector_space.dimension = check_number("dimension", dimension, MAX_DIMENSION)
+        field.vector_space.dimension = check_positive_int("dimension", dimension, MAX_DIMENSION)
         return CollectionInfo._from_proto((await self._add(field)).collection)
 
     async def _add(self, field: pb.Field) -> pb.AddFieldResponse:
@@ -193,23 +194,25 @@ async def ensure_model(connection: Connection, model: str | os.PathLike[str], pr
     listing = await list_models(connection)
     existing = next((candidate for candidate in listing.models if candidate.name == name), None)
 
-    # Different folders or repositories may have the same name, so they are compared by their files below.
-    if existing and not folder and model in (name, _model_files.RECOMMENDED.get(name)):
+    # Reuse a model by name only if the caller passed a plain name. Different folders or repositories can map to the
+    # same name, so those are compared by their files below.
+    if existing and not folder and model in (name, _model_files.RECOMMENDED_MODELS.get(name)):
         return name
-    if not folder and model not in _model_files.BUILT_IN:
+    if not folder and model not in _model_files.BUILT_IN_MODELS:
         folder = _model_files.downloaded_folder(model)
 
-    files = await to_thread(_model_files.describe, folder) if folder else []
+    files = await to_thread(_model_files.list_model_files, folder) if folder else []
     for candidate in listing.models:
         if files and [*candidate.files] == files:
             # Restore any files that the nodes have lost. This is optional, because the caller may lack upload
             # permission.
             with suppress(AccessError):
                 for file in files:
-                    await _upload(connection, Path(folder or "", file.path), file, ProgressLine(False))
+                    await _upload(connection, Path(folder or "", file.path), file, ProgressLine(enabled=False))
             return candidate.name
 
-    # The nodes' startup model lists no files, so the server checks that case for conflicts.
+    # Detect a name conflict before uploading. The model that the nodes were started with has no file list, so a
+    # conflict with that model is left for the server to detect.
     if existing and existing.files:
         message = f"the cluster has a model {name} with other files"
         advice = f"pass {name!r} to use that one, or give the folder another name"
@@ -228,15 +231,15 @@ async def ensure_model(connection: Connection, model: str | os.PathLike[str], pr
 async def _upload(connection: Connection, path: Path, file: pb.ModelFile, progress_line: ProgressLine) -> None:
     """Uploads the missing part of a file. The first request has no data, and returns the offset to resume from."""
     request = pb.UploadModelFileRequest(digest=file.digest, size_bytes=file.size_bytes)
-    stalls = 0
-    while stalls <= _MAX_UPLOAD_STALLS:
+    stall_count = 0
+    while stall_count <= _MAX_UPLOAD_STALLS:
         response = await connection.call("ModelService/UploadModelFile", request, pb.UploadModelFileResponse)
         if response.received_bytes == file.size_bytes:
             return
         if response.received_bytes <= request.offset:
-            stalls += 1
+            stall_count += 1
         request.offset = response.received_bytes
-        request.data = await to_thread(_model_files.read_part, path, request.offset)
+        request.data = await to_thread(_model_files.read_chunk, path, request.offset)
         progress_line.show(f"uploading {file.path}: {request.offset / 1e6:,.0f} of {file.size_bytes / 1e6:,.0f} MB")
 
     advice = "check that the file does not change, and that the nodes stay up; then try again"
@@ -244,7 +247,7 @@ async def _upload(connection: Connection, path: Path, file: pb.ModelFile, progre
 
 
 async def _load(connection: Connection, request: pb.LoadModelRequest, progress_line: ProgressLine) -> None:
-    backoff = Backoff(0.05, 1)
+    backoff = Backoff(initial=0.05, maximum=1)
     deadline = time.monotonic() + _MODEL_LOAD_TIMEOUT
     while time.monotonic() < deadline:
         response = await connection.call("ModelService/LoadModel", request, pb.LoadModelResponse)

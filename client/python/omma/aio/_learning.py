@@ -10,9 +10,9 @@ from typing import Any
 from omma._evaluation import evaluate_query
 from omma._filters import Filter, exists, to_filter
 from omma._proto import api_pb2 as pb
-from omma._queries import Fields, create_query, hit_contents
+from omma._queries import Fields, create_query, hit_include_options
 from omma._settings import new_request_id
-from omma._values import check_ids, check_number, check_string, is_missing
+from omma._values import check_ids, check_positive_int, check_string, is_missing
 from omma.aio._base import CollectionBase, warn_about_filter
 from omma.aio._batches import fetch_full_page, search_in_batches
 from omma.aio._jobs import Jobs
@@ -55,8 +55,8 @@ class CollectionLearning(CollectionBase):
         - `dry_run`: report the improvement without adding a field.
         - `wait`, `progress`: see `add_model`.
 
-        Warns about unknown IDs and classes with one image. Raises InvalidArgumentError if fewer than 40 images in 2
-        classes are left.
+        Ignores unknown IDs and classes with only one image, and warns about them. Raises InvalidArgumentError unless at
+        least 40 images and 2 classes remain.
         """
         request = pb.LearnProjectionRequest(collection=self.name, input=field, name=name, request_id=new_request_id())
         request.all_classes = all_classes
@@ -99,11 +99,11 @@ class CollectionLearning(CollectionBase):
 
         Warns about ignored labels and images. Raises InvalidArgumentError if no class has two images.
         """
-        k = check_number("k", k, _MAX_K)
-        queries = check_number("queries", queries, 1_000_000)
+        k = check_positive_int("k", k, _MAX_K)
+        queries = check_positive_int("queries", queries, maximum=1_000_000)
         classes, unusable_count = await self._load_labels(labels, filter)
-        sizes = Counter(classes.values())
-        if not (ids := [id for id, label in classes.items() if sizes[label] > 1]):
+        class_sizes = Counter(classes.values())
+        if not (ids := [id for id, label in classes.items() if class_sizes[label] > 1]):
             raise invalid_argument(f"there is nothing to measure: of {len(classes):,} labeled images, no two share a class")
 
         singleton_count = len(classes) - len(ids)
@@ -118,9 +118,10 @@ class CollectionLearning(CollectionBase):
             batch = [create_query({"image_id": id}, options) for id in ids[begin : begin + _QUERIES_PER_CALL]]
             async for query, response in search_in_batches(self._connection, request, batch):
                 hit_ids = [hit.id for hit in response.hits]
-                relevant = sizes[classes[query.image_id]] - 1
-                query_metrics.append(evaluate_query(query.image_id, hit_ids, classes, relevant, k))
-                if len(hit_ids) + 1 >= _MAX_K and sum(id in classes for id in hit_ids) < relevant:
+                relevant_count = class_sizes[classes[query.image_id]] - 1
+                query_metrics.append(evaluate_query(query.image_id, hit_ids, classes, relevant_count, k))
+                # Add 1 for the query image, which is excluded from the hits.
+                if len(hit_ids) + 1 >= _MAX_K and sum(id in classes for id in hit_ids) < relevant_count:
                     truncated_count += 1
 
         problem_counts = {
@@ -147,12 +148,12 @@ class CollectionLearning(CollectionBase):
             labels_by_id = _normalize_labels(labels)
             classes = {
                 image.id: labels_by_id[image.id]
-                async for page in self._pages(filter)
+                async for page in self._list_pages(filter)
                 for image in page.images
                 if image.id in labels_by_id
             }
             return classes, 0 if to_filter(filter) else len(labels_by_id) - len(classes)
-        pages = self._pages(exists(labels) & filter)
+        pages = self._list_pages(exists(labels) & filter)
         values = {image.id: Image._from_proto(image)[labels] async for page in pages for image in page.images}
         classes = {id: str(value) for id, value in values.items() if isinstance(value, (str, int))}
         return classes, len(values) - len(classes)
@@ -173,8 +174,8 @@ class CollectionLearning(CollectionBase):
     ) -> Hits:
         """Recommends `k` images for a user, given up to 1000 IDs of liked and disliked images in total.
 
-        The likes are clustered into interests, whose hits are interleaved in proportion to their size. `Hit.seed_id` is
-        the liked image that led to a hit.
+        The liked images are clustered by similarity. The hits for all clusters are interleaved, and larger clusters
+        contribute more hits. `Hit.seed_id` is the liked image that led to a hit.
 
         See `search` for the options. Warns about unknown IDs, and raises NotFoundError if none of the liked images
         exist.
@@ -183,13 +184,13 @@ class CollectionLearning(CollectionBase):
             collection=self.name,
             likes=check_ids(likes),
             dislikes=check_ids(dislikes),
-            k=check_number("k", k, 1000),
+            k=check_positive_int("k", k, _MAX_K),
             filter=to_filter(filter),
             field=check_string("field=", field),
             diversity=diversity,
             collapse_duplicates=collapse_duplicates,
             page_token=after,
-            **hit_contents(attributes, thumbnail),
+            **hit_include_options(attributes, thumbnail),
             **self._read_options(),
         )
         response = await fetch_full_page(self._connection, request, pb.RecommendResponse)
@@ -197,7 +198,7 @@ class CollectionLearning(CollectionBase):
         if unknown := response.unknown_ids:
             warnings.warn(f"{len(unknown):,} IDs were not found and were ignored, such as {unknown[0]!r}", stacklevel=2)
 
-        hits = Hits(map(Hit._from_proto, response.hits), self._thumbnails)
+        hits = Hits(map(Hit._from_proto, response.hits), self._thumbnail_loader)
         hits.fields = (response.field,)
         hits.missing_counts = dict(response.missing_counts)
         hits.next_page = response.next_page_token

@@ -1,1 +1,1 @@
-"""An MCP server, with which an assistant searches collections and sees thumbnails: `python -m omma.mcp --help`."""
+"""An MCP server that lets an AI assistant search collections and view thumbnails: see `python -m omma.mcp --help`."""

@@ -14,8 +14,8 @@ Content: TypeAlias = list[str | dict[str, Any] | Image]
 
 # An assistant's context is limited, and an image may have 64 KiB of attributes.
 _MAX_IMAGES = 20
-_MAX_CHARACTERS = 200
-_MAX_VALUES = 30
+_MAX_VALUE_LENGTH = 200
+_MAX_FACET_VALUES = 30
 _MAX_ATTRIBUTES = 100
 _MAX_FILE_BYTES = 64 << 20
 
@@ -27,7 +27,7 @@ _FILTER_HELP = (
 _Filter: TypeAlias = Annotated[str, Field(description=_FILTER_HELP)]
 _Limit: TypeAlias = Annotated[int, Field(ge=1, le=_MAX_IMAGES, description="The maximum number of images to return")]
 _Token: TypeAlias = Annotated[
-    str, Field(description="next_page_token of the previous response, with the same other arguments")
+    str, Field(description="The next_page_token of the previous response. Keep all other arguments the same")
 ]
 
 
@@ -48,8 +48,8 @@ class Tools:
         filter: _Filter = "",
         count_by: Annotated[str, Field(description="An attribute, whose most frequent values are counted")] = "",
     ) -> Content:
-        """Counts the images that match a filter, or all. Names the models, and the attributes of the first 50 images
-        with an example each.
+        """Returns the number of images that match the optional filter, the collection's models, and an example value
+        for each attribute of the first 50 images.
         """
         images = self._db.collection(collection)
         examples = {name: value for image in images.page(filter, size=50) for name, value in _attributes(image).items()}
@@ -59,23 +59,23 @@ class Tools:
             "example_attributes": {name: _truncate(examples[name]) for name in [*examples][:_MAX_ATTRIBUTES]},
         }
         if count_by:
-            facet = images.facet(count_by, filter=filter, limit=_MAX_VALUES)
+            facet = images.facet(count_by, filter=filter, limit=_MAX_FACET_VALUES)
             response |= {"counts": [(_truncate(value), count) for value, count in facet], "has_more_values": facet.truncated}
         return [response]
 
     def search_images(
         self,
         collection: str,
-        text: Annotated[str, Field(description="What the images show, in English, and when: a red bicycle 2019")] = "",
+        text: Annotated[str, Field(description="A description of the images in English, such as: a red bicycle")] = "",
         image_id: Annotated[str, Field(description="A stored image that the hits should look like")] = "",
-        image_path: Annotated[str, Field(description="A file of the user that the hits should look like")] = "",
+        image_path: Annotated[str, Field(description="A local image file that the hits should look like")] = "",
         filter: _Filter = "",
         limit: _Limit = 6,
         thumbnails: bool = True,
         page_token: _Token = "",
     ) -> Content:
         """Finds the images that best match a text, a stored image, a file, or several of these together. Returns them
-        best first, each followed by its thumbnail. A hit with a relevance below 0.5 is probably no match.
+        best first, each followed by its thumbnail. A hit with a relevance below 0.5 is probably not a match.
         """
         if not (text or image_id or image_path):
             raise ToolError("pass text, image_id or image_path; list_images finds images by a filter alone")
@@ -96,7 +96,7 @@ class Tools:
         self,
         collection: str,
         filter: _Filter = "",
-        order_by: Annotated[str, Field(description="An attribute with numbers or times; -taken is the newest first")] = "",
+        order_by: Annotated[str, Field(description="A number or time attribute. Use -taken for newest first")] = "",
         limit: _Limit = _MAX_IMAGES,
         thumbnails: bool = False,
         page_token: _Token = "",
@@ -129,7 +129,7 @@ def _attributes(record: omma.Hit | omma.Image) -> dict[str, Any]:
 
 
 def _truncate(value: Any) -> Any:
-    return value if len(text := str(value)) <= _MAX_CHARACTERS else f"{text[:_MAX_CHARACTERS]}…"
+    return value if len(text := str(value)) <= _MAX_VALUE_LENGTH else f"{text[:_MAX_VALUE_LENGTH]}…"
 
 
 def _to_content(records: Iterable[omma.Hit | omma.Image]) -> Content:

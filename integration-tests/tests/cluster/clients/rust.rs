@@ -37,7 +37,7 @@ async fn dispatch(omma: &Omma, command: &Value) -> Result<Value> {
             });
             json!(omma.create_collection(collection, space).await?)
         }
-        "put" => {
+        "upsert" => {
             let image = NewImage {
                 if_absent: argument!(command.if_absent),
                 ..image(&command["image"])?
@@ -107,7 +107,7 @@ async fn dispatch(omma: &Omma, command: &Value) -> Result<Value> {
 
 fn image(image: &Value) -> Result<NewImage> {
     let id: String = argument!(image.id);
-    let base = match image["picture"].as_str() {
+    let base = match image["file"].as_str() {
         Some(path) => image_from_content(id, std::fs::read(path)?),
         None => image_from_embedding(id, argument!(image.embedding)),
     };
@@ -118,7 +118,7 @@ fn image(image: &Value) -> Result<NewImage> {
 }
 
 async fn search(omma: &Omma, collection: &str, command: &Value) -> Result<Vec<String>> {
-    let mut query = match command["picture"].as_str() {
+    let mut query = match command["file"].as_str() {
         Some(path) => query::image(std::fs::read(path)?, argument!(command.k)),
         None => query::embedding(argument!(command.embedding), argument!(command.k)),
     };

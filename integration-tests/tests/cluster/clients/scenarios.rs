@@ -57,7 +57,7 @@ fn image(id: &str, rank: usize, attributes: &Value) -> Value {
 }
 
 fn upsert(id: &str, attributes: &Value, if_absent: bool) -> Value {
-    json!({ "op": "put", "image": image(id, 0, attributes), "if_absent": if_absent })
+    json!({ "op": "upsert", "image": image(id, 0, attributes), "if_absent": if_absent })
 }
 
 fn update(id: &str, set: &Value, remove: &[&str], if_match: &str) -> Value {
@@ -188,11 +188,11 @@ fn reads() -> Vec<Scenario> {
 
 fn image_files(folder: &Path) -> Vec<Scenario> {
     let upsert = |id: &str| {
-        let image = json!({ "id": id, "picture": folder.join(id), "attributes": { "price": 5 } });
-        json!({ "op": "put", "collection": "images", "image": image, "if_absent": false })
+        let image = json!({ "id": id, "file": folder.join(id), "attributes": { "price": 5 } });
+        json!({ "op": "upsert", "collection": "images", "image": image, "if_absent": false })
     };
     let search = json!({
-        "op": "search", "collection": "images", "picture": folder.join("cup.jpg"),
+        "op": "search", "collection": "images", "file": folder.join("cup.jpg"),
         "k": 1, "pages": 2, "filter": "price < $most", "parameters": { "most": 5.5 },
     });
     vec![
