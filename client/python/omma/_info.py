@@ -93,7 +93,7 @@ class CollectionInfo:
     default_field: str
     """The field that searches use unless they name others."""
     embedding_field: str
-    """The field that receives embeddings sent without a field name. This is the field that was created first. Empty if
+    """The field that receives embeddings sent without a field name. This is the collection's first field. Empty if
     that field has been dropped.
     """
     created: datetime

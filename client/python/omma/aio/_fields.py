@@ -58,8 +58,8 @@ class CollectionFields(CollectionBase):
         - `name`: the name of the new field. Default: the model's name.
         - `as_published`: use the publisher's preprocessing, which is usually a center crop. This is faster, and
           compatible with embeddings from other programs. By default, the whole image is embedded.
-        - `prefilter`: only for the `ocr` model. Skips OCR for images whose thumbnail shows no text, so that their
-          original files are not needed.
+        - `prefilter`: only for the `ocr` model, which reads the original files. Skips images whose thumbnail shows no
+          text. This is much faster, but misses small text.
         - `background`: compute embeddings in the background instead of during writes. `Hits.missing_counts` shows the
           backlog.
         - `wait`: whether to wait for the job, as `Jobs.wait` does.

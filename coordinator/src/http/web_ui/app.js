@@ -1,7 +1,7 @@
 // The application controller. It keeps the UI in sync with the URL, and caches earlier states for the Back button.
 import { getCollection, listCollections } from './api.js';
 import { ClusterView } from './cluster.js';
-import { coalesce } from './coalesce.js';
+import { coalesceCalls } from './coalesce.js';
 import { initShortcuts } from './dialogs.js';
 import { showImageError, showRequestError } from './errors.js';
 import { Gallery } from './gallery.js';
@@ -282,7 +282,7 @@ function showHits(state, scroll = null) {
   });
 }
 
-const searchWithCrop = coalesce(
+const searchWithCrop = coalesceCalls(
   async () => {
     const state = nonNull(currentState);
     const results = await fetchResults(state);
@@ -391,6 +391,7 @@ async function openHit(id, { updateUrl = true } = {}) {
 }
 
 function closeViewer() {
+  // If opening the viewer added a history entry, go back. A viewer that was opened from a link has no such entry.
   if (history.state?.isViewerEntry) return history.back();
   history.replaceState(historyEntry(currentState), '', buildUrl(nonNull(currentState)));
   return restoreFromUrl();

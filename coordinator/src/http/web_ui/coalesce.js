@@ -5,7 +5,7 @@
  * @param {() => Promise<void>} task
  * @param {(error: CaughtError) => void} onError
  */
-export function coalesce(task, onError) {
+export function coalesceCalls(task, onError) {
   let isRunning = false;
   let isPending = false;
   return async () => {

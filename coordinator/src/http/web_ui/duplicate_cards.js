@@ -108,6 +108,7 @@ export function describeRelation(group, image, keptCopy = findKeptCopy(group)) {
 
   /** @param {Rest.Duplicate} image */
   const pixels = ({ file_attributes: { width, height } = {} }) => Number(width) * Number(height);
+  // Differences in resolution of up to 5 % are not mentioned.
   const pixelRatio = relation.kind === 'same_image' ? pixels(image) / pixels(other) : 1;
   const differences = [
     ...(relation.differences ?? []).map((name) => DIFFERENCE_LABELS[name] ?? name),

@@ -24,7 +24,7 @@ export const fetchDuplicates = (collection, options) =>
 export const describeError = ({ status, message }, action) =>
   status === 403 ? `Your API key needs write permission to ${action}. Nothing was changed.` : message;
 
-export class GroupList {
+export class DuplicateGroupList {
   /** @type {Group[]} */
   groups = [];
   /** @type {Rest.KindCount[]} */

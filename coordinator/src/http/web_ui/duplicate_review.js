@@ -18,10 +18,10 @@ import { $, el, formatNumber, nonNull, pluralize, setText, showToast } from './u
 const HEADER_CLEARANCE_PIXELS = 70;
 const PRELOAD_GROUP_SIZE_LIMIT = 30;
 
-/** @import { GroupList } from './duplicate_list.js' */
+/** @import { DuplicateGroupList } from './duplicate_list.js' */
 
 export class Review {
-  /** @type {GroupList | null} */
+  /** @type {DuplicateGroupList | null} */
   list = null;
   /** @type {Group | null} */
   group = null;
@@ -112,7 +112,7 @@ export class Review {
 
   /**
    * Shows the group at `index`, or the end of the list. Selects the image `id`, or the kept copy by default.
-   * @param {GroupList} list
+   * @param {DuplicateGroupList} list
    * @param {number} index
    * @param {Maybe<string>} [id]
    */
@@ -126,8 +126,9 @@ export class Review {
     if (generation !== this.generation) return;
 
     const hadFocus = document.activeElement === document.body || this.body.contains(document.activeElement);
-    if (index !== this.index)
+    if (index !== this.index) {
       scrollTo({ top: Math.min(scrollY, this.root.offsetTop - HEADER_CLEARANCE_PIXELS), behavior: 'instant' });
+    }
     this.list = list;
     this.index = index;
     this.group = hasDuplicates ? group : null;
@@ -145,8 +146,9 @@ export class Review {
       hide: hasDuplicates,
       notDuplicates: hasDuplicates,
     });
-    if (hasDuplicates)
+    if (hasDuplicates) {
       this.#select(group.images.find((image) => image.id === id) ?? findKeptCopy(group), { focus: false });
+    }
     if (hadFocus) ($('[aria-pressed=true]', content) ?? this.body).focus({ preventScroll: true });
 
     // Preload the next group.
@@ -158,7 +160,7 @@ export class Review {
   }
 
   /**
-   * @param {GroupList} list
+   * @param {DuplicateGroupList} list
    * @param {Group} [group]
    */
   #renderEmptyState({ groups, kind, unresolvedOnly, counts }, group) {
@@ -264,7 +266,7 @@ export class Review {
   }
 
   /**
-   * Saves a decision. With `advance`, then shows the next group.
+   * Saves a decision. If `advance` is set, moves on to the next group.
    * @param {Decision} decision
    * @param {string} message
    * @param {{ advance: boolean }} options

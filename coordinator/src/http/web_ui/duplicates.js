@@ -1,7 +1,7 @@
 // The duplicates view: a tab for each kind of duplicate, bulk actions, and the review of individual groups.
 import { CleanupDialog } from './duplicate_cleanup.js';
 import { DuplicateScan } from './duplicate_job.js';
-import { GroupList, describeError, fetchDuplicates } from './duplicate_list.js';
+import { DuplicateGroupList, describeError, fetchDuplicates } from './duplicate_list.js';
 import { Review } from './duplicate_review.js';
 import { $, announce, el, eventTarget, formatNumber, nonNull, pluralize, setText, showToast } from './ui.js';
 
@@ -23,7 +23,7 @@ const HEADER_HEIGHT_PIXELS = 60;
 class DuplicatesView {
   /** @type {Maybe<string>} */
   collection = null;
-  /** @type {GroupList | null} */
+  /** @type {DuplicateGroupList | null} */
   list = null;
   /** @type {Undo[]} */
   undoStack = [];
@@ -181,7 +181,7 @@ class DuplicatesView {
       if (generation !== this.generation) return;
 
       if (this.list) this.list.isDiscarded = true;
-      this.list = new GroupList(collection, kind, this.unresolvedCheckbox.checked);
+      this.list = new DuplicateGroupList(collection, kind, this.unresolvedCheckbox.checked);
       await this.review.show(this.list, 0);
       if (generation === this.generation) this.#render();
     } catch (error) {

@@ -143,8 +143,9 @@ export class Grid {
     this.#focusTile(index, { preventScroll: true });
     const tile = nonNull(this.tile(id));
     const { top, bottom } = tile.getBoundingClientRect();
-    if (bottom < HEADER_HEIGHT_PIXELS || top > innerHeight)
+    if (bottom < HEADER_HEIGHT_PIXELS || top > innerHeight) {
       tile.scrollIntoView({ block: 'center', behavior: 'instant' });
+    }
   }
 
   /**
@@ -222,7 +223,8 @@ export class Grid {
         Promise.all(thumbnails.map(({ ready }) => ready)).then(() => hits === this.hits && this.#layOut());
       }
 
-      const left = panelWidth + this.gap * 2.5;
+      const panelMargin = this.gap * 2.5;
+      const left = panelWidth + panelMargin;
       for (const row of rowsBesidePanel(
         ratios,
         width - left,

@@ -20,7 +20,10 @@ export const hasEnded = ({ state }) => ['done', 'cancelled'].includes(state);
  */
 const isActive = (job) => !hasEnded(job) && (job.state !== 'waiting' || job.skipped_count > 0);
 
-/** @param {Rest.Job} job */
+/**
+ * Returns a job's total number of images. Only a backfill leaves skipped images out of `done_count`.
+ * @param {Rest.Job} job
+ */
 const totalImages = (job) => job.done_count + job.remaining_count + (job.kind === 'backfill' ? job.skipped_count : 0);
 
 /** @param {Rest.Job} job */

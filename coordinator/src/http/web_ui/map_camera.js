@@ -1,4 +1,4 @@
-// The map's camera. Map coordinates range from 0 to 1, and view coordinates are CSS pixels.
+// The embedding map's camera. Map coordinates range from 0 to 1, and view coordinates are CSS pixels.
 
 /** @typedef {{ x: number, y: number }} Position */
 /** @typedef {{ left: number, top: number, right: number, bottom: number }} Area */

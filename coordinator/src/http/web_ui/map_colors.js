@@ -1,4 +1,4 @@
-// Colors the map's points by an attribute: categories with a palette, and numbers and dates with a gradient.
+// Colors the embedding map's points by an attribute: categories with a palette, and numbers and dates with a gradient.
 import { clamp } from './map_camera.js';
 import { formatNumber } from './ui.js';
 

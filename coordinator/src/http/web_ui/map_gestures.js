@@ -1,4 +1,4 @@
-// Translates mouse, touch and keyboard input on the map into camera movements, clicks and lassos.
+// Translates mouse, touch and keyboard input on the embedding map into camera movements, clicks and lassos.
 import { clamp } from './map_camera.js';
 
 /** @typedef {import('./map_camera.js').Position} Position */
@@ -123,8 +123,9 @@ export class Gestures {
         y: (position.y + otherPointer.y) / 2,
       });
     } else if (this.lassoPath) {
-      if (distance(position, this.lassoPath[this.lassoPath.length - 1]) > MIN_LASSO_SEGMENT_PIXELS)
+      if (distance(position, this.lassoPath[this.lassoPath.length - 1]) > MIN_LASSO_SEGMENT_PIXELS) {
         this.lassoPath.push(position);
+      }
       this.actions.onLasso(this.lassoPath, { isClosed: false });
     } else {
       this.camera.pan(position.x - previous.x, position.y - previous.y);

@@ -1,4 +1,4 @@
-// Places labels and thumbnails on the map without overlaps.
+// Places labels and thumbnails on the embedding map without overlaps.
 import { boundingArea } from './map_camera.js';
 import { groupByValue } from './map_colors.js';
 

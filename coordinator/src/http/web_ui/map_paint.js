@@ -1,4 +1,4 @@
-// Drawing primitives for the map: the heatmap, dots, thumbnails, labels and the lasso.
+// Drawing primitives for the embedding map: the heatmap, dots, thumbnails, labels and the lasso.
 import { el, nonNull } from './ui.js';
 
 /** @typedef {CanvasRenderingContext2D} Context */

@@ -6,7 +6,7 @@ import { MapSource } from './map_source.js';
 /** @typedef {import('./map_source.js').Point} Point */
 /** @typedef {{ onChange(): void, onError(error: CaughtError): void }} Listener */
 
-// At most two samples of each kind exist at a time, so memory use does not depend on the collection's size.
+// These limits keep memory use independent of the collection's size.
 const MAX_OVERVIEW_POINTS = 12000;
 const MAX_DETAIL_POINTS = 8000;
 /** A denser sample is loaded once the view covers less than this fraction of the current sample's area. */

@@ -1,4 +1,4 @@
-// The map's sidebar: the image count, the current search and the color legend.
+// The embedding map's sidebar: the image count, the current search and the color legend.
 import { $, el, formatCommands, formatNumber, isTouchDevice, pluralize, setText } from './ui.js';
 
 /** @typedef {import('./map_colors.js').Coloring} Coloring */

@@ -100,9 +100,9 @@ export class MapSource {
      * @param {number} to
      */
     const range = (axis, from, to) => `\`${this.field}.${axis}\` between ${from.toFixed(9)} and ${to.toFixed(9)}`;
-    // The server excludes a hidden duplicate only if the copy that was kept matches the conditions next to the
-    // exclusion. The coordinate ranges are outside those parentheses, so it does not matter whether that copy is in
-    // view.
+    // The server excludes a hidden duplicate only if the copy that was kept matches the other conditions in the
+    // same parentheses. The coordinate ranges stay outside, so that a duplicate remains hidden even if the kept copy
+    // is out of view.
     const visible = compact([
       !this.filter.includes(HIDDEN_ATTRIBUTE) && `not ${HIDDEN_ATTRIBUTE} = true`,
       this.filter && `(${this.filter})`,

@@ -1,4 +1,4 @@
-// The map's overlays: the toolbar and the hover preview.
+// The embedding map's overlays: the toolbar and the hover preview.
 import { clamp } from './map_camera.js';
 import { getThumbnail } from './thumbnails.js';
 import { el } from './ui.js';

@@ -25,6 +25,7 @@ declare namespace Rest {
   type Value = string | number | bigint | boolean | string[] | { time: string };
   type Attributes = Record<string, Value>;
 
+  /** A value that is stored for each image, such as an embedding. `source` says what computes it. */
   interface Field {
     name: string;
     id: number;
@@ -57,6 +58,7 @@ declare namespace Rest {
     lines?: Line[];
   }
 
+  /** A line of text that OCR recognized. */
   interface Line {
     text: string;
     box: Box;
@@ -64,6 +66,7 @@ declare namespace Rest {
 
   interface Images {
     images: Image[];
+    /** For each field, the number of images that have no value for it yet. */
     missing_counts?: Record<string, number>;
   }
 
@@ -84,11 +87,14 @@ declare namespace Rest {
     score: number;
     relevance?: number;
     box?: Box;
+    /** Whether geometric verification located the query image at `box`. */
     verified?: boolean;
+    /** For a recommendation, the liked image that led to this hit. */
     seed_id?: string;
     matches?: Match[];
   }
 
+  /** The query words that keyword search matched in one attribute. */
   interface Match {
     attribute: string;
     words: string[];
@@ -146,10 +152,12 @@ declare namespace Rest {
     role: 'unspecified' | 'leader' | 'follower' | 'candidate' | 'learner';
     image_count: number;
     digest: string;
+    /** Nonzero while the replica is being rebuilt. */
     received_count: number;
     thumbnail_bytes: number;
   }
 
+  /** A Raft group. Group 0 stores the cluster metadata, and the other groups store images. */
   interface Group {
     group_id: number;
     leader_node_id: string;
@@ -157,6 +165,7 @@ declare namespace Rest {
     sync_state: 'unspecified' | 'in_sync' | 'catching_up' | 'diverged';
   }
 
+  /** The request count and the cumulative latency histogram of one RPC. */
   interface RequestCount {
     rpc: string;
     count: number;
@@ -171,18 +180,21 @@ declare namespace Rest {
     requests: RequestCount[];
   }
 
+  /** The progress of a move. `done` and `total` count images. */
   interface Progress {
     phase: string;
     done: number;
     total: number;
   }
 
+  /** The move of a replica to another node. */
   interface Move extends Progress {
     group_id: number;
     from_node_id: string;
     to_node_id: string;
   }
 
+  /** The move of hash slots, with their images, to another shard group. */
   interface SlotMove extends Progress {
     from_group_id: number;
     to_group_id: number;
@@ -196,15 +208,17 @@ declare namespace Rest {
 
   type DuplicateKind = 'identical' | 'same_image' | 'part_of' | 'similar_shot';
 
+  /** How a duplicate relates to its group's representative. */
   interface Relation {
     kind: DuplicateKind;
+    /** For `part_of`: whether this image contains the representative, instead of being a crop of it. */
     is_whole: boolean;
     box?: Box;
     transform: number[];
     differences: string[];
   }
 
-  /** A member of a duplicate group. Every member except the first has a `relation` to the first. */
+  /** A member of a duplicate group. The first member is the representative, and has no `relation`. */
   interface Duplicate {
     id: string;
     relation?: Relation;
@@ -214,8 +228,10 @@ declare namespace Rest {
     file_attributes: FileAttributes;
     identical_to: string;
     verdict: 'keep' | 'redundant' | 'review';
+    /** The ID of the copy that is kept in preference to this image. */
     preferred_id: string;
     review_reason: string;
+    /** What this image has and the preferred copy lacks, such as "pixels" or "keywords". */
     extras: string[];
   }
 
@@ -254,6 +270,7 @@ declare namespace Rest {
   interface Events {
     events: Event[];
     cursor: string;
+    /** Whether some events expired before they were read. */
     missed: boolean;
   }
 }

@@ -147,8 +147,9 @@ export function rowsBesidePanel(ratios, width, availableHeight, targetHeight, ga
       ratio += ratios[to - 1];
       const height = (width - (to - from - 1) * gap) / ratio;
       if (height < targetHeight * MIN_HEIGHT_FACTOR) break;
-      if (height < targetHeight * MAX_HEIGHT_FACTOR)
+      if (height < targetHeight * MAX_HEIGHT_FACTOR) {
         tryRows(to, [...rows, { to, height }], usedHeight + height + rowGap);
+      }
     }
   };
 
