@@ -209,10 +209,10 @@ pub(crate) async fn watch(
 
     job.observer.event(Event::WatchStopped {
         elapsed: started_at.elapsed(),
-        created: created_count,
-        replaced: replaced_count,
-        deleted: deleted_count,
-        failed: failure_count,
+        created_count,
+        replaced_count,
+        deleted_count,
+        failure_count,
     })?;
     job.final_result(failure_count)
 }

@@ -5,7 +5,7 @@ use super::*;
 fn client(proxy: &str) -> HttpClient {
     let proxies = Arc::new(Proxies::new(|name| name.starts_with("http").then(|| proxy.to_owned())));
     HttpClient::new(Settings {
-        plaintext: Plaintext::Anywhere,
+        plaintext: PlaintextPolicy::Anywhere,
         proxies,
         ..Settings::default()
     })

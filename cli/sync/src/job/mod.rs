@@ -248,7 +248,7 @@ impl<'a> IndexJob<'a> {
     pub(crate) fn report(&self, results: &PassResults) -> Result<(), SyncError> {
         Ok(self.observer.event(Event::Indexed {
             collection: &self.collection.name,
-            tally: results,
+            results,
         })?)
     }
 

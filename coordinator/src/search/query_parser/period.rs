@@ -74,7 +74,7 @@ impl Period {
             "after" => (format!("{TAKEN_ATTRIBUTE} > {last_day}"), true),
             "not" | "except" | "without" => return None,
             word => (
-                format!("{TAKEN_ATTRIBUTE} >= {first_day} and {TAKEN} <= {last_day}"),
+                format!("{TAKEN_ATTRIBUTE} >= {first_day} and {TAKEN_ATTRIBUTE} <= {last_day}"),
                 NEUTRAL_PREPOSITIONS.contains(&word),
             ),
         };

@@ -16,7 +16,7 @@ mod tenants;
 
 fn standard_spec(models: usize, thumbnail: bool) -> EncodeSpec {
     EncodeSpec {
-        crop_modes: vec![crate::Framing::ModelDefault; models],
+        crop_modes: vec![crate::CropMode::ModelDefault; models],
         options: crate::Options {
             thumbnail,
             ..Default::default()

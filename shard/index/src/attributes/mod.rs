@@ -121,7 +121,7 @@ impl AttributeIndex {
             changes.push(Change::Added {
                 key,
                 id: id.to_owned(),
-                inserted: insertion,
+                insertion,
                 attributes: attributes.clone(),
             });
         }

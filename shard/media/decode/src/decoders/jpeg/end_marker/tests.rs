@@ -108,7 +108,7 @@ proptest::proptest! {
                 jpeg[offset] = *value;
             }
             jpeg.truncate(end.max(4));
-            if let End::Unmarked(offset) = Markers::parse(&jpeg).end {
+            if let DataEnd::Unmarked(offset) = Markers::parse(&jpeg).end {
                 proptest::prop_assert!(offset <= jpeg.len());
             }
         }
