@@ -1,15 +1,19 @@
-"""Generates the values in docs/reference/limits.md from the servers' `--help` and from common/src/limits.rs.
+"""Generates the values in docs/reference/limits.md from the servers' `--help` and from Rust constants.
 
 Run it with OMMA_BINARY set. The name of a limit and the effect of exceeding it are written by hand. The "Flag" cell of a
 row selects what is generated:
 
 - "`--max-k`": the default, the unit, and the servers that have the flag.
-- "fixed <!-- MAX_FIELDS -->": the value of that constant, in the row's unit. `NAME.0` is the first item of a tuple.
-- Anything else: nothing.
+- "fixed <!-- path/file.rs: NAME -->": the number at the start of the "Default" cell, converted to the row's unit. The
+  constant is a count, a number of bytes or seconds, or a `Duration`.
+- "fixed <!-- NAME -->": short for a constant in common/src/limits.rs.
 
-The script fails if a limit flag or a `MAX_` constant has no row, or if a row names one that does not exist.
+The script fails if a limit flag or a `MAX_` constant of common/src/limits.rs has no row, or if a row does not name an
+existing flag or constant.
 """
 
+import ast
+import operator
 import re
 import sys
 from typing import NamedTuple
@@ -18,15 +22,28 @@ from pages import DOCS, ROOT
 from program import help_text
 
 PAGE = DOCS / "reference/limits.md"
+SHARED_LIMITS = "common/src/limits.rs"
 SERVERS = {"coordinator": "coordinator", "shard": "shard node"}
 
 OPTION = re.compile(r"^ +(--[\w-]+) <(\w+)>\n((?:(?: {10}.*)?\n)+)", re.MULTILINE)
 # `--max-batch` is the batch size of an inference, and rejects nothing.
 LIMIT_FLAG = re.compile(r"--(?!max-batch$)(max|min-free|ingest|idle|handshake|request|memory)-")
-CONSTANT = re.compile(r"^pub const (MAX_\w+): [^=]+= \(?([^;)]+)\)?;", re.MULTILINE)
+CONSTANT = re.compile(r"^ *(?:pub(?:\(.+\))? )?const (\w+): \w+ =\s+([^;]+);", re.MULTILINE)
+FLAG_CELL = re.compile(r"`(--[\w-]+)`")
+CONSTANT_CELL = re.compile(r"fixed <!-- (?:(\S+\.rs): )?(\w+) -->")
+LEADING_NUMBER = re.compile(r"^(?:\d+(?:[,.]\d+)*)?")
 
 FLAG_UNITS = {"MIB": "MiB"}
 BYTE_UNITS = {"GiB": 1 << 30, "MiB": 1 << 20, "KiB": 1 << 10}
+TIME_UNITS = {"minute": 60, "minutes": 60, "hour": 3600, "hours": 3600, "day": 86400, "days": 86400}
+DURATION_SECONDS = {"from_millis": 0.001, "from_secs": 1, "from_mins": 60, "from_hours": 3600}
+OPERATORS = {
+    ast.Add: operator.add,
+    ast.Sub: operator.sub,
+    ast.Mult: operator.mul,
+    ast.Div: operator.floordiv,
+    ast.LShift: operator.lshift,
+}
 
 
 class Flag(NamedTuple):
@@ -53,21 +70,39 @@ def read_flags():
     return flags
 
 
-def evaluate(expression):
-    """Evaluates a Rust integer literal, or a shift such as `64 << 10`."""
-    value, _, shift = expression.partition("<<")
-    return int(value) << int(shift or 0)
+def read_constants(path):
+    """Returns the expressions of the constants in a Rust file, by name."""
+    if not (ROOT / path).is_file():
+        sys.exit(f"{path} does not exist: correct its rows in {PAGE}")
+    source = (ROOT / path).read_text().partition("\nmod tests {")[0]
+    return dict(CONSTANT.findall(source))
 
 
-def read_constants():
-    """Returns the values of the `MAX_` constants, by name."""
-    constants = {}
-    for name, expression in CONSTANT.findall((ROOT / "common/src/limits.rs").read_text()):
-        items = expression.split(",")
-        for index, item in enumerate(items):
-            key = f"{name}.{index}" if len(items) > 1 else name
-            constants[key] = evaluate(item)
-    return constants
+def evaluate_constant(path, name):
+    """Returns a constant's value, in seconds for a `Duration`. It may use constants of its file and of SHARED_LIMITS."""
+    constants = read_constants(path)
+    if name not in constants:
+        sys.exit(f"{path} has no constant {name}: correct or remove its row in {PAGE}")
+    unsupported = f"cannot evaluate {name} in {path}: {constants[name]}"
+
+    def evaluate(node):
+        match node:
+            case ast.Constant(int(value)):
+                return value
+            case ast.Name(other):
+                return evaluate_constant(path if other in constants else SHARED_LIMITS, other)
+            case ast.BinOp(left, operation, right) if type(operation) in OPERATORS:
+                return OPERATORS[type(operation)](evaluate(left), evaluate(right))
+            case ast.Call(ast.Name(constructor), [argument]) if constructor in DURATION_SECONDS:
+                return evaluate(argument) * DURATION_SECONDS[constructor]
+        sys.exit(unsupported)
+
+    # Integer arithmetic has the same syntax and precedence in Rust and Python.
+    try:
+        expression = ast.parse(constants[name].replace("Duration::", ""), mode="eval")
+    except SyntaxError:
+        sys.exit(unsupported)
+    return evaluate(expression.body)
 
 
 def flag_default_constants():
@@ -88,30 +123,37 @@ def format_default(flag):
 def render_page():
     """Returns the page with current values."""
     flags = read_flags()
-    constants = read_constants()
-    missing = set(filter(LIMIT_FLAG.match, flags)) | (set(constants) - flag_default_constants())
+    constants = {name for name in read_constants(SHARED_LIMITS) if name.startswith("MAX_")}
+    missing = set(filter(LIMIT_FLAG.match, flags)) | (constants - flag_default_constants())
 
     lines = []
     for line in PAGE.read_text().splitlines():
         cells = line.removeprefix("| ").removesuffix(" |").split(" | ")
-        source = re.match(r"`(--[\w-]+)`|fixed <!-- (\S+) -->", cells[3]) if len(cells) == 5 else None
-        if not source:
+        if len(cells) != 5 or cells[3] == "Flag":
             lines.append(line)
             continue
 
         limit, default, unit, setting, effect = cells
-        name = source[1] or source[2]
-        if name in flags:
+        if source := FLAG_CELL.match(setting):
+            name = source[1]
+            if name not in flags:
+                sys.exit(f"{name} does not exist: correct or remove its row in {PAGE}")
+            missing.discard(name)
+
             flag = flags[name]
             unit = flag.unit
             setting = f"`{name}` ({', '.join(flag.servers)})"
             if flag.default is not None:
                 default = format_default(flag)
-        elif name in constants:
-            default = f"{constants[name] / BYTE_UNITS.get(unit, 1):,.10g}"
+        elif source := CONSTANT_CELL.fullmatch(setting):
+            path, name = source.groups(default=SHARED_LIMITS)
+            if path == SHARED_LIMITS:
+                missing.discard(name)
+
+            value = evaluate_constant(path, name) / (BYTE_UNITS | TIME_UNITS).get(unit, 1)
+            default = LEADING_NUMBER.sub(f"{value:,.10g}", default)
         else:
-            sys.exit(f"{name} does not exist: correct or remove its row in {PAGE}")
-        missing.discard(name)
+            sys.exit(f'"{limit}" in {PAGE} names no flag or constant: write "fixed <!-- path/file.rs: NAME -->"')
         lines.append(f"| {limit} | {default} | {unit} | {setting} | {effect} |")
 
     if missing:

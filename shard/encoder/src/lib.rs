@@ -92,6 +92,8 @@ pub use prepare::crop_mode::CropMode;
 pub use text::words::{MAX_TEXT_BYTES, TextEmbedding, common_words};
 pub use transformer::{Precision, check_architecture};
 
+const DEFAULT_MAX_QUEUED_BYTES: usize = 16 * DEFAULT_MAX_IMAGE_BYTES;
+
 /// Configuration of an encoder.
 #[derive(Debug, Clone)]
 pub struct EncoderConfig {
@@ -139,7 +141,7 @@ impl Default for EncoderConfig {
             max_batch: 0,
             max_queued_images: 1024,
             decode_memory: 1 << 30,
-            max_queued_bytes: 16 * DEFAULT_MAX_IMAGE_BYTES,
+            max_queued_bytes: DEFAULT_MAX_QUEUED_BYTES,
             decode_timeout: Duration::from_secs(10),
         }
     }

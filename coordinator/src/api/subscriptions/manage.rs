@@ -32,7 +32,8 @@ use crate::search::{self, Threshold};
 use crate::validate::{self, filter};
 
 const DAY_SECONDS: i64 = 24 * 60 * 60;
-const RETENTION_SECONDS: RangeInclusive<i64> = 1..=90 * DAY_SECONDS;
+const RETENTION_SECONDS: RangeInclusive<i64> = 1..=MAX_RETENTION_SECONDS;
+const MAX_RETENTION_SECONDS: i64 = 90 * DAY_SECONDS;
 const DEFAULT_RETENTION_SECONDS: i64 = 7 * DAY_SECONDS;
 /// The relevance at the model's match threshold.
 const DEFAULT_MIN_RELEVANCE: f32 = 0.5;
