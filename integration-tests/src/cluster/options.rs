@@ -17,7 +17,8 @@ pub struct ClusterOptions {
     pub replication: usize,
     /// Additional flags for `omma-shard`.
     pub shard_flags: Vec<String>,
-    /// Whether all requests to shard nodes go through proxies that can inject network faults: see [`Network`].
+    /// Whether all requests to shard nodes go through proxies that can inject network faults: see
+    /// [`Network`](crate::network::Network).
     pub proxied: bool,
     /// If set, requests to shard nodes go through gRPC proxies that fail them as this plan says. Needs plaintext, and
     /// not `proxied`.

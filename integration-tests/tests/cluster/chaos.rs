@@ -1,7 +1,7 @@
 //! Chaos tests: seeded random faults in a cluster of real processes.
 //!
 //! `.ci/run` runs one short test of each kind. These commands run longer ones, of about a minute each.
-//! `many_chaos_runs` appends its results to `target/chaos.jsonl`:
+//! `nightly_many_chaos_runs` appends its results to `target/chaos.jsonl`:
 //!
 //! ```text
 //! cargo build --workspace --bins

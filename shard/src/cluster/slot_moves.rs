@@ -340,7 +340,7 @@ impl SlotMover {
         let batch = export.batch.ok_or("an export without a batch")?;
         let next_cursor = batch.to.unwrap_or_default();
 
-        // Between two passes, the `until` of the cursor is 0.
+        // Between two passes, the `pass_end_index` of the cursor is 0.
         let starts_pass = cursor.pass_end_index == 0;
         let ends_pass = next_cursor.pass_end_index == 0;
         if starts_pass {

@@ -136,7 +136,7 @@ impl<'a> Step<'a> {
     fn next_images(&self, field: FieldId) -> BackfillScan {
         let images_per_step = (self.progress.images_per_second * TARGET_STEP_DURATION.as_secs_f64()) as usize;
         // The job ignores images that are written after its first step, so that it ends under any write load. Each log
-        // entry owns a range of `RECORDS_PER_COMMAND` document IDs.
+        // entry owns a range of `MAX_RECORDS_PER_COMMAND` document IDs.
         let newest_doc = (self.progress.applied_index + 1) * MAX_RECORDS_PER_COMMAND as u64 - 1;
         BackfillScan {
             missing_field: DUPLICATE_MATCHES,

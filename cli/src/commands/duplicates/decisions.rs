@@ -112,7 +112,7 @@ pub(super) async fn set_visibility(
         scope,
     } = selection;
     if all && !should_hide {
-        // Every hidden image has the `KEPT_COPY` attribute. Listing the duplicate groups instead would miss some hidden
+        // Every hidden image has `KEPT_COPY_ATTRIBUTE`. Listing the duplicate groups instead would miss some hidden
         // images, such as those whose kept copy has been deleted.
         let options = ListOptions {
             filter: Some(filter::exists(KEPT_COPY_ATTRIBUTE)),

@@ -56,7 +56,7 @@ pub(crate) async fn list(
         ));
     }
 
-    // Only representatives have the attribute `KINDS`, which lists the kinds of duplicates in their group.
+    // Only representatives have `MEMBER_KINDS_ATTRIBUTE`, which lists the kinds of duplicates in their group.
     let list_request = pb::ListImagesRequest {
         collection: request.collection.clone(),
         filter: Some(is_in(

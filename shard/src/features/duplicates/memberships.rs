@@ -11,7 +11,7 @@ use omma_proto::v1::{Decision, DuplicateKind};
 
 use super::grouping::{Graph, MatchedImage, sorted_pair};
 
-/// The value of `DuplicateChange.kept_copy` in a change that does not hide the image.
+/// The value of `DuplicateChange.kept_copy_key` in a change that does not hide the image.
 const NO_KEPT_COPY: i64 = 0;
 
 /// Returns a change for each image whose stored membership differs from `representatives`. A hidden image stays hidden

@@ -23,9 +23,9 @@ use crate::images::store::keys::{self, Version};
 impl PendingChanges<'_> {
     /// Merges the schema `new` into the collection's schema.
     ///
-    /// Field IDs only grow, so the merge is safe even if `new` is stale. A field above the collection's `last_id` is
-    /// added. A field that `new` lacks is dropped only if its ID is at most `new.last_id`. The values of dropped fields
-    /// are removed in the background.
+    /// Field IDs only grow, so the merge is safe even if `new` is stale. A field above the collection's `last_field_id`
+    /// is added. A field that `new` lacks is dropped only if its ID is at most `new.last_field_id`. The values of
+    /// dropped fields are removed in the background.
     pub(super) fn merge_schema(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRejection> {
         if self.is_dropped(uid) == Some(true) {
             return Err(ImageRejection::CollectionDropped);

@@ -79,7 +79,7 @@ pub(crate) fn next_action(
         (Some(_), None) => MoveAction::Step(MoveSide::Target, SlotAction::Arrive),
         (Some(Leaving), Some(Arriving)) if is_caught_up => MoveAction::Step(MoveSide::Source, SlotAction::Freeze),
         (Some(Leaving), Some(Arriving)) => MoveAction::Copy(cursor),
-        // The target has finished a copy pass (`until` is 0) that includes every write before the freeze.
+        // The target has finished a copy pass (`pass_end_index` is 0) that includes every write before the freeze.
         (Some(Frozen), Some(Arriving)) if cursor.pass_end_index == 0 && cursor.imported_index >= step_index(source) => {
             MoveAction::Step(MoveSide::Target, SlotAction::Accept)
         }

@@ -1,7 +1,7 @@
 //! A simulated GPU for integration tests, available only in development builds. Each batch takes a fixed time.
 //! Embeddings are computed on the CPU and cached, so a repeated image costs no CPU time.
 //!
-//! Set `OMMA_SIMULATED_GPU` to `MILLISECONDS` or `MILLISECONDS,FAULT` to enable it. [`Simulation::open`] lists the
+//! Set `OMMA_SIMULATED_GPU` to `MILLISECONDS` or `MILLISECONDS,FAULT` to enable it. [`GpuSimulation::open`] lists the
 //! faults.
 
 use std::collections::HashMap;
