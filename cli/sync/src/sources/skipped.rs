@@ -48,7 +48,6 @@ pub(crate) const SYSTEM_FOLDERS: [&str; 31] = [
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "`descriptions` describes each reason")]
 pub enum SkipReason {
-    #[serde(rename = "no_picture")]
     NotAnImage,
     ServiceFolder,
     Hidden,
@@ -57,9 +56,7 @@ pub enum SkipReason {
     BrokenLink,
     LivePhoto,
     InArchive,
-    #[serde(rename = "other_archive")]
     UnsupportedArchive,
-    #[serde(rename = "further_pages")]
     AdditionalPages,
     NoFfmpeg,
     NoVideos,
