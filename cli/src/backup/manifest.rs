@@ -16,7 +16,7 @@ use crate::store::Store;
 use crate::store::layout::MANIFEST;
 
 /// The version of the backup format. Manifests with any other version are rejected.
-pub(crate) const FORMAT_VERSION: u32 = 3;
+pub(crate) const FORMAT_VERSION: u32 = 4;
 
 /// The maximum size of a manifest. A backup of a billion images has about 4,000 parts.
 const MAX_MANIFEST_BYTES: u64 = 64 << 20;
@@ -173,11 +173,11 @@ mod tests {
     fn example() -> Value {
         let part = json!({ "file": "group-1-00000.part", "images": 7, "bytes": 99, "blake3": "00" });
         let group = json!({
-            "format": 3, "cluster_id": "c", "field_ids": [16], "collection_uid": 1, "map_epoch": 2, "group_id": 1,
+            "format": 4, "cluster_id": "c", "field_ids": [16], "collection_uid": 1, "map_epoch": 2, "group_id": 1,
             "applied_index": 9, "images": 7, "digest": "00", "parts": [part],
         });
         json!({
-            "format": 3, "metadata": { "collection": { "name": "a" } }, "images": 7, "digest": "00",
+            "format": 4, "metadata": { "collection": { "name": "a" } }, "images": 7, "digest": "00",
             "groups": [group],
         })
     }

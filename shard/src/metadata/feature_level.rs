@@ -15,7 +15,7 @@ use omma_proto::internal::v1::Metadata;
 use crate::group::state_machine::StateError;
 
 /// The highest level that this version supports.
-pub(crate) const MAX_FEATURE_LEVEL: u32 = 14;
+pub(crate) const MAX_FEATURE_LEVEL: u32 = 15;
 /// The lowest level that this version supports. Versions that support only lower levels interpret the log differently,
 /// and must never be in the same cluster as this one.
 pub(crate) const MIN_FEATURE_LEVEL: u32 = MAX_FEATURE_LEVEL;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::NodeError;
 
 /// The format version of the entire data folder.
-const FORMAT_VERSION: u32 = 6;
+const FORMAT_VERSION: u32 = 7;
 
 /// The contents of `node.json`.
 #[derive(Serialize, Deserialize)]
