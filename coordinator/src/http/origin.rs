@@ -39,7 +39,7 @@ const CORS_HEADERS: [(HeaderName, &str); 5] = [
 /// Makes the response readable by `origin`, which [`check_host_and_origin`] has allowed, and by no other site.
 pub(super) fn add_cors_headers(response: &mut Response<Body>, origin: Option<HeaderValue>) {
     let headers = response.headers_mut();
-    headers.insert(header::VARY, HeaderValue::from_static("origin"));
+    headers.append(header::VARY, HeaderValue::from_static("origin"));
     headers.insert(RESOURCE_POLICY, HeaderValue::from_static("same-origin"));
     let Some(origin) = origin else { return };
     for (name, value) in CORS_HEADERS {
@@ -109,6 +109,18 @@ fn parse_origin(url: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cors_headers_keep_an_existing_vary_header() {
+        let mut response = Response::new(Body::default());
+        let accept_encoding = HeaderValue::from_static("accept-encoding");
+        response.headers_mut().insert(header::VARY, accept_encoding);
+
+        add_cors_headers(&mut response, None);
+
+        let vary: Vec<_> = response.headers().get_all(header::VARY).iter().collect();
+        assert_eq!(vary, ["accept-encoding", "origin"]);
+    }
 
     #[test]
     fn rejects_unknown_hosts_and_origins() {
