@@ -6,7 +6,7 @@ const MAX_LISTED_COLLECTIONS = 1000;
 export class ApiError extends Error {
   /**
    * @param {string} message
-   * @param {Partial<Rest.Failure> & { status?: number, retryAfter?: number }} details
+   * @param {Partial<Rest.ErrorStatus> & { status?: number, retryAfter?: number }} details
    */
   constructor(message, { status = 0, code = '', reason = '', fields = [], retryAfter = 0 } = {}) {
     super(message);
@@ -27,7 +27,7 @@ export class ApiError extends Error {
     return this.status >= 400 && this.status < 500 && !this.isRetryable;
   }
 
-  /** Whether the server rejected the request's `Host` or `Origin`. Unlike API key errors, these have no reason. */
+  /** Whether the server rejected the request's `Host` or `Origin`. API key errors share this code, but set `reason`. */
   get isOriginError() {
     return this.code === 'PERMISSION_DENIED' && !this.reason;
   }
@@ -84,7 +84,7 @@ const PROXY_ERROR_MESSAGES = {
 
 /** @param {Response} response */
 async function parseError(response) {
-  /** @type {{ error?: Partial<Rest.Failure> }} */
+  /** @type {{ error?: Partial<Rest.ErrorStatus> }} */
   const { error = {} } = await response.json().catch(() => ({}));
   const message =
     error.message ||
@@ -310,7 +310,7 @@ const repeatParameter = (name, values) => values.map((value) => [name, value]);
 const SEARCH_OPTIONS = { consistency: 'any', allow_partial: true };
 
 /**
- * Searches with one or more targets. Only the first target may be an image file.
+ * Searches with one or more targets, which are the query's texts and images. Only the first may be an image file.
  * @param {string} collection
  * @param {Target[]} targets
  * @param {{

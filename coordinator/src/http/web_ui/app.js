@@ -18,12 +18,12 @@ import { initImageInput, openFilePicker } from './image_input.js';
 import { JobBanner } from './jobs.js';
 import { describeModelFallback } from './models.js';
 import { sortAttribute } from './order.js';
-import { showBrowsing, showDropPrompt, showEmpty, showNotice, showQuery, showSummary } from './panel.js';
-import { MATCH_THRESHOLD, createState, fetchResults, fetchStats, hasQuery, loadQueryImage } from './query.js';
+import { showBrowsing, showDropPrompt, showEmptyCollection, showNotice, showQuery, showSummary } from './panel.js';
+import { MIN_GOOD_MATCH_RELEVANCE, createState, fetchResults, fetchStats, hasQuery, loadQueryImage } from './query.js';
 import { buildUrl, parseRoute } from './route.js';
 import { initSelectionBar } from './selection.js';
 import { registerCollection } from './thumbnails.js';
-import { $, loadView, nonNull, withViewTransition } from './ui.js';
+import { $, loadUiModule, nonNull, withViewTransition } from './ui.js';
 import { uploadImages } from './upload.js';
 import { Viewer } from './viewer.js';
 
@@ -133,8 +133,8 @@ async function navigate(
       () => {},
     );
 
-    const isFreshFromStartup = currentState === null && findCollection(collection)?.image_count !== undefined;
-    if (collection !== currentState?.collection && !isFreshFromStartup) await refreshCollection(collection);
+    const isCountLoadedAtStartup = currentState === null && findCollection(collection)?.image_count !== undefined;
+    if (collection !== currentState?.collection && !isCountLoadedAtStartup) await refreshCollection(collection);
     // The count is unknown while a shard group has no leader. Assume that the collection is not empty in that case.
     const total = findCollection(collection)?.image_count ?? (collection ? 1 : 0);
     next.image ??= await loadQueryImage(nonNull(collection), query);
@@ -232,7 +232,7 @@ function render(state) {
   document.title = title ? `${title} – Omma` : 'Omma';
 
   if (isCollectionEmpty) {
-    showEmpty(panel, collection);
+    showEmptyCollection(panel, collection);
   } else if (hasQuery(state)) {
     showQuery(panel, state, findCollection(), { onCropChange: setCrop, refine, clear: () => newSearch() });
   } else {
@@ -259,11 +259,13 @@ function render(state) {
 function showHits(state, scroll = null) {
   const { collection, query, results } = state;
   const hits = query ? results.hits.filter(({ id }) => id !== query.imageId) : results.hits;
-  // Hits have a relevance only if there is a query and the model is calibrated.
-  const matchCount =
-    hits[0]?.relevance == null ? undefined : hits.filter(({ relevance = 0 }) => relevance >= MATCH_THRESHOLD).length;
-  if ($('#summary')) showSummary(state, hits.length, matchCount, findCollection());
-  if (parseRoute().map) {
+  // Relevance is a calibrated score from 0 to 1. It is absent when browsing, or if the model is not calibrated.
+  const goodMatchCount =
+    hits[0]?.relevance == null
+      ? undefined
+      : hits.filter(({ relevance = 0 }) => relevance >= MIN_GOOD_MATCH_RELEVANCE).length;
+  if ($('#summary')) showSummary(state, hits.length, goodMatchCount, findCollection());
+  if (parseRoute().mapFragment) {
     gallery.clear(nonNull(collection));
     updateLazyView('map', parseRoute());
     return;
@@ -277,7 +279,7 @@ function showHits(state, scroll = null) {
     captionAttribute: state.captionAttribute || sortAttribute(state),
     source: results,
     total,
-    matchCount,
+    goodMatchCount,
     scroll,
   });
 }
@@ -374,7 +376,7 @@ async function openHit(id, { updateUrl = true } = {}) {
     viewer.show(id, {
       collection: nonNull(currentState?.collection),
       state: nonNull(currentState),
-      neighbors: gallery.active.withNeighbors(id),
+      neighbors: gallery.active.getHitWithNeighbors(id),
     });
 
   const isViewerOpen = viewer.id !== null;
@@ -400,7 +402,7 @@ function closeViewer() {
 /** @param {number} direction */
 async function openAdjacentHit(direction) {
   const currentId = nonNull(viewer.id);
-  const next = (await gallery.active.withNeighbors(currentId))[1 + direction];
+  const next = (await gallery.active.getHitWithNeighbors(currentId))[1 + direction];
   if (next && viewer.id === currentId) openHit(next.id);
 }
 
@@ -438,24 +440,24 @@ function leaveView() {
 }
 
 /**
- * Shows the lazy view `name` if the route selects it, and leaves it otherwise.
+ * Shows the lazily loaded view `name` if the route selects it. Otherwise, deactivates that view.
  * @param {string} name
  * @param {ReturnType<typeof parseRoute>} route
  */
-async function updateLazyView(name, { view, map, subpath, state }) {
-  if ((map ? 'map' : view) !== name) return lazyViews[name]?.then((lazyView) => lazyView?.leave());
+async function updateLazyView(name, { view, mapFragment, subpath, state }) {
+  if ((mapFragment ? 'map' : view) !== name) return lazyViews[name]?.then((lazyView) => lazyView?.leave());
   // Cached results may contain images that are now hidden.
   const onChange = () =>
     states.forEach((cachedState) => {
       cachedState.isStale = hasQuery(cachedState);
     });
 
-  lazyViews[name] ??= /** @type {Promise<ViewModule<View>>} */ (loadView(name))
+  lazyViews[name] ??= /** @type {Promise<ViewModule<View>>} */ (loadUiModule(name))
     .then(({ open }) =>
       open($(`#${name}`), onChange, {
         open: openHit,
         clear: () => newSearch(),
-        onPointsDrawn: (points) => {
+        onMapPointsDrawn: (points) => {
           mapImages = points;
         },
       }),
@@ -469,7 +471,7 @@ async function updateLazyView(name, { view, map, subpath, state }) {
   await refreshCollection(collection);
   const lazyView = await lazyViews[name];
   if ($(`#${name}`).hidden) return;
-  if (!map) showCollectionPicker(collections, collection);
+  if (!mapFragment) showCollectionPicker(collections, collection);
   lazyView?.show(collection, subpath, currentState?.collection === collection ? currentState : state);
 }
 
@@ -490,12 +492,12 @@ async function restoreFromUrl(prefetched) {
   const route = parseRoute();
   const wasMapShown = document.body.classList.contains('map-view');
   for (const view of ['search', 'cluster', ...Object.keys(lazyViews)]) {
-    const isShown = view === (route.view ?? (route.map ? 'map' : 'search'));
+    const isShown = view === (route.view ?? (route.mapFragment ? 'map' : 'search'));
     $(`#${view}`).hidden = !isShown;
   }
 
   document.body.classList.toggle('secondary-view', Boolean(route.view));
-  document.body.classList.toggle('map-view', Boolean(route.map));
+  document.body.classList.toggle('map-view', Boolean(route.mapFragment));
   cluster.show(route.view === 'cluster');
   for (const name in lazyViews) updateLazyView(name, route);
   if (route.view) return;
@@ -516,7 +518,7 @@ async function restoreFromUrl(prefetched) {
     if (wasUpload) showNotice('Uploaded images are not saved in the URL. Drop the image again to repeat the search.');
   } else if (state.isStale) {
     await navigate({ ...state, isStale: false }, { historyMode: 'replace' });
-  } else if (state !== currentState || wasMapShown !== Boolean(route.map)) {
+  } else if (state !== currentState || wasMapShown !== Boolean(route.mapFragment)) {
     // Going back cancels a running search.
     navigationId += 1;
     searchController?.abort();
@@ -614,7 +616,7 @@ initHeader({
     collectionInfo: findCollection(),
     filter: currentState?.filter ?? '',
     captionAttribute: currentState?.captionAttribute,
-    ids: (parseRoute().map ? mapImages : gallery.active.hits).slice(0, FACET_SAMPLE_SIZE).map(({ id }) => id),
+    ids: (parseRoute().mapFragment ? mapImages : gallery.active.hits).slice(0, FACET_SAMPLE_SIZE).map(({ id }) => id),
   }),
 });
 

@@ -1,8 +1,9 @@
 // Shows the images of a duplicate group side by side, each with its status and its differences from the kept copy.
 //
-// The kept copy is the best image of a group. The representative is the group's first image, against which the server
-// reports each `relation`. They may be different images. `relation.is_whole` means that the representative is a crop of
-// the image.
+// Two images of a group have special roles, and one image may have both:
+// - The kept copy is the best image, which the user is advised to keep.
+// - The representative is the first image. The `relation` of every other image compares it with the representative.
+//   For example, `relation.is_whole` marks an uncropped image from which the representative was cropped.
 import { findKeptCopy, getRelation, isDecided, isHidden } from './duplicate_group.js';
 import { corners, loadPreview, svg, svgImage, transformBetween } from './duplicate_image.js';
 import { $, el, formatNumber, formatValue, nonNull } from './ui.js';
@@ -50,7 +51,7 @@ const KIND_LABELS = {
 };
 const MIN_CARD_ASPECT_RATIO = 0.5;
 const MAX_CARD_ASPECT_RATIO = 3;
-const AWAITED_THUMBNAIL_COUNT = 30;
+const MAX_THUMBNAILS_TO_AWAIT = 30;
 const THUMBNAIL_TIMEOUT_MS = 1000;
 
 /** @param {string} id */
@@ -81,7 +82,7 @@ function describeReviewReason({ review_reason: reason, extras, relation }) {
 
 /**
  * Explains why the kept copy was chosen.
- * @param {Group} group
+ * @param {DuplicateGroup} group
  */
 function describeKeepReason({ images }) {
   const reasons = images.map(({ reason }) => reason);
@@ -95,7 +96,7 @@ function describeKeepReason({ images }) {
 
 /**
  * Describes how an image relates to the kept copy, such as "Same image: mirrored, 25 % of the pixels".
- * @param {Group} group
+ * @param {DuplicateGroup} group
  * @param {Rest.Duplicate} image
  */
 export function describeRelation(group, image, keptCopy = findKeptCopy(group)) {
@@ -165,8 +166,9 @@ const STATUS_CLASSES = {
 
 /**
  * Returns outlines that show which regions of `image` the group's cropped copies cover. The outlines normally appear on
- * the kept copy. If the kept copy and the representative differ by a crop, they appear on the representative.
- * @param {Group} group
+ * the kept copy. If the kept copy is itself a crop of the representative, or vice versa, they appear on the
+ * representative.
+ * @param {DuplicateGroup} group
  * @param {Rest.Duplicate} image
  * @param {Rest.Duplicate} keptCopy
  */
@@ -186,7 +188,7 @@ function cropOutlines({ images }, image, keptCopy) {
 
 /**
  * @param {string} collection
- * @param {Group} group
+ * @param {DuplicateGroup} group
  * @param {Rest.Duplicate} image
  * @param {Rest.Duplicate} keptCopy
  * @param {OnSelect} [onSelect]
@@ -226,15 +228,18 @@ function renderCard(collection, group, image, keptCopy, onSelect) {
   root.image = image;
   root.ready = loadPreview(collection, id).then((preview) => {
     if (!preview) return button.append('No thumbnail');
-    const { ratio } = preview;
-    root.style.setProperty('--ratio', `${Math.min(MAX_CARD_ASPECT_RATIO, Math.max(MIN_CARD_ASPECT_RATIO, ratio))}`);
+    const { aspectRatio } = preview;
+    root.style.setProperty(
+      '--ratio',
+      `${Math.min(MAX_CARD_ASPECT_RATIO, Math.max(MIN_CARD_ASPECT_RATIO, aspectRatio))}`,
+    );
     const content = svg(
       'g',
-      { transform: `scale(${ratio} 1)` },
+      { transform: `scale(${aspectRatio} 1)` },
       svgImage(preview, { useOriginal: group.images.length <= MAX_LARGE_CARDS }),
       ...cropOutlines(group, image, keptCopy),
     );
-    return button.append(svg('svg', { viewBox: `0 0 ${ratio} 1`, 'aria-hidden': true }, content));
+    return button.append(svg('svg', { viewBox: `0 0 ${aspectRatio} 1`, 'aria-hidden': true }, content));
   });
   return root;
 }
@@ -243,7 +248,7 @@ function renderCard(collection, group, image, keptCopy, onSelect) {
  * Renders a group's cards: the kept copy first, then duplicates of the given `kind`, then the rest. Waits briefly for
  * the first thumbnails.
  * @param {string} collection
- * @param {Group} group
+ * @param {DuplicateGroup} group
  * @param {Rest.DuplicateKind} kind
  * @param {OnSelect} [onSelect]
  */
@@ -262,7 +267,7 @@ export async function renderCards(collection, group, kind, onSelect) {
     .filter((id) => byId.has(id))
     .map((id) => renderCard(collection, group, nonNull(byId.get(id)), keptCopy, onSelect));
   await Promise.race([
-    Promise.all(cards.slice(0, AWAITED_THUMBNAIL_COUNT).map(({ ready }) => ready)),
+    Promise.all(cards.slice(0, MAX_THUMBNAILS_TO_AWAIT).map(({ ready }) => ready)),
     new Promise((resolve) => {
       setTimeout(resolve, THUMBNAIL_TIMEOUT_MS);
     }),
@@ -281,7 +286,7 @@ export const getCards = (list) => /** @type {Card[]} */ ([...list.children]);
 /**
  * Highlights the card of the selected image, and its outline if it is a crop. Returns the card's button.
  * @param {Element} list
- * @param {Group} group
+ * @param {DuplicateGroup} group
  * @param {Rest.Duplicate} selected
  */
 export function highlightCard(list, group, selected) {

@@ -64,7 +64,7 @@ export class CleanupDialog {
     this.body.replaceChildren(el('p', {}, 'Counting…'));
     this.root.showModal();
 
-    // The default listing omits similar shots, so they need a second listing.
+    // Similar shots (different photos of one scene) are not listed by default, so they need a second listing.
     for (const kindFilter of /** @type {Params[]} */ ([{}, { kind: 'similar_shot' }])) {
       for (let token = '', hasMore = true; hasMore; hasMore = Boolean(token)) {
         const page = await fetchDuplicates(collection, { ...kindFilter, page_size: 200, page_token: token });

@@ -18,11 +18,11 @@ export const shortcutButton = (key, text, onclick, className = 'key') =>
   );
 
 export class CompareDialog {
-  /** @type {Group | undefined} */
+  /** @type {DuplicateGroup | undefined} */
   group;
   /** @type {Rest.Duplicate[]} */
   pair = [];
-  /** @type {{ src: string, ratio: number, original: string | null }[]} */
+  /** @type {{ src: string, aspectRatio: number, original: string | null }[]} */
   previews = [];
   /** @type {SVGElement[]} */
   layers = [];
@@ -66,7 +66,7 @@ export class CompareDialog {
   /**
    * Opens the dialog, with `other` transformed to align with `base`.
    * @param {string} collection
-   * @param {Group} group
+   * @param {DuplicateGroup} group
    * @param {Rest.Duplicate} base
    * @param {Rest.Duplicate} other
    */
@@ -96,7 +96,7 @@ export class CompareDialog {
 
   #render() {
     const [base, other] = this.pair;
-    const [{ ratio }] = this.previews;
+    const [{ aspectRatio }] = this.previews;
     const matrix = transformBetween(other, base);
     const points = [...corners(FULL_IMAGE), ...corners(FULL_IMAGE, matrix)];
     const xs = points.map(([x]) => x);
@@ -115,7 +115,7 @@ export class CompareDialog {
     // Faint copies in the background show the area outside a crop.
     const content = svg(
       'g',
-      { transform: `scale(${ratio} 1)` },
+      { transform: `scale(${aspectRatio} 1)` },
       svg('g', { opacity: 0.2 }, ...createLayers()),
       ...this.layers,
     );
@@ -123,7 +123,7 @@ export class CompareDialog {
       svg(
         'svg',
         {
-          viewBox: [left * ratio, top, (right - left) * ratio, bottom - top].join(' '),
+          viewBox: [left * aspectRatio, top, (right - left) * aspectRatio, bottom - top].join(' '),
           role: 'img',
           'aria-labelledby': 'compare-name',
         },

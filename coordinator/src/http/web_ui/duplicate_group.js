@@ -1,8 +1,12 @@
 // Helpers for duplicate groups, and for the requests that record the user's decisions to keep or hide images.
 //
-// A group's first image is its representative. Every other image has a `relation` to the representative, in which
-// `is_whole` means that the representative is a crop of that image. The kept copy is the group's best image, and need
-// not be the representative. `keep` is the server's suggestion until the user makes a `decision`.
+// Two images of a group have special roles, and one image may have both:
+// - The kept copy is the best image, which the user is advised to keep.
+// - The representative is the first image. The `relation` of every other image compares it with the representative.
+//   For example, `relation.is_whole` marks an uncropped image from which the representative was cropped.
+//
+// An image's `verdict` is the server's recommendation, and its `decision` is the user's choice. The flag `keep` follows
+// the user's choice if there is one, and the recommendation otherwise.
 import { nonNull } from './ui.js';
 
 /** @param {Rest.Duplicate} image */
@@ -15,20 +19,21 @@ export const isDecided = ({ decision }) => decision === 'kept' || decision === '
 export const isSuggestedToHide = (image) => !image.keep && !isDecided(image);
 
 /**
- * Whether the image is the representative, or a copy or crop of it, and therefore shows nothing additional.
+ * Whether the representative shows everything that this image shows. This holds for the representative itself, and for
+ * its copies and crops.
  * @param {Rest.Duplicate} image
  */
-const isCopy = ({ relation }) => relation?.kind !== 'similar_shot' && !relation?.is_whole;
+const isCoveredByRepresentative = ({ relation }) => relation?.kind !== 'similar_shot' && !relation?.is_whole;
 
 /**
  * Returns the group's kept copy, which the other images are compared with.
- * @param {Group} group
+ * @param {DuplicateGroup} group
  */
 export function findKeptCopy({ images }) {
   const keptImages = images.filter(({ keep }) => keep);
   return (
-    keptImages.find((image) => isCopy(image) && image.verdict !== 'review') ??
-    keptImages.find(isCopy) ??
+    keptImages.find((image) => isCoveredByRepresentative(image) && image.verdict !== 'review') ??
+    keptImages.find(isCoveredByRepresentative) ??
     keptImages.find(({ relation }) => relation?.is_whole) ??
     images[0]
   );
@@ -38,7 +43,7 @@ export function findKeptCopy({ images }) {
  * Returns the relation to display for an image, which is normally its relation to the representative. The
  * representative has no relation of its own, so it gets the inverse of the kept copy's relation. Returns null for the
  * kept copy.
- * @param {Group} group
+ * @param {DuplicateGroup} group
  * @param {Rest.Duplicate} image
  */
 export function getRelation(group, image, keptCopy = findKeptCopy(group)) {
@@ -49,7 +54,7 @@ export function getRelation(group, image, keptCopy = findKeptCopy(group)) {
 }
 
 /**
- * @param {Group} group
+ * @param {DuplicateGroup} group
  * @param {Rest.DuplicateKind} kind
  */
 export function filterByKind(group, kind) {
@@ -58,7 +63,7 @@ export function filterByKind(group, kind) {
 }
 
 /**
- * @param {Group} group
+ * @param {DuplicateGroup} group
  * @param {Rest.DuplicateKind} kind
  */
 export const isUnresolved = (group, kind) => !filterByKind(group, kind).every(isDecided);
@@ -69,7 +74,7 @@ const ids = (images) => images.map(({ id }) => id);
 /**
  * Builds a decision that keeps `selected` and the images marked `keep`, and hides the rest. If `selected` was not
  * marked `keep`, it replaces the copy that the server preferred to it (`preferred_id`), and that copy is hidden.
- * @param {Group} group
+ * @param {DuplicateGroup} group
  * @param {Rest.Duplicate} selected
  */
 export function buildKeepDecision({ images }, selected) {
@@ -81,21 +86,29 @@ export function buildKeepDecision({ images }, selected) {
 /**
  * Builds a decision that toggles `selected` between kept and hidden. Returns null if that would hide the last kept
  * copy.
- * @param {Group} group
+ * @param {DuplicateGroup} group
  * @param {Rest.Duplicate} selected
  */
 export function buildToggleDecision(group, selected) {
   const keptImages = group.images.filter(({ keep }) => keep);
   if (!selected.keep) {
-    return { keep: ids([...keptImages.filter((image) => isCopy(image) && image.verdict !== 'review'), selected]) };
+    return {
+      keep: ids([
+        ...keptImages.filter((image) => isCoveredByRepresentative(image) && image.verdict !== 'review'),
+        selected,
+      ]),
+    };
   }
   const others = keptImages.filter((image) => image !== selected);
-  const isLastCopy = isCopy(selected) && !others.some(isCopy);
+  const isLastCopy = isCoveredByRepresentative(selected) && !others.some(isCoveredByRepresentative);
   if (!others.length || (isLastCopy && group.images.some(isSuggestedToHide))) return null;
 
   // List the other kept copies explicitly, so that the server does not suggest a different one.
   return {
-    keep: isCopy(selected) && selected.verdict !== 'review' ? ids(others.filter(isCopy)) : [],
+    keep:
+      isCoveredByRepresentative(selected) && selected.verdict !== 'review'
+        ? ids(others.filter(isCoveredByRepresentative))
+        : [],
     hide: [selected.id],
   };
 }
@@ -103,7 +116,7 @@ export function buildToggleDecision(group, selected) {
 /**
  * Returns the IDs to mark as not duplicates. These are normally the selected image and the representative. If the kept
  * copy or the representative is selected, the whole group is marked.
- * @param {Group} group
+ * @param {DuplicateGroup} group
  * @param {Rest.Duplicate} selected
  */
 export const notDuplicateIds = (group, selected) =>
@@ -112,7 +125,7 @@ export const notDuplicateIds = (group, selected) =>
 /**
  * Applies a decision locally, and returns the group's images as the server would now list them.
  * @param {Rest.Duplicate[]} images
- * @param {Decision} decision
+ * @param {UserDecision} decision
  * @returns {Rest.Duplicate[]}
  */
 export function applyDecision(images, { keep = [], hide = [], not_duplicates: [notDuplicates] = [] }) {
@@ -132,7 +145,7 @@ export function applyDecision(images, { keep = [], hide = [], not_duplicates: [n
 /**
  * Builds the request that reverts a decision. `images` is the group's state before that decision.
  * @param {Rest.Duplicate[]} images
- * @param {Decision} decision
+ * @param {UserDecision} decision
  */
 export function buildUndoDecision(images, { keep = [], hide = [], not_duplicates: [notDuplicates] = [] }) {
   if (notDuplicates) return { reset: notDuplicates.ids };

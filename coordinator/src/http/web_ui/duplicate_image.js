@@ -67,7 +67,7 @@ export function svg(name, attributes = {}, ...children) {
 export async function loadPreview(collection, id) {
   const thumbnail = getThumbnail(collection, id);
   const { image } = thumbnail;
-  await thumbnail.attributes;
+  await thumbnail.details;
   const isDecoded =
     image.src &&
     (await image.decode().then(
@@ -75,7 +75,7 @@ export async function loadPreview(collection, id) {
       () => false,
     ));
   return isDecoded
-    ? { src: image.src, ratio: image.naturalWidth / image.naturalHeight, original: originalUrl(collection, id) }
+    ? { src: image.src, aspectRatio: image.naturalWidth / image.naturalHeight, original: originalUrl(collection, id) }
     : null;
 }
 

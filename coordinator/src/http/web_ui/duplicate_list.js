@@ -25,7 +25,7 @@ export const describeError = ({ status, message }, action) =>
   status === 403 ? `Your API key needs write permission to ${action}. Nothing was changed.` : message;
 
 export class DuplicateGroupList {
-  /** @type {Group[]} */
+  /** @type {DuplicateGroup[]} */
   groups = [];
   /** @type {Rest.KindCount[]} */
   counts = [];
@@ -50,7 +50,7 @@ export class DuplicateGroupList {
   /**
    * Returns the group at `index`, loading pages as needed, or undefined past the end.
    * @param {number} index
-   * @returns {Promise<Group | undefined>}
+   * @returns {Promise<DuplicateGroup | undefined>}
    */
   async get(index) {
     while (index >= this.groups.length && this.hasMore && !this.isDiscarded) {
@@ -74,14 +74,14 @@ export class DuplicateGroupList {
     this.hasMore = Boolean(this.pageToken);
   }
 
-  /** @param {Decision} decision */
+  /** @param {UserDecision} decision */
   decide(decision) {
     return fetchJson(collectionPath(this.collection, '/duplicates/decisions'), jsonPost(decision));
   }
 
   /**
    * Replaces a group's images and updates the counts.
-   * @param {Group} group
+   * @param {DuplicateGroup} group
    * @param {Rest.Duplicate[]} images
    */
   replaceImages(group, images) {
@@ -111,7 +111,7 @@ export class DuplicateGroupList {
    * @param {(ids: string[]) => void} onProgress
    * @returns {Promise<undefined>}
    */
-  async decideMany(action, ids, onProgress = () => {}) {
+  async applyInBatches(action, ids, onProgress = () => {}) {
     for (let i = 0; i < ids.length; i += MAX_IDS_PER_DECISION) {
       const batch = ids.slice(i, i + MAX_IDS_PER_DECISION);
       await this.decide({ [action]: batch });
@@ -125,14 +125,14 @@ export class DuplicateGroupList {
    * @param {(ids: string[]) => void} onProgress
    * @param {() => boolean} isStopped
    */
-  async decideAll(action, onProgress, isStopped) {
+  async applyToAll(action, onProgress, isStopped) {
     let pageToken = '';
     do {
       const page = await fetchDuplicates(this.collection, { kind: this.kind, page_size: 200, page_token: pageToken });
       const images = page.groups
         .flatMap((group) => filterByKind(group, this.kind))
         .filter(action === 'hide' ? isSuggestedToHide : isHidden);
-      await this.decideMany(
+      await this.applyInBatches(
         action,
         images.map(({ id }) => id),
         onProgress,

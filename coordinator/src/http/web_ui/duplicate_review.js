@@ -16,14 +16,15 @@ import {
 import { $, el, formatNumber, nonNull, pluralize, setText, showToast } from './ui.js';
 
 const HEADER_CLEARANCE_PIXELS = 70;
+/** The next group's thumbnails are preloaded only if it has fewer images than this. */
 const PRELOAD_GROUP_SIZE_LIMIT = 30;
 
 /** @import { DuplicateGroupList } from './duplicate_list.js' */
 
-export class Review {
+export class GroupReviewPanel {
   /** @type {DuplicateGroupList | null} */
   list = null;
-  /** @type {Group | null} */
+  /** @type {DuplicateGroup | null} */
   group = null;
   /** @type {Rest.Duplicate | undefined} */
   selected;
@@ -161,7 +162,7 @@ export class Review {
 
   /**
    * @param {DuplicateGroupList} list
-   * @param {Group} [group]
+   * @param {DuplicateGroup} [group]
    */
   #renderEmptyState({ groups, kind, unresolvedOnly, counts }, group) {
     const unresolvedCount = groups.filter((item) => isUnresolved(item, kind)).length;
@@ -267,7 +268,7 @@ export class Review {
 
   /**
    * Saves a decision. If `advance` is set, moves on to the next group.
-   * @param {Decision} decision
+   * @param {UserDecision} decision
    * @param {string} message
    * @param {{ advance: boolean }} options
    */

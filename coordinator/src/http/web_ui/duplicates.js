@@ -2,10 +2,10 @@
 import { CleanupDialog } from './duplicate_cleanup.js';
 import { DuplicateScan } from './duplicate_job.js';
 import { DuplicateGroupList, describeError, fetchDuplicates } from './duplicate_list.js';
-import { Review } from './duplicate_review.js';
+import { GroupReviewPanel } from './duplicate_review.js';
 import { $, announce, el, eventTarget, formatNumber, nonNull, pluralize, setText, showToast } from './ui.js';
 
-const CATEGORIES = {
+const KIND_LABELS = {
   identical: { title: 'Identical', description: 'The same file, byte for byte.' },
   same_image: { title: 'Same image', description: 'Resized, recompressed, rotated, grayscale or captioned.' },
   part_of: { title: 'Cropped', description: 'Cropped from another image, or pasted into one.' },
@@ -15,7 +15,7 @@ const CATEGORIES = {
   },
 };
 
-const KINDS = /** @type {Rest.DuplicateKind[]} */ (Object.keys(CATEGORIES));
+const KINDS = /** @type {Rest.DuplicateKind[]} */ (Object.keys(KIND_LABELS));
 const SAFETY_NOTE = 'Hiding an image only removes it from search results. Your files are not changed.';
 const MAX_UNDO_STEPS = 200;
 const HEADER_HEIGHT_PIXELS = 60;
@@ -35,7 +35,7 @@ class DuplicatesView {
   generation = 0;
   title = el('h1');
   subtitle = el('p');
-  categoryDescription = el('p');
+  kindDescription = el('p');
   lastAction = el('span', { id: 'last-action' });
   cleanupDialog = new CleanupDialog();
   errorMessage = el('p', { className: 'error-message', role: 'alert', hidden: true });
@@ -49,7 +49,7 @@ class DuplicatesView {
     this.root = root;
     this.onChange = onChange;
     this.scan = new DuplicateScan({ onEnd: () => this.#onScanEnd(), showError: (message) => this.#showError(message) });
-    this.review = new Review({
+    this.review = new GroupReviewPanel({
       runAction: (...args) => this.#runAction(...args),
       recordChange: (...args) => this.#recordChange(...args),
       undo: () => this.#undo(),
@@ -57,7 +57,15 @@ class DuplicatesView {
     });
 
     this.tabs = KINDS.map((kind) =>
-      el('a', { href: `#/duplicates/${kind}` }, el('b'), ' ', el('span', {}, CATEGORIES[kind].title), ' ', el('small')),
+      el(
+        'a',
+        { href: `#/duplicates/${kind}` },
+        el('b'),
+        ' ',
+        el('span', {}, KIND_LABELS[kind].title),
+        ' ',
+        el('small'),
+      ),
     );
 
     this.unresolvedCheckbox = el('input', {
@@ -70,7 +78,7 @@ class DuplicatesView {
     this.bulkButtons = Object.fromEntries(
       /** @type {const} */ (['hide', 'unhide']).map((action) => [
         action,
-        el('button', { id: `${action}-all`, className: 'plain', onclick: () => this.#decideAll(action) }),
+        el('button', { id: `${action}-all`, className: 'plain', onclick: () => this.#applyToAll(action) }),
       ]),
     );
 
@@ -91,7 +99,7 @@ class DuplicatesView {
       el(
         'div',
         { className: 'category-bar' },
-        this.categoryDescription,
+        this.kindDescription,
         el(
           'p',
           { className: 'actions' },
@@ -224,7 +232,7 @@ class DuplicatesView {
       setText($('small', tab), hidden ? `${formatNumber(hidden)} hidden` : '');
     }
 
-    setText(this.categoryDescription, CATEGORIES[kind].description);
+    setText(this.kindDescription, KIND_LABELS[kind].description);
     const { image_count: total, hidden_count: hidden } = countFor(kind);
     Object.assign(this.bulkButtons.hide, {
       textContent: 'Hide all duplicates',
@@ -297,7 +305,7 @@ class DuplicatesView {
    * Hides or unhides all duplicates of the current kind. A second click stops the operation.
    * @param {'hide' | 'unhide'} action
    */
-  #decideAll(action) {
+  #applyToAll(action) {
     const list = nonNull(this.list);
     const button = this.bulkButtons[action];
     this.isStopRequested = this.isBusy;
@@ -316,11 +324,11 @@ class DuplicatesView {
       };
 
       try {
-        await list.decideAll(action, onProgress, () => this.isStopRequested);
+        await list.applyToAll(action, onProgress, () => this.isStopRequested);
         if (!ids.length) this.#recordChange('Nothing to change.');
       } finally {
         if (ids.length) {
-          this.#recordChange(message(), () => list.decideMany(action === 'hide' ? 'unhide' : 'hide', ids));
+          this.#recordChange(message(), () => list.applyInBatches(action === 'hide' ? 'unhide' : 'hide', ids));
           await this.#load(this.list?.kind);
         }
       }

@@ -50,7 +50,7 @@ function uniqueName(text, existing) {
 }
 
 /**
- * Converts the current search's query image to the target of a subscription.
+ * Returns the request fields that make a subscription match the current search's query image.
  * @param {State} state
  */
 async function imageTarget({ query, image, crop }) {

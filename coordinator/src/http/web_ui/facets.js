@@ -1,7 +1,7 @@
 // Suggests frequent attribute values below the filter field. A click adds the condition.
 import { countValues, listImages, quoteAttribute, quoteString } from './api.js';
 import { periodName, takenInFilter, toPeriods } from './dates.js';
-import { numericFields } from './order.js';
+import { sortableComputedAttributes } from './order.js';
 import { getImageDetails } from './thumbnails.js';
 import { el, formatList, formatNumber, formatValue } from './ui.js';
 
@@ -15,7 +15,7 @@ const MAX_SUGGESTIONS = 12;
 /** The maximum number of values loaded per attribute. Autocomplete searches all of them. */
 const MAX_LOADED_VALUES = 500;
 
-/** The file metadata that is useful for filtering. */
+/** The file metadata that is useful for filtering. `taken` is the capture time, and the last two are DICOM tags. */
 const FILE_FACETS = ['taken', 'camera', 'folder', 'keywords', 'rating', 'modality', 'body_part'];
 const MAX_YEAR_SUGGESTIONS = 3 * MAX_SUGGESTIONS;
 const MAX_ATTRIBUTES_PER_REQUEST = 16;
@@ -85,13 +85,18 @@ function removeAttribute(filter, name) {
  */
 async function loadFacets(collection, ids, filter) {
   const details = await Promise.all(ids.map((id) => getImageDetails(collection.name, id)));
-  const tags = collection.fields.flatMap(({ name, kind, attributes = [] }) =>
+  const computedNames = collection.fields.flatMap(({ name, kind, attributes = [] }) =>
     kind === 'keywords' ? [name] : attributes.filter((item) => /\.(label|cluster)$/.test(item)),
   );
   const customNames = [...new Set(details.flatMap((item) => Object.keys(item.custom)))].slice(0, MAX_CUSTOM_ATTRIBUTES);
   const metadataNames = FILE_FACETS.filter((name) => details.some(({ all }) => name in all));
   const names = [
-    ...new Set([...metadataNames.filter((name) => name === 'taken'), ...tags, ...customNames, ...metadataNames]),
+    ...new Set([
+      ...metadataNames.filter((name) => name === 'taken'),
+      ...computedNames,
+      ...customNames,
+      ...metadataNames,
+    ]),
   ].slice(0, MAX_ATTRIBUTES_PER_REQUEST);
 
   const filteredNames = attributesInFilter(filter);
@@ -100,7 +105,10 @@ async function loadFacets(collection, ids, filter) {
     countValues(collection.name, attributes, MAX_LOADED_VALUES, baseFilter).catch(() => ({})),
   );
   const valueCounts = Object.assign({}, ...(await Promise.all(requests)));
-  return [...new Set([...names, ...numericFields(collection)])].map((name) => ({ name, ...valueCounts[name] }));
+  return [...new Set([...names, ...sortableComputedAttributes(collection)])].map((name) => ({
+    name,
+    ...valueCounts[name],
+  }));
 }
 
 /**
@@ -213,8 +221,8 @@ function suggestDates(values, filter, word) {
 }
 
 /**
- * Suggests conditions for one attribute: the values that contain `word`, or else the most frequent ones. Timestamps and
- * numbers with many values are split at the median instead.
+ * Suggests conditions for one attribute: the values that contain `word`, or else the most frequent values. For
+ * timestamps, and for numbers with many distinct values, suggests two ranges instead: below and above the median.
  * @param {Facet} facet
  * @param {string} filter
  * @param {string} [word]

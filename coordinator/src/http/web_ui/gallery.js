@@ -1,6 +1,6 @@
 // Shows results either in the grid or in the timeline, which is loaded on first use.
 import { Grid } from './grid.js';
-import { $, loadView, nonNull } from './ui.js';
+import { $, loadUiModule, nonNull } from './ui.js';
 
 export class Gallery {
   /** @type {import('./timeline.js').Timeline | undefined} */
@@ -24,7 +24,7 @@ export class Gallery {
   async prepare(state) {
     // Results have a date histogram only if they are to be shown as a timeline.
     if (!state.results.dates) return this.grid.prepare(state.results.hits, nonNull(state.collection));
-    const { open } = /** @type {typeof import('./timeline.js')} */ (await loadView('timeline'));
+    const { open } = /** @type {typeof import('./timeline.js')} */ (await loadUiModule('timeline'));
     this.timeline ??= open($('#timeline'), this.actions);
     await this.timeline.prepare(state);
     return true;

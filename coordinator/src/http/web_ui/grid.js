@@ -1,8 +1,8 @@
 // The result grid. Rows are added from the top once their aspect ratios are known, so images never shift.
 import { nextFocusIndex } from './arrow_keys.js';
 import { drawBox } from './bounding_box.js';
-import { nextRow, rowsBesidePanel } from './rows.js';
-import { describeMatches } from './text_matches.js';
+import { layOutNextRow, layOutRowsBesidePanel } from './rows.js';
+import { describeKeywordMatches } from './text_matches.js';
 import { clearThumbnailQueue, getThumbnail } from './thumbnails.js';
 import { bindTile, createTile, initTileEvents } from './tiles.js';
 import { $, el, nonNull, sleep } from './ui.js';
@@ -22,6 +22,8 @@ const HEADER_HEIGHT_PIXELS = 60;
 const HEADER_CLEARANCE_PIXELS = 80;
 const DIVIDER_HEIGHT_PIXELS = 56;
 const MIN_WIDTH_FRACTION_BESIDE_PANEL = 0.35;
+/** With fewer good matches than this, less relevant hits also fill the space beside the panel. */
+const MIN_MATCHES_BESIDE_PANEL = 6;
 /** A row is stretched to fit exactly if its width is off by less than this fraction. */
 const MAX_STRETCH_FRACTION = 0.12;
 
@@ -49,7 +51,7 @@ export class Grid {
   pendingChildren = null;
   total = 0;
   /** The number of leading hits that are good matches. The other hits are dimmed. */
-  matchCount = 0;
+  goodMatchCount = 0;
   placedCount = 0;
   focusIndex = 0;
   // Layout dimensions, in pixels.
@@ -64,7 +66,7 @@ export class Grid {
   hasShownHits = false;
 
   /**
-   * `panel` overlaps the grid's top left corner, and the rows flow around it.
+   * `panel` is the search panel. It overlaps the grid's top left corner, and the rows flow around it.
    * @param {HTMLElement} list
    * @param {HTMLElement} panel
    * @param {TileActions} actions
@@ -99,26 +101,26 @@ export class Grid {
   }
 
   /**
-   * Shows hits, and dims those after the first `matchCount`. Loads more from `source` as the user scrolls. If `scroll`
-   * is null, the scroll position is unchanged.
+   * Shows hits, and dims those after the first `goodMatchCount`. Loads more from `source` as the user scrolls.
+   * If `scroll` is null, the scroll position is unchanged.
    * @param {Hit[]} hits
    * @param {{
    *   collection: string,
    *   captionAttribute: string,
    *   source: Results,
    *   total?: number,
-   *   matchCount?: number,
+   *   goodMatchCount?: number,
    *   scroll?: number | null,
    * }} options
    */
-  show(hits, { collection, captionAttribute, source, total = 0, matchCount = hits.length, scroll = null }) {
+  show(hits, { collection, captionAttribute, source, total = 0, goodMatchCount = hits.length, scroll = null }) {
     if (collection !== this.collection) this.tiles.clear();
     this.hits = hits;
     this.collection = collection;
     this.captionAttribute = captionAttribute;
     this.source = source;
     this.total = total;
-    this.matchCount = matchCount;
+    this.goodMatchCount = goodMatchCount;
     this.focusIndex = 0;
     this.list.classList.toggle('captioned', Boolean(captionAttribute));
     this.#layOut(scroll);
@@ -152,7 +154,7 @@ export class Grid {
    * Returns the previous hit, the hit `id`, and the next hit.
    * @param {string} id
    */
-  async withNeighbors(id) {
+  async getHitWithNeighbors(id) {
     const index = this.hits.findIndex((hit) => hit.id === id);
     return index < 0 ? [] : [-1, 0, 1].map((direction) => this.hits[index + direction]);
   }
@@ -163,6 +165,7 @@ export class Grid {
     return from < 0 ? null : this.hits.slice(from, to + 1).map(({ id }) => id);
   }
 
+  /** Returns a string that changes whenever the grid's width or the panel's size changes. */
   #sizeKey() {
     return [this.container.clientWidth, this.panel.offsetWidth, this.panel.offsetHeight].join();
   }
@@ -206,27 +209,29 @@ export class Grid {
     this.pendingChildren = [];
 
     const hasSpaceBeside = width - panelWidth > width * MIN_WIDTH_FRACTION_BESIDE_PANEL && panelWidth > 0;
-    // With fewer than six good matches, less relevant hits also fill the space beside the panel.
-    const candidateCount = this.matchCount < 6 ? this.hits.length : Math.min(this.matchCount, this.hits.length);
+    const candidateCount =
+      this.goodMatchCount < MIN_MATCHES_BESIDE_PANEL
+        ? this.hits.length
+        : Math.min(this.goodMatchCount, this.hits.length);
     if (hasSpaceBeside && candidateCount) {
       const thumbnails = this.hits
         .slice(0, Math.min(candidateCount, MAX_TILES_BESIDE_PANEL))
         .map((hit) => getThumbnail(this.collection, hit.id));
       // On the first render, fall back to a default ratio, so that late thumbnails do not shift the layout.
       if (!this.hasShownHits) {
-        for (const entry of thumbnails) entry.ratio ??= DEFAULT_ASPECT_RATIO;
+        for (const thumbnail of thumbnails) thumbnail.aspectRatio ??= DEFAULT_ASPECT_RATIO;
       }
 
-      const ratios = thumbnails.map(({ ratio }) => ratio ?? DEFAULT_ASPECT_RATIO);
-      if (!thumbnails.every(({ ratio }) => ratio)) {
+      const aspectRatios = thumbnails.map(({ aspectRatio }) => aspectRatio ?? DEFAULT_ASPECT_RATIO);
+      if (!thumbnails.every(({ aspectRatio }) => aspectRatio)) {
         const { hits } = this;
         Promise.all(thumbnails.map(({ ready }) => ready)).then(() => hits === this.hits && this.#layOut());
       }
 
       const panelMargin = this.gap * 2.5;
       const left = panelWidth + panelMargin;
-      for (const row of rowsBesidePanel(
-        ratios,
+      for (const row of layOutRowsBesidePanel(
+        aspectRatios,
         width - left,
         panelHeight,
         this.rowHeight,
@@ -252,12 +257,19 @@ export class Grid {
   #fillViewport(from = scrollY) {
     const targetBottom = from + innerHeight * LOOKAHEAD_SCREENS;
     while (this.placedCount < this.hits.length && this.bottom < targetBottom) {
-      if (this.placedCount && this.placedCount === this.matchCount && this.divider.hidden) this.#addDivider();
-      const end = this.placedCount < this.matchCount ? this.matchCount : this.hits.length;
+      if (this.placedCount && this.placedCount === this.goodMatchCount && this.divider.hidden) this.#addDivider();
+      const end = this.placedCount < this.goodMatchCount ? this.goodMatchCount : this.hits.length;
       for (let i = this.placedCount; i < Math.min(end, this.placedCount + LOOKAHEAD_HITS); i += 1) {
-        this.#requestRatio(i);
+        this.#requestAspectRatio(i);
       }
-      const row = nextRow((i) => this.#requestRatio(i), this.placedCount, end, this.width, this.rowHeight, this.gap);
+      const row = layOutNextRow(
+        (i) => this.#requestAspectRatio(i),
+        this.placedCount,
+        end,
+        this.width,
+        this.rowHeight,
+        this.gap,
+      );
       // An incomplete last row waits for more hits.
       if (!row || (this.source.loadMore && row.to === this.hits.length)) break;
       this.#placeRow(row, 0, this.width);
@@ -280,21 +292,21 @@ export class Grid {
     await source.loadMore?.().catch(() => sleep(RETRY_DELAY_MS));
     source.isLoading = false;
     if (source !== this.source) return;
-    this.matchCount = this.hits.length;
+    this.goodMatchCount = this.hits.length;
     this.#fillViewport();
   }
 
   /** @param {number} i */
-  #requestRatio(i) {
-    const entry = getThumbnail(this.collection, this.hits[i].id);
-    if (!entry.ratio && !entry.hasGridListener) {
-      entry.hasGridListener = true;
-      entry.ready.then(() => {
+  #requestAspectRatio(i) {
+    const thumbnail = getThumbnail(this.collection, this.hits[i].id);
+    if (!thumbnail.aspectRatio && !thumbnail.hasGridListener) {
+      thumbnail.hasGridListener = true;
+      thumbnail.ready.then(() => {
         cancelAnimationFrame(this.animationFrameId);
         this.animationFrameId = requestAnimationFrame(() => this.#fillViewport());
       });
     }
-    return entry.ratio;
+    return thumbnail.aspectRatio;
   }
 
   #addDivider() {
@@ -317,17 +329,17 @@ export class Grid {
    */
   #placeRow({ to, height }, left, width) {
     let x = left;
-    const ratios = this.hits
+    const aspectRatios = this.hits
       .slice(this.placedCount, to)
-      .map((hit) => getThumbnail(this.collection, hit.id).ratio ?? DEFAULT_ASPECT_RATIO);
-    const gaps = (ratios.length - 1) * this.gap;
-    const naturalWidth = ratios.reduce((sum, r) => sum + r * height, 0);
+      .map((hit) => getThumbnail(this.collection, hit.id).aspectRatio ?? DEFAULT_ASPECT_RATIO);
+    const gaps = (aspectRatios.length - 1) * this.gap;
+    const naturalWidth = aspectRatios.reduce((sum, r) => sum + r * height, 0);
     const stretch =
       Math.abs(naturalWidth + gaps - width) < width * MAX_STRETCH_FRACTION ? (width - gaps) / naturalWidth : 1;
-    for (const ratio of ratios) {
+    for (const aspectRatio of aspectRatios) {
       const hit = this.hits[this.placedCount];
       const tile = this.#renderTile(hit, this.placedCount);
-      const tileWidth = ratio * height * stretch;
+      const tileWidth = aspectRatio * height * stretch;
       Object.assign(tile.style, {
         left: `${x}px`,
         top: `${this.bottom}px`,
@@ -347,9 +359,9 @@ export class Grid {
    */
   #renderTile(hit, index) {
     const tile = this.tiles.get(hit.id) ?? createTile(this.collection, hit.id);
-    const entry = getThumbnail(this.collection, hit.id);
+    const thumbnail = getThumbnail(this.collection, hit.id);
     this.tiles.set(hit.id, tile);
-    if (tile.hit !== hit && !entry.isMissing) drawBox(nonNull($('.tile-button', tile)), hit, entry.image);
+    if (tile.hit !== hit && !thumbnail.isMissing) drawBox(nonNull($('.tile-button', tile)), hit, thumbnail.image);
     bindTile(tile, this.collection, hit, this.captionAttribute);
     const displayScore = hit.relevance ?? hit.score;
     $('small', tile).replaceChildren(
@@ -358,9 +370,9 @@ export class Grid {
         : [el('span', {}, hit.relevance == null ? 'Score ' : 'Relevance '), displayScore.toFixed(2)]),
     );
 
-    $('.matched', tile).textContent = describeMatches(hit);
+    $('.matched', tile).textContent = describeKeywordMatches(hit);
     $('.score-bar', tile).style.width = `${Math.round(Math.max(0, displayScore ?? 0) * 100)}%`;
-    tile.classList.toggle('dim', index >= this.matchCount);
+    tile.classList.toggle('dim', index >= this.goodMatchCount);
     nonNull($('.tile-button', tile)).tabIndex = index === this.focusIndex ? 0 : -1;
     return tile;
   }

@@ -1,7 +1,7 @@
 // The header, with the collection picker, the search box and the filter.
 import { expandDateShorthand } from './dates.js';
 import { selection } from './selection.js';
-import { $, el, formatCommands, formatNumber, isTouchDevice, loadView, pluralize } from './ui.js';
+import { $, el, renderWithInlineCode, formatNumber, isTouchDevice, loadUiModule, pluralize } from './ui.js';
 
 /**
  * The collections whose models do not support semantic text search, keyed by `modelsKey`.
@@ -22,7 +22,7 @@ const modelsKey = ({ name, fields = [] } = {}) => `${name} ${fields.map(({ id, s
 let facetMenu;
 
 async function loadFacetMenu() {
-  facetMenu = /** @type {typeof import('./facets.js')} */ (await loadView('facets')).open();
+  facetMenu = /** @type {typeof import('./facets.js')} */ (await loadUiModule('facets')).open();
   return facetMenu;
 }
 
@@ -41,7 +41,7 @@ export const checkFilterAttributes = async (collection, filter) =>
 export function showFieldError(field, message = '') {
   const element = $(`#${field}-error`);
   element.hidden = !message;
-  element.replaceChildren(...formatCommands(message));
+  element.replaceChildren(...renderWithInlineCode(message));
   $(`#${field}`).setAttribute('aria-invalid', `${Boolean(message)}`);
   if (message) $('#facets').hidden = true;
 }
@@ -231,10 +231,10 @@ export function initHeader({ selectCollection, searchText, ...filterActions }) {
     if (!field.value) searchText('');
   });
   field.addEventListener('keydown', (event) => {
-    const hit = event.key === 'ArrowDown' && $('.tile-button[tabindex="0"]');
-    if (!hit) return;
+    const tileButton = event.key === 'ArrowDown' && $('.tile-button[tabindex="0"]');
+    if (!tileButton) return;
     event.preventDefault();
-    hit.focus();
+    tileButton.focus();
   });
 
   initFilter(filterActions);

@@ -21,7 +21,7 @@ export const hasEnded = ({ state }) => ['done', 'cancelled'].includes(state);
 const isActive = (job) => !hasEnded(job) && (job.state !== 'waiting' || job.skipped_count > 0);
 
 /**
- * Returns a job's total number of images. Only a backfill leaves skipped images out of `done_count`.
+ * Returns a job's total number of images. `done_count` includes skipped images, except in backfill jobs.
  * @param {Rest.Job} job
  */
 const totalImages = (job) => job.done_count + job.remaining_count + (job.kind === 'backfill' ? job.skipped_count : 0);

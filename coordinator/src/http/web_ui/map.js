@@ -1,26 +1,26 @@
 // The embedding map of a collection. It reflects the same search and filter as the grid.
 //
-// Each image is a point in a 2D projection of the embeddings. A background job stores the coordinates in the
-// collection's map field. Only a sample of the points is loaded.
+// Each image is a point in a 2D projection of the embeddings. A background job places images on the map: it computes
+// their coordinates, and stores them in the collection's map field. Only a sample of the points is loaded.
 import { FULL_MAP, boundingArea, containsArea, containsPoint } from './map_camera.js';
 import { MapCanvas } from './map_canvas.js';
 import { buildColoring, formatCompact, varyingAttributes } from './map_colors.js';
 import { Gestures } from './map_gestures.js';
 import { selectInside } from './map_lasso.js';
 import { findClusters } from './map_layout.js';
-import { Samples } from './map_samples.js';
+import { PointSamples } from './map_samples.js';
 import { MapSetup } from './map_setup.js';
 import { Sidebar } from './map_sidebar.js';
-import { MapSource } from './map_source.js';
+import { MapDataSource } from './map_source.js';
 import { Preview, createToolbar } from './map_tools.js';
-import { MATCH_THRESHOLD, hasQuery } from './query.js';
+import { MIN_GOOD_MATCH_RELEVANCE, hasQuery } from './query.js';
 import { selection } from './selection.js';
 import { el, pluralize, showToast } from './ui.js';
 
 /** @typedef {import('./map_camera.js').Position} Position */
 /** @typedef {import('./map_source.js').Point} Point */
 
-/** The number of hits to highlight if there are no good matches, or if hits have no relevance. */
+/** The number of hits to highlight if there are no good matches, or if the model provides no relevance scores. */
 const FALLBACK_HIT_COUNT = 30;
 /** Throttles rendering while points are loading. */
 const MIN_RENDER_INTERVAL_MS = 250;
@@ -45,9 +45,9 @@ function selectHighlights({ results, query, order }) {
   if (order) hits.sort((a, b) => (b.score ?? 0) - (a.score ?? 0));
   if (!hits.length) return { ids: [], summary: 'No results' };
 
-  const matches = hits.filter(({ relevance = 0 }) => relevance >= MATCH_THRESHOLD);
+  const matches = hits.filter(({ relevance = 0 }) => relevance >= MIN_GOOD_MATCH_RELEVANCE);
   if (matches.length) {
-    // Allow for the query image, which was removed from the hits.
+    // The list may have been truncated. Subtract 1, because the query image was removed from the hits.
     const prefix = matches.length >= MAX_HIGHLIGHTED_HITS - 1 ? 'Top ' : '';
     return { ids: matches.map(({ id }) => id), summary: prefix + pluralize(matches.length, 'result') };
   }
@@ -60,7 +60,7 @@ class MapView {
   collection = null;
   /** @type {Maybe<Rest.Field>} */
   field;
-  /** @type {Maybe<Samples>} */
+  /** @type {Maybe<PointSamples>} */
   samples;
   /** @type {Maybe<State>} */
   search;
@@ -72,7 +72,7 @@ class MapView {
   /** @type {Point[]} */
   highlighted = [];
   /** The attribute to color the points by. If empty, they are colored by cluster. */
-  attribute = '';
+  colorAttribute = '';
   /**
    * If set, only the points of this legend category are shown.
    * @type {string | null}
@@ -160,8 +160,8 @@ class MapView {
   show(collection, attribute, search) {
     if (collection !== this.collection) this.#reset();
     if (collection !== this.collection || !this.isShown) this.setup.track(collection);
-    if ((attribute ?? '') !== urlSafeName(this.attribute)) {
-      this.attribute = attribute ?? '';
+    if ((attribute ?? '') !== urlSafeName(this.colorAttribute)) {
+      this.colorAttribute = attribute ?? '';
       this.isolatedCategory = null;
     }
     this.collection = collection;
@@ -188,7 +188,7 @@ class MapView {
     this.field = null;
     this.results = null;
     this.highlighted = [];
-    this.attribute = '';
+    this.colorAttribute = '';
     this.isolatedCategory = null;
     this.hasUserMovedCamera = false;
     this.sidebar.showNotice();
@@ -233,7 +233,7 @@ class MapView {
     this.placedCount = placedCount;
     this.results = null;
     this.isStale = false;
-    this.samples = new Samples(new MapSource(this.collection, field.name), {
+    this.samples = new PointSamples(new MapDataSource(this.collection, field.name), {
       onChange: () => {
         this.renderTimer ||= setTimeout(
           () => this.#render(),
@@ -289,7 +289,7 @@ class MapView {
 
     const unfiltered = samples?.unfiltered.points ?? [];
     const clusterAttribute = `${this.field?.name}.cluster`;
-    const attribute = this.attribute || clusterAttribute;
+    const attribute = this.colorAttribute || clusterAttribute;
     const coloring = buildColoring(
       unfiltered,
       attribute,
@@ -308,11 +308,11 @@ class MapView {
     );
     this.sidebar.setColorOptions(
       [['', 'cluster'], ...[...otherAttributes].map((name) => /** @type {[string, string]} */ ([name, name]))],
-      this.attribute,
+      this.colorAttribute,
     );
 
     this.sidebar.showLegend(coloring, isolatedCategory);
-    this.app.onPointsDrawn(unfiltered);
+    this.app.onMapPointsDrawn(unfiltered);
 
     if (unfiltered.length > 1 && !this.hasUserMovedCamera && canvas.syncSize()) this.#fitCamera(unfiltered);
     canvas.show({
@@ -355,11 +355,11 @@ class MapView {
       canvas: { camera },
     } = this;
     if (!samples || !this.isShown) return;
-    const area = camera.countingArea;
+    const area = camera.areaToCount;
     const signal = this.#startTask('count');
     samples.loadViewport(area, camera.visibleArea({ margin: 0.1 }));
     this.countInView =
-      samples.allPointsIn(area)?.length ??
+      samples.pointsIfFullyLoaded(area)?.length ??
       (await samples.source.count(area, signal).catch((error) => {
         this.#showError(error);
       }));
@@ -371,8 +371,8 @@ class MapView {
       samples,
       canvas: { camera },
     } = this;
-    const area = camera.countingArea;
-    const total = samples?.allPointsIn(area)?.length ?? this.countInView;
+    const area = camera.areaToCount;
+    const total = samples?.pointsIfFullyLoaded(area)?.length ?? this.countInView;
     this.stage.ariaBusy = `${!samples || samples.isLoading || this.renderTimer > 0}`;
     if (samples && total !== undefined) {
       this.sidebar.showCount(
@@ -385,7 +385,7 @@ class MapView {
 
   /** @param {string} attribute */
   #colorBy(attribute) {
-    this.attribute = attribute;
+    this.colorAttribute = attribute;
     this.isolatedCategory = null;
     history.replaceState(history.state, '', urlSafeName(attribute) ? `#/map/${attribute}` : '#/map');
     this.#render();
@@ -396,7 +396,7 @@ class MapView {
     this.isolatedCategory = name === this.isolatedCategory ? null : name;
     this.hasUserMovedCamera = true;
     this.#render();
-    if (!this.attribute) {
+    if (!this.colorAttribute) {
       this.canvas.camera.fit(
         this.canvas.scene.clusters.find((cluster) => cluster.name === this.isolatedCategory)?.area,
       );
@@ -409,7 +409,7 @@ class MapView {
     const point = position && canvas.pointAt(position);
     canvas.root.classList.toggle('hovering', Boolean(point));
     if (!position || !point) return this.preview.hide();
-    const caption = [`${this.field?.name}.cluster`, this.attribute]
+    const caption = [`${this.field?.name}.cluster`, this.colorAttribute]
       .map((name) => formatCompact(point.values[name]))
       .filter(Boolean)
       .join(' · ');

@@ -1,29 +1,29 @@
-// Places callouts on the zoomed-out map. A callout is a thumbnail that is drawn beside its point instead of on top of
-// it, where it could hide an entire small cluster.
+// Places tiles (square thumbnails) on the zoomed-out embedding map. Each tile is placed as a callout: beside its point
+// instead of on top of it, where the tile could hide an entire small cluster.
 import { OccupancyGrid } from './map_layout.js';
 
 /** @typedef {import('./map_camera.js').Position} Position */
 /** @typedef {import('./map_source.js').Point} Point */
 /** @typedef {import('./map_layout.js').Tile} Tile */
 
-/** Thumbnails avoid covering up to this many dots. If they avoided all dots, no free space would be left. */
-const MAX_PROTECTED_DOTS = 1500;
-/** The height of the label below a thumbnail, in pixels. */
+/** Tiles avoid covering up to this many points. If they avoided all points, no free space would be left. */
+const MAX_PROTECTED_POINTS = 1500;
+/** The height of the caption below a tile, in pixels. */
 export const CAPTION_HEIGHT = 22;
 const GAP_PIXELS = 8;
 
-export class Callouts {
+export class CalloutLayout {
   /** @type {Tile[]} */
   tiles = [];
 
   /**
-   * `side` is the thumbnail size in pixels. The tiles of the previous frame keep their positions where possible.
+   * `side` is the side length of a tile in pixels. The tiles of the previous frame keep their positions where possible.
    * @param {import('./map_camera.js').Camera} camera
-   * @param {Point[]} dots
+   * @param {Point[]} pointsToAvoid
    * @param {number} side
    * @param {Tile[]} previousTiles
    */
-  constructor(camera, dots, side, previousTiles) {
+  constructor(camera, pointsToAvoid, side, previousTiles) {
     this.camera = camera;
     this.side = side;
     this.occupancy = new OccupancyGrid(camera);
@@ -40,11 +40,12 @@ export class Callouts {
         anchor && { x: (x - anchor.x) / side, y: (y - anchor.y) / side },
       ]),
     );
-    for (const dot of dots.slice(0, MAX_PROTECTED_DOTS)) this.occupancy.reserveDot(camera.mapToView(dot));
+    for (const point of pointsToAvoid.slice(0, MAX_PROTECTED_POINTS))
+      this.occupancy.reservePoint(camera.mapToView(point));
   }
 
   /**
-   * Adds a thumbnail for `point` if there is space for it and its caption. Returns the new tile, if any.
+   * Adds a tile for `point` if there is space for the tile and its caption. Returns the new tile, if any.
    * @param {Point} point
    */
   add(point, captionWidth = 0) {

@@ -99,7 +99,7 @@ export class Camera {
    * The area whose images the sidebar counts, which is normally the visible area. If all of `dataBounds` is visible, it
    * is the full map, so that the count includes outliers.
    */
-  get countingArea() {
+  get areaToCount() {
     return containsArea(this.visibleArea(), this.dataBounds) ? FULL_MAP : this.visibleArea();
   }
 

@@ -1,5 +1,8 @@
 // Renders the 2D embedding map on a canvas, and finds the point at a given position.
-import { CAPTION_HEIGHT, Callouts } from './map_callouts.js';
+//
+// Each image is a point, which is drawn as a dot. Some points also get a tile, which is a square thumbnail. When zoomed
+// out, tiles are placed beside their points, as callouts.
+import { CAPTION_HEIGHT, CalloutLayout } from './map_callouts.js';
 import { Camera, clamp, containsPoint } from './map_camera.js';
 import { OccupancyGrid, estimateSpacing, nearestPoint, placeTiles } from './map_layout.js';
 import {
@@ -34,7 +37,7 @@ import { el, nonNull } from './ui.js';
  */
 
 /** Points are drawn as thumbnails from this zoom level on, or if few enough of them are visible. */
-const THUMBNAIL_ZOOM = 2.4;
+const MIN_ZOOM_FOR_THUMBNAILS = 2.4;
 const MAX_POINTS_AS_THUMBNAILS = 150;
 const MAX_TILES = 400;
 /** The number of top hits that get a thumbnail at every zoom level. */
@@ -201,11 +204,12 @@ export class MapCanvas {
 
     // The heatmap and the dots fade as the user zooms in and thumbnails take over.
     const heatmapOpacity = scene.highlighted.length ? 0.8 : 0.3;
-    context.globalAlpha = heatmapOpacity * clamp((THUMBNAIL_ZOOM + 1 - camera.zoom) / THUMBNAIL_ZOOM, 0, 1);
+    context.globalAlpha =
+      heatmapOpacity * clamp((MIN_ZOOM_FOR_THUMBNAILS + 1 - camera.zoom) / MIN_ZOOM_FOR_THUMBNAILS, 0, 1);
     if (this.heatmap && context.globalAlpha) drawHeatmap(context, camera, this.heatmap);
     context.globalAlpha = 0.16;
     drawDots(context, camera, batches.dimmed, radius, useSquares);
-    const dotFade = DOT_OPACITY.fadePerZoomLevel * (camera.zoom - THUMBNAIL_ZOOM);
+    const dotFade = DOT_OPACITY.fadePerZoomLevel * (camera.zoom - MIN_ZOOM_FOR_THUMBNAILS);
     context.globalAlpha = clamp(DOT_OPACITY.max - dotFade, DOT_OPACITY.min, DOT_OPACITY.max);
     drawDots(context, camera, batches.points, radius, useSquares);
 
@@ -264,19 +268,20 @@ export class MapCanvas {
   #layOut(visiblePoints) {
     const { camera, scene } = this;
     const isZoomedIn =
-      camera.zoom >= THUMBNAIL_ZOOM || (!scene.highlighted.length && visiblePoints.length <= MAX_POINTS_AS_THUMBNAILS);
+      camera.zoom >= MIN_ZOOM_FOR_THUMBNAILS ||
+      (!scene.highlighted.length && visiblePoints.length <= MAX_POINTS_AS_THUMBNAILS);
     const zoomedInSide = TILE_SIZE.base + TILE_SIZE.growth * Math.log2(camera.zoom);
     const desktopSide = isZoomedIn ? clamp(zoomedInSide, TILE_SIZE.min, TILE_SIZE.max) : TILE_SIZE.zoomedOut;
     const side = camera.width < NARROW_VIEW_PIXELS ? 0.75 * desktopSide : desktopSide;
     const callouts = isZoomedIn
       ? null
-      : new Callouts(camera, [...scene.highlighted, ...visiblePoints], side, this.tiles);
+      : new CalloutLayout(camera, [...scene.highlighted, ...visiblePoints], side, this.tiles);
     for (const point of scene.highlighted.slice(0, TOP_HIT_COUNT)) callouts?.add(point);
 
     // When zoomed out, labels must not cover thumbnails or search hits. When zoomed in, labels only avoid each other.
     const labelSpace = new OccupancyGrid(camera);
     for (const tile of callouts?.tiles ?? []) labelSpace.reserve(tile, side, side);
-    for (const point of isZoomedIn ? [] : scene.highlighted) labelSpace.reserveDot(camera.mapToView(point));
+    for (const point of isZoomedIn ? [] : scene.highlighted) labelSpace.reservePoint(camera.mapToView(point));
     const candidates = scene.clusters.map(({ name: text, point }) => {
       const width = this.context.measureText(text).width + LABEL_PADDING_PIXELS;
       const tile =

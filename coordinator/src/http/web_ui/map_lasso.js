@@ -1,4 +1,4 @@
-// Selects all images inside a lasso, including those that are not drawn.
+// Selects all images inside a lasso on the embedding map. The map draws only a sample, so the rest are fetched.
 import { boundingArea } from './map_camera.js';
 import { MAX_SELECTED, selection } from './selection.js';
 import { formatNumber, pluralize } from './ui.js';
@@ -30,13 +30,13 @@ function encloses(polygon, { x, y }) {
 /**
  * Adds the enclosed images to the selection, page by page. Returns a message for the user if the result is empty or
  * incomplete.
- * @param {import('./map_samples.js').Samples} samples
+ * @param {import('./map_samples.js').PointSamples} samples
  * @param {Position[]} polygon In map coordinates.
  * @param {AbortSignal} signal
  */
 export async function selectInside(samples, polygon, signal) {
   const area = boundingArea(polygon);
-  const loadedPoints = samples.allPointsIn(area);
+  const loadedPoints = samples.pointsIfFullyLoaded(area);
   let testedCount = 0;
   let selectedCount = 0;
   const pages = loadedPoints ? [{ points: loadedPoints, isLastPage: true }] : samples.source.pages(area, signal);

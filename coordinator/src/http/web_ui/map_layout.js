@@ -87,7 +87,7 @@ export class OccupancyGrid {
    * Reserves the cells around a dot, so that nothing covers it.
    * @param {Position} dot
    */
-  reserveDot({ x, y }) {
+  reservePoint({ x, y }) {
     const column = Math.floor(x / CELL_PIXELS);
     const row = Math.floor(y / CELL_PIXELS);
     if (column < 1 || row < 1 || column > this.columns - 2 || row > this.rows - 2) return;

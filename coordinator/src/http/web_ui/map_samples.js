@@ -1,6 +1,6 @@
-// The map's points in memory: an overview sample of the full map, and a denser detail sample of the visible area.
+// The embedding map's points: an overview sample of the full map, and a denser detail sample of the visible area.
 import { FULL_MAP, areaSize, containsArea, containsPoint } from './map_camera.js';
-import { MapSource } from './map_source.js';
+import { MapDataSource } from './map_source.js';
 
 /** @typedef {import('./map_camera.js').Area} Area */
 /** @typedef {import('./map_source.js').Point} Point */
@@ -23,7 +23,7 @@ class Sample {
   controller = new AbortController();
 
   /**
-   * @param {MapSource} source
+   * @param {MapDataSource} source
    * @param {Area} area
    * @param {number} maxPoints
    * @param {Listener} listener
@@ -50,7 +50,7 @@ class Sample {
   }
 }
 
-export class Samples {
+export class PointSamples {
   /** @type {Maybe<Sample>} */
   detail;
   /**
@@ -60,7 +60,7 @@ export class Samples {
   previousDetail;
 
   /**
-   * @param {MapSource} source Must not have a filter.
+   * @param {MapDataSource} source Must not have a filter.
    * @param {Listener} listener
    */
   constructor(source, listener) {
@@ -78,7 +78,7 @@ export class Samples {
     if (filter === this.source.filter) return;
     this.#clearDetail();
     if (this.overview !== this.unfiltered) this.overview.controller.abort();
-    this.source = new MapSource(this.source.collection, this.source.field, filter);
+    this.source = new MapDataSource(this.source.collection, this.source.field, filter);
     this.overview = filter ? new Sample(this.source, FULL_MAP, MAX_OVERVIEW_POINTS, this.listener) : this.unfiltered;
   }
 
@@ -125,7 +125,7 @@ export class Samples {
    * Returns the points in an area, or undefined if not all of them are loaded.
    * @param {Area} area
    */
-  allPointsIn(area) {
+  pointsIfFullyLoaded(area) {
     return [this.overview, this.detail]
       .find((sample) => sample?.isComplete && containsArea(sample.area, area))
       ?.points.filter((point) => containsPoint(area, point));

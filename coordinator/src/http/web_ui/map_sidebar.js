@@ -1,5 +1,5 @@
 // The embedding map's sidebar: the image count, the current search and the color legend.
-import { $, el, formatCommands, formatNumber, isTouchDevice, pluralize, setText } from './ui.js';
+import { $, el, renderWithInlineCode, formatNumber, isTouchDevice, pluralize, setText } from './ui.js';
 
 /** @typedef {import('./map_colors.js').Coloring} Coloring */
 
@@ -86,7 +86,7 @@ export class Sidebar {
   }
 
   showNotice(message = '') {
-    this.notice.replaceChildren(...(message ? formatCommands(message) : []));
+    this.notice.replaceChildren(...(message ? renderWithInlineCode(message) : []));
   }
 
   /**

@@ -1,4 +1,4 @@
-// Fetches map data from the server: samples and counts for an area, and the positions of hits.
+// Fetches the data of the 2D embedding map: samples and counts for an area, and the positions of search hits.
 import { collectionPath, fetchJson, jsonPost } from './api.js';
 import { FULL_MAP } from './map_camera.js';
 import { compact } from './ui.js';
@@ -32,9 +32,9 @@ function toPointValue(value) {
   return scalar === undefined ? scalar : Number(scalar);
 }
 
-export class MapSource {
+export class MapDataSource {
   /**
-   * `field` is the name of the map field, and `filter` is the user's filter.
+   * `field` names the field that holds the images' 2D coordinates, and `filter` is the user's filter.
    * @param {string} collection
    * @param {string} field
    */
@@ -100,14 +100,16 @@ export class MapSource {
      * @param {number} to
      */
     const range = (axis, from, to) => `\`${this.field}.${axis}\` between ${from.toFixed(9)} and ${to.toFixed(9)}`;
-    // The server excludes a hidden duplicate only if the copy that was kept matches the other conditions in the
-    // same parentheses. The coordinate ranges stay outside, so that a duplicate remains hidden even if the kept copy
-    // is out of view.
-    const visible = compact([
+    // A hidden duplicate must stay hidden even if the copy that the user kept is off screen.
+    //
+    // For a filter such as `(not hidden and year = 2020)`, the server hides a duplicate only if its kept copy also
+    // matches `year = 2020`. Conditions outside the parentheses are not checked against the kept copy, so the
+    // coordinate ranges go there.
+    const visibleFilter = compact([
       !this.filter.includes(HIDDEN_ATTRIBUTE) && `not ${HIDDEN_ATTRIBUTE} = true`,
       this.filter && `(${this.filter})`,
     ]).join(' and ');
-    return `${range('x', left, right)} and ${range('y', top, bottom)} and (${visible} and exists(\`${this.field}.x\`))`;
+    return `${range('x', left, right)} and ${range('y', top, bottom)} and (${visibleFilter} and exists(\`${this.field}.x\`))`;
   }
 
   /**

@@ -14,8 +14,8 @@ const DISPLAY_NAMES = { 'efficientnet-lite0': 'Built-in', siglip2: 'siglip2, for
  * @param {(models: string[]) => Promise<void>} onSelect
  */
 export function createModelSelect(collection, { models, results }, onSelect) {
-  // Each model has a vector field. It may also have a regions field, with embeddings of parts of each image. Searches
-  // use that field automatically, so it is not listed.
+  // Each model has one field of the kind `vector`. A model may also have a regions field, with embeddings of parts of
+  // each image. Searches use the regions field automatically, so the selector omits it.
   const fields = collection?.fields?.filter(({ kind }) => kind === 'vector') ?? [];
   if (fields.length < 2) return null;
 
@@ -50,10 +50,11 @@ export const describeModelFallback = ({ models, text }, { reason, message }) =>
   text && reason === 'NO_ENCODER' ? `${noTextSupportMessage(models)}, so another model was used.` : message;
 
 /**
- * Describes the images and models that the results do not cover. Returns an empty string if they are complete.
+ * Warns about images that are not indexed yet, and about selected models that the search could not use. Returns an
+ * empty string if there are none.
  * @param {LoadedState} state
  */
-export function describeCoverage({ models, results: { fields = [], missing_counts: missing = {} } }) {
+export function describeIncompleteResults({ models, results: { fields = [], missing_counts: missing = {} } }) {
   const skippedModels = fields.length ? models.filter((name) => !fields.includes(name)) : [];
   return [
     ...Object.entries(missing).map(([name, count]) =>

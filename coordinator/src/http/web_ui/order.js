@@ -9,10 +9,11 @@ import { el } from './ui.js';
 export const sortAttribute = ({ order }) => (order === 'id' ? '' : order.replace(/^-/, ''));
 
 /**
- * Returns the names of a collection's computed numeric attributes that are useful for sorting, without map coordinates.
+ * Returns the names of the numeric attributes that the server computes, such as sharpness. Omits the coordinates of the
+ * embedding map, which are useless for sorting.
  * @param {Partial<Rest.Collection>} [collection]
  */
-export function numericFields({ fields = [] } = {}) {
+export function sortableComputedAttributes({ fields = [] } = {}) {
   return fields.flatMap(({ name, kind, source, attributes = [] }) => {
     if (kind === 'number') return [name];
     if (source === 'map') return [];
@@ -21,13 +22,13 @@ export function numericFields({ fields = [] } = {}) {
 }
 
 /**
- * Sorts hits by the state's sort attribute. Hits for which `isMatch` is true are sorted separately, and listed first.
- * In both parts of the list, hits that lack the attribute come last.
+ * Sorts hits by the state's sort attribute, but keeps all good matches ahead of the other hits. Within each of these
+ * two groups, hits that lack the attribute come last.
  * @param {Hit[]} hits
  * @param {State} state
- * @param {(hit: Hit) => boolean} isMatch
+ * @param {(hit: Hit) => boolean} isGoodMatch
  */
-export function sortHits(hits, state, isMatch) {
+export function sortHits(hits, state, isGoodMatch) {
   const name = sortAttribute(state);
   if (!name) return hits;
 
@@ -37,7 +38,9 @@ export function sortHits(hits, state, isMatch) {
     const key = direction * (typeof value === 'object' && 'time' in value ? Date.parse(value.time) : Number(value));
     return { hit, key: Number.isNaN(key) ? Number.MAX_VALUE : key };
   });
-  return entries.sort((a, b) => Number(isMatch(b.hit)) - Number(isMatch(a.hit)) || a.key - b.key).map(({ hit }) => hit);
+  return entries
+    .sort((a, b) => Number(isGoodMatch(b.hit)) - Number(isGoodMatch(a.hit)) || a.key - b.key)
+    .map(({ hit }) => hit);
 }
 
 /**
@@ -53,7 +56,7 @@ export function createSortSelect(collection, { order, hasDates }, { isSearch }, 
   if (hasDates && isSearch) options.set('-taken', 'Newest first');
   if (hasDates) options.set('taken', 'Oldest first');
   if (hasDates && !isSearch) options.set('id', 'Name');
-  for (const name of numericFields(collection)) {
+  for (const name of sortableComputedAttributes(collection)) {
     options.set(`-${name}`, `${name}, highest first`).set(name, `${name}, lowest first`);
   }
 

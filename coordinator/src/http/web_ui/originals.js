@@ -12,13 +12,13 @@ const cache = new Map();
 
 /**
  * Returns the longer side, in device pixels, of an image with this aspect ratio that fills the window.
- * @param {number} ratio
+ * @param {number} aspectRatio
  */
-function screenSize(ratio) {
-  const height = Math.min(innerHeight, innerWidth / ratio);
+function fullScreenImageSize(aspectRatio) {
+  const height = Math.min(innerHeight, innerWidth / aspectRatio);
   return Math.min(
     MAX_SIZE,
-    Math.ceil((Math.max(height, height * ratio, 1) * devicePixelRatio) / SIZE_STEP) * SIZE_STEP,
+    Math.ceil((Math.max(height, height * aspectRatio, 1) * devicePixelRatio) / SIZE_STEP) * SIZE_STEP,
   );
 }
 
@@ -27,10 +27,13 @@ function screenSize(ratio) {
  * cannot send the API key.
  * @param {string} collection
  * @param {string} id
- * @param {number} ratio
+ * @param {number} aspectRatio
  */
-export function fetchOriginal(collection, id, ratio) {
-  const path = collectionPath(collection, `/images/${encodeURIComponent(id)}/original?size=${screenSize(ratio)}`);
+export function fetchOriginal(collection, id, aspectRatio) {
+  const path = collectionPath(
+    collection,
+    `/images/${encodeURIComponent(id)}/original?size=${fullScreenImageSize(aspectRatio)}`,
+  );
   let entry = cache.get(path);
   if (!entry) {
     const controller = new AbortController();

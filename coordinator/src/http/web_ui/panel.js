@@ -1,7 +1,7 @@
 // The search panel. It shows a drop prompt, the query image with its crop frame, or a summary bar above the results.
 import { CropFrame } from './crop.js';
 import { openFilePicker } from './image_input.js';
-import { describeCoverage, createModelSelect } from './models.js';
+import { describeIncompleteResults, createModelSelect } from './models.js';
 import { createSortSelect } from './order.js';
 import { getThumbnail } from './thumbnails.js';
 import {
@@ -10,7 +10,7 @@ import {
   compact,
   copyToClipboard,
   el,
-  formatCommands,
+  renderWithInlineCode,
   formatList,
   formatNumber,
   isTouchDevice,
@@ -57,7 +57,7 @@ export function showNotice(message = '') {
   const element = $('#notice');
   if (!element) return;
   element.hidden = !message;
-  element.replaceChildren(...formatCommands(message));
+  element.replaceChildren(...renderWithInlineCode(message));
 }
 
 /**
@@ -132,7 +132,7 @@ export function showBrowsing(panel, state, collectionInfo, refine) {
     });
     if (sortControl) $('.placeholder', panel).append(el('div', { className: 'actions' }, sortControl));
   }
-  const coverageNote = describeCoverage(state);
+  const coverageNote = describeIncompleteResults(state);
   if (coverageNote && !imageError) showNotice(coverageNote);
 }
 
@@ -141,7 +141,7 @@ export function showBrowsing(panel, state, collectionInfo, refine) {
  * @param {HTMLElement} panel
  * @param {Maybe<string>} name
  */
-export function showEmpty(panel, name) {
+export function showEmptyCollection(panel, name) {
   const command = cliCommand('index ~/Pictures', (name ?? 'photos') !== 'photos' && `--collection ${name}`);
   panel.className = 'prompt centered empty';
   panel.replaceChildren(
@@ -217,7 +217,7 @@ function renderQueryImage(panel, query, { image, crop }, onCropChange) {
     onCropChange(newCrop);
   });
   cropFrame.set(crop);
-  // The server crops a stored image from its thumbnail. An image that was loaded from another origin has none.
+  // The server crops a stored image from its thumbnail. A cross-origin image has no thumbnail, so disable cropping.
   if (image.isCrossOrigin) container.classList.add('no-crop');
   return [
     container,
@@ -354,9 +354,9 @@ export function showQuery(panel, state, collectionInfo, { onCropChange, refine, 
 /**
  * Returns the headline of the result summary.
  * @param {LoadedState} state
- * @param {number} hitCount
- * @param {number} resultCount
- * @param {number} verifiedCount
+ * @param {number} hitCount The number of hits, including poor matches.
+ * @param {number} resultCount The number of good matches, or `hitCount` if that is unknown.
+ * @param {number} verifiedCount The number of hits that passed geometric verification.
  */
 function summaryTitle({ query, goodMatchesOnly }, hitCount, resultCount, verifiedCount) {
   // Hits that passed geometric verification contain the query image, even if they look different overall.
@@ -367,18 +367,18 @@ function summaryTitle({ query, goodMatchesOnly }, hitCount, resultCount, verifie
 }
 
 /**
- * Shows the summary above the results. `matchCount` is the number of good matches, if known.
+ * Shows the summary above the results. `goodMatchCount` is the number of good matches, if known.
  * @param {LoadedState} state
  * @param {number} hitCount
- * @param {number | undefined} matchCount
+ * @param {number | undefined} goodMatchCount
  * @param {Partial<Rest.Collection>} collectionInfo
  */
-export function showSummary(state, hitCount, matchCount, collectionInfo = {}) {
+export function showSummary(state, hitCount, goodMatchCount, collectionInfo = {}) {
   const { filter, goodMatchesOnly, results, filteredCount } = state;
   const unindexedCount = results.fields?.length === 1 ? (results.missing_counts?.[results.fields[0]] ?? 0) : 0;
   const total = filteredCount ?? Number(collectionInfo.image_count) - unindexedCount;
   const { coverage, timings, unknown_words: unknownWords } = results;
-  const resultCount = matchCount ?? hitCount;
+  const resultCount = goodMatchCount ?? hitCount;
   const verifiedCount = results.hits.filter((hit) => hit.verified).length;
   const title = summaryTitle(state, hitCount, resultCount, verifiedCount);
 
@@ -400,7 +400,7 @@ export function showSummary(state, hitCount, matchCount, collectionInfo = {}) {
   nonNull($('#summary')).textContent = isDetailSentence ? `${title}.` : title;
   $('#summary-detail').textContent = detail;
 
-  const coverageNote = describeCoverage(state);
+  const coverageNote = describeIncompleteResults(state);
   Object.assign($('#coverage-note'), { textContent: coverageNote, hidden: !coverageNote });
   const { date, negated } = results.parsed_query ?? {};
   if (date && !hitCount) {

@@ -10,8 +10,8 @@ import { getThumbnail } from './thumbnails.js';
 import { compact, nonNull } from './ui.js';
 
 /**
- * Larger files are downscaled before upload. The limit is lower with a crop, because every change uploads the image
- * again.
+ * Larger files are downscaled before upload. The limit is lower while cropping, because each adjustment of the crop
+ * uploads the image again.
  */
 const MAX_UPLOAD_BYTES = 4e6;
 const MAX_CROPPED_UPLOAD_BYTES = 3e5;
@@ -19,8 +19,8 @@ const MAX_CROPPED_UPLOAD_BYTES = 3e5;
 const FEEDBACK_WEIGHTS = { more: 1, less: -0.5 };
 /** The number of recommendations to request. The server runs a search of this size for each cluster of liked images. */
 const RECOMMENDATION_COUNT = 200;
-/** The minimum relevance of a good match. The server calibrates models to this threshold. */
-export const MATCH_THRESHOLD = 0.5;
+/** The minimum relevance of a good match. Relevance is a score from 0 to 1 that is comparable across models. */
+export const MIN_GOOD_MATCH_RELEVANCE = 0.5;
 
 /** The server's limit on the number of targets in a search. */
 const MAX_TARGETS = 16;
@@ -108,9 +108,9 @@ async function paginate(collection, listings, signal) {
 /**
  * Extends a filter to exclude hidden duplicates, unless it already mentions them.
  *
- * The server excludes a hidden duplicate only if the copy that was kept matches the rest of this expression. Callers
- * must therefore put the expression in parentheses before they add pagination conditions. Otherwise a duplicate would
- * reappear whenever the kept copy is on another page.
+ * Callers must put the result in parentheses before they add pagination conditions. The server hides a duplicate only
+ * if the copy that the user kept matches the other conditions in the same parentheses. With a pagination condition
+ * among them, a duplicate would reappear whenever its kept copy is on another page.
  * @param {string} filter
  */
 const excludeHidden = (filter) =>
@@ -223,7 +223,7 @@ async function imageTarget({ imageId, file }, { image, crop, text, feedback }) {
  * Whether a hit is a good match. Hits without a relevance always count as one.
  * @param {Hit} hit
  */
-const isGoodMatch = ({ relevance = MATCH_THRESHOLD }) => relevance >= MATCH_THRESHOLD;
+const isGoodMatch = ({ relevance = MIN_GOOD_MATCH_RELEVANCE }) => relevance >= MIN_GOOD_MATCH_RELEVANCE;
 
 /**
  * @param {State} state
@@ -253,7 +253,8 @@ async function fetchHits(state, signal) {
   const dislikes = feedbackIds('less');
   const likes = [query?.imageId, ...feedbackIds('more')].filter((id) => id && !dislikes.includes(id));
 
-  // Prefer recommendations for several liked images, because the sum of unrelated embeddings resembles none of them.
+  // A search sums the embeddings of the liked images. If these images are unrelated, the sum resembles none of them,
+  // so prefer the recommendation API.
   const needsSearch = text || query?.file || state.crop || (models.length > 1 && feedback.length < MAX_TARGETS);
   if (likes.length > 1 && !needsSearch) {
     const results = await recommend(
@@ -286,7 +287,7 @@ async function fetchHits(state, signal) {
     ...filterOption,
     ...(text && { parse_dates: true }),
     ...(sortBy && { attribute_names: sortBy }),
-    ...(goodMatchesOnly && { min_relevance: MATCH_THRESHOLD }),
+    ...(goodMatchesOnly && { min_relevance: MIN_GOOD_MATCH_RELEVANCE }),
     ...(hideDuplicates && { collapse_duplicates: true }),
     signal,
   });

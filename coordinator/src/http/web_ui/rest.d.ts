@@ -1,7 +1,7 @@
 // The parts of the REST API's responses that the web UI reads. They follow proto/omma/v1, with the JSON mapping in
 // proto/generate/src/json.rs. Durations are in seconds.
 declare namespace Rest {
-  interface Failure {
+  interface ErrorStatus {
     code: string;
     reason: string;
     message: string;
@@ -222,11 +222,15 @@ declare namespace Rest {
   interface Duplicate {
     id: string;
     relation?: Relation;
+    /** Whether to keep the image. Follows `decision` if the user has made one, and `verdict` otherwise. */
     keep: boolean;
+    /** Why another copy is preferred to this image. */
     reason: string;
+    /** The user's choice. */
     decision?: 'unspecified' | 'kept' | 'hidden';
     file_attributes: FileAttributes;
     identical_to: string;
+    /** The server's recommendation. */
     verdict: 'keep' | 'redundant' | 'review';
     /** The ID of the copy that is kept in preference to this image. */
     preferred_id: string;

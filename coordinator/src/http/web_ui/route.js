@@ -42,9 +42,9 @@ export function parseRoute() {
   // The fragment is `#/view/subpath`, such as `#/duplicates/identical`. `view` is undefined for the search view.
   const [, view, subpath] =
     /^#\/(cluster|duplicates|events)(?:\/([\w.-]+))?$/.exec(location.hash || `#/${params.get('view')}`) ?? [];
-  // The map is a mode of the search view, and shares its state. For the map, `subpath` is the attribute to color by.
-  const [map, colorAttribute] = MAP_ROUTE.exec(location.hash || `#/${params.get('view')}`) ?? [];
-  return { view, map, subpath: subpath ?? colorAttribute, state, openImageId: params.get('show') };
+  // The embedding map is a mode of the search view, and shares its state. Its `subpath` is the attribute to color by.
+  const [mapFragment, colorAttribute] = MAP_ROUTE.exec(location.hash || `#/${params.get('view')}`) ?? [];
+  return { view, mapFragment, subpath: subpath ?? colorAttribute, state, openImageId: params.get('show') };
 }
 
 /**
@@ -55,7 +55,7 @@ export function parseRoute() {
 export function buildUrl(
   { collection, query, crop, text, feedback, models, filter, captionAttribute, order, goodMatchesOnly, hideDuplicates },
   openImageId = null,
-  fragment = parseRoute().map ?? '',
+  fragment = parseRoute().mapFragment ?? '',
 ) {
   const params = new URLSearchParams();
   if (collection) params.set('collection', collection);

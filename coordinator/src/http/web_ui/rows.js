@@ -48,7 +48,7 @@ function sumWithRemainder(getRatio, from, end, ratioSum) {
  * @param {number} height
  * @param {number} gap
  */
-export function nextRow(getRatio, from, end, width, height, gap) {
+export function layOutNextRow(getRatio, from, end, width, height, gap) {
   let ratioSum = 0;
   for (let i = from; i < end; i += 1) {
     const ratio = getRatio(i);
@@ -79,16 +79,16 @@ export function nextRow(getRatio, from, end, width, height, gap) {
 
 /**
  * Lays out the rows next to the search panel so that they fill `availableHeight`, choosing the row breaks that need the
- * least cropping. If `isComplete`, no more images follow, so leaving a partial row is penalized.
+ * least cropping. If `ratios` includes the last image, layouts that leave a partial row below the panel are penalized.
  * @param {number[]} ratios
  * @param {number} width
  * @param {number} availableHeight
  * @param {number} targetHeight
  * @param {number} gap
  * @param {number} rowGap
- * @param {boolean} isComplete
+ * @param {boolean} includesLastImage
  */
-export function rowsBesidePanel(ratios, width, availableHeight, targetHeight, gap, rowGap, isComplete) {
+export function layOutRowsBesidePanel(ratios, width, availableHeight, targetHeight, gap, rowGap, includesLastImage) {
   const total = ratios.reduce((sum, r) => sum + r, 0);
   const singleRowHeight = (width - (ratios.length - 1) * gap) / total;
   if (singleRowHeight >= availableHeight * MIN_SINGLE_ROW_FILL) {
@@ -116,11 +116,11 @@ export function rowsBesidePanel(ratios, width, availableHeight, targetHeight, ga
       (acc, { height }) => acc + squaredLogError(height, totalHeight / rows.length, HEIGHT_TOLERANCE),
       0,
     );
-    const endsEarly = isComplete && to === ratios.length && totalHeight < usableHeight * UNDERFILL_THRESHOLD;
+    const endsEarly = includesLastImage && to === ratios.length && totalHeight < usableHeight * UNDERFILL_THRESHOLD;
     const leftoverWidth = ratios.slice(to).reduce((acc, r) => acc + r, 0) * targetHeight;
 
     const leftoverPenalty =
-      isComplete && leftoverWidth > 0 && leftoverWidth < width * NEARLY_FULL_FRACTION ? PARTIAL_ROW_COST : 0;
+      includesLastImage && leftoverWidth > 0 && leftoverWidth < width * NEARLY_FULL_FRACTION ? PARTIAL_ROW_COST : 0;
     const fillError = squaredLogError(totalHeight, usableHeight, endsEarly ? UNDERFILL_TOLERANCE : FILL_TOLERANCE);
     const heightError = squaredLogError(totalHeight / rows.length, targetHeight, HEIGHT_TOLERANCE);
     const cost = leftoverPenalty + fillError + unevenness + heightError;

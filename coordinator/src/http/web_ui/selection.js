@@ -1,5 +1,5 @@
 // The set of selected images, shared by all views. selection_bar.js provides the actions on it.
-import { $, formatNumber, loadView, showToast } from './ui.js';
+import { $, formatNumber, loadUiModule, showToast } from './ui.js';
 
 /** Limits memory use, and the number of requests for one bulk action. */
 export const MAX_SELECTED = 100000;
@@ -82,7 +82,7 @@ export const showSelectionLimit = () => showToast(`At most ${formatNumber(MAX_SE
 export function initSelectionBar(actions) {
   const unsubscribe = selection.subscribe(() => {
     unsubscribe();
-    const loading = /** @type {Promise<typeof import('./selection_bar.js')>} */ (loadView('selection_bar'));
+    const loading = /** @type {Promise<typeof import('./selection_bar.js')>} */ (loadUiModule('selection_bar'));
     loading.then(
       ({ open }) => open($('#selection-bar'), actions),
       ({ message }) => showToast(message),

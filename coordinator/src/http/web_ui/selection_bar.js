@@ -40,7 +40,7 @@ async function setAttributes(collection, ids, attributes, onProgress) {
   try {
     for (let from = 0; from < ids.length; from += MAX_IDS_PER_REQUEST) {
       onProgress(from);
-      /** @type {{ results: { id: string, error?: Rest.Failure }[] }} */
+      /** @type {{ results: { id: string, error?: Rest.ErrorStatus }[] }} */
       const { results } = await fetchJson(
         collectionPath(collection, '/update'),
         jsonPost({ updates: ids.slice(from, from + MAX_IDS_PER_REQUEST).map((id) => ({ id, set: attributes })) }),

@@ -8,7 +8,7 @@ const DISPLAY_NAMES = { id: 'name', ocr: 'text', page_text: 'text' };
  * Describes a hit's keyword matches, such as "keywords: Felix". Returns an empty string if there are none.
  * @param {Partial<Hit>} hit
  */
-export const describeMatches = ({ matches = [] } = {}) =>
+export const describeKeywordMatches = ({ matches = [] } = {}) =>
   matches.map(({ attribute, words }) => `${DISPLAY_NAMES[attribute] ?? attribute}: ${words.join(' ')}`).join(' · ');
 
 /**

@@ -69,21 +69,21 @@ function jpegAspectRatio(base64) {
 async function setImageSource(entry, base64) {
   const { image } = entry;
   const src = base64 ? null : originalUrl(entry.collection, entry.id);
-  let ratio = base64 && jpegAspectRatio(base64);
+  let aspectRatio = base64 && jpegAspectRatio(base64);
   if (base64) {
     image.src = `data:image/jpeg;base64,${base64}`;
   } else if (src) {
     entry.isCrossOrigin = true;
     image.referrerPolicy = 'no-referrer';
-    // A loaded image has a size, so `decode()` is not needed.
+    // Only the dimensions are needed, so wait for the `load` event instead of decoding the image.
     await new Promise((onload) => {
       Object.assign(image, { onload, onerror: onload, src });
     });
-    ratio = image.naturalWidth / image.naturalHeight;
+    aspectRatio = image.naturalWidth / image.naturalHeight;
   }
 
-  entry.isMissing = !ratio;
-  entry.ratio = Math.min(MAX_RATIO, Math.max(MIN_RATIO, ratio || DEFAULT_RATIO));
+  entry.isMissing = !aspectRatio;
+  entry.aspectRatio = Math.min(MAX_RATIO, Math.max(MIN_RATIO, aspectRatio || DEFAULT_RATIO));
   entry.isLoaded = true;
   entry.resolveReady();
 }
@@ -110,7 +110,7 @@ async function fetchWithRetry(collection, ids, retriesLeft = 5) {
 async function loadBatch(entries) {
   setTimeout(() => {
     for (const entry of entries) {
-      entry.ratio ??= DEFAULT_RATIO;
+      entry.aspectRatio ??= DEFAULT_RATIO;
       entry.resolveReady();
     }
   }, READY_TIMEOUT_MS);
@@ -129,7 +129,7 @@ async function loadBatch(entries) {
       lines = [],
     } = byId.get(entry.id) ?? {};
 
-    entry.resolveAttributes({
+    entry.resolveDetails({
       custom: attributes ?? {},
       // The user's attributes are spread twice, so that they are listed first and also take precedence.
       all: { ...attributes, ...fileAttributes, ...fields, ...attributes },
@@ -176,8 +176,8 @@ export function getThumbnail(collection, id) {
     newEntry.ready = new Promise((resolve) => {
       newEntry.resolveReady = resolve;
     });
-    newEntry.attributes = new Promise((resolve) => {
-      newEntry.resolveAttributes = resolve;
+    newEntry.details = new Promise((resolve) => {
+      newEntry.resolveDetails = resolve;
     });
     entry = newEntry;
     if (cache.size > CACHE_SIZE) prune();
@@ -201,7 +201,7 @@ export function updateCachedAttributes(collection, ids, updates) {
   for (const id of ids) {
     const entry = cache.get(`${collection}/${id}`);
     if (entry) {
-      entry.attributes = entry.attributes.then(({ custom, all, lines }) => ({
+      entry.details = entry.details.then(({ custom, all, lines }) => ({
         custom: { ...custom, ...updates },
         all: { ...all, ...updates },
         lines,
@@ -220,4 +220,4 @@ export function clearThumbnailQueue() {
  * @param {string} collection
  * @param {string} id
  */
-export const getImageDetails = (collection, id) => getThumbnail(collection, id).attributes;
+export const getImageDetails = (collection, id) => getThumbnail(collection, id).details;

@@ -12,9 +12,9 @@ import { Scrubber } from './timeline_scrubber.js';
 import { TimelineSource } from './timeline_source.js';
 import { $, compact, el, nonNull, pluralize, showToast, sleep } from './ui.js';
 
-/** @typedef {import('./timeline_layout.js').Line} Line */
+/** @typedef {import('./timeline_layout.js').LayoutItem} LayoutItem */
 
-/** The number of undated images to lay out beyond those listed so far. */
+/** Undated images load sequentially. The layout reserves space for this many beyond those fetched so far. */
 const UNDATED_LOOKAHEAD = 1000;
 /** The number of thumbnails to wait for before showing the timeline. */
 const PRELOAD_COUNT = 30;
@@ -65,7 +65,7 @@ export class Timeline {
       moveFocus: (key, { index }) => {
         const to = this.layout.nextFocusIndex(key, index);
         if (to !== undefined) {
-          this.source.at(to).then(
+          this.source.loadHitAt(to).then(
             () => this.#focus(to),
             () => {},
           );
@@ -115,9 +115,10 @@ export class Timeline {
     results.source ??= new TimelineSource(nonNull(collection), nonNull(results.dates));
     const { source } = results;
     const index = Math.min(source.count - 1, (scroll && scrollAnchor?.index) || 0);
-    await source.at(index);
+    await source.loadHitAt(index);
     const firstHits = compact(Array.from({ length: PRELOAD_COUNT }, (_, i) => source.hits.get(index + i)));
-    results.ratio ??= firstHits.reduce((sum, { ratio = 1 }) => sum + ratio, 0) / firstHits.length || 1;
+    results.meanAspectRatio ??=
+      firstHits.reduce((sum, { aspectRatio = 1 }) => sum + aspectRatio, 0) / firstHits.length || 1;
     await Promise.race([
       Promise.all(firstHits.map(({ id }) => getThumbnail(source.collection, id).ready)),
       sleep(PRELOAD_TIMEOUT_MS),
@@ -160,10 +161,12 @@ export class Timeline {
    * Returns the previous image, the image `id`, and the next image.
    * @param {string} id
    */
-  async withNeighbors(id) {
+  async getHitWithNeighbors(id) {
     const { source } = this;
     const index = this.tile(id)?.index ?? source.indexOf(id);
-    return index < 0 ? [] : Promise.all([-1, 0, 1].map((direction) => source.at(index + direction).catch(() => null)));
+    return index < 0
+      ? []
+      : Promise.all([-1, 0, 1].map((direction) => source.loadHitAt(index + direction).catch(() => null)));
   }
 
   /** @param {number} index */
@@ -188,8 +191,9 @@ export class Timeline {
   }
 
   #measure() {
-    const { months, datedCount, count, reachableCount } = this.source;
-    const { dates, ratio = 1 } = nonNull(this.state).results;
+    // `seekableCount` covers all dated images, plus the undated images that have been fetched so far.
+    const { months, datedCount, count, seekableCount } = this.source;
+    const { dates, meanAspectRatio = 1 } = nonNull(this.state).results;
     const style = getComputedStyle(this.list);
     const [rowHeight, gap, rowGap, headingHeight] = ['--row-height', '--gap', '--row-gap', '--heading-height'].map(
       (name) => parseFloat(style.getPropertyValue(name)),
@@ -197,7 +201,7 @@ export class Timeline {
     this.width = this.list.clientWidth;
 
     // Size the rows for the mean aspect ratio of the first images. Rows with other ratios are cropped to fit.
-    const tileRatio = Math.max(MIN_TILE_ASPECT_RATIO, Math.min(MAX_TILE_ASPECT_RATIO, ratio));
+    const tileRatio = Math.max(MIN_TILE_ASPECT_RATIO, Math.min(MAX_TILE_ASPECT_RATIO, meanAspectRatio));
     const columns = Math.max(2, Math.round(this.width / (rowHeight * tileRatio + gap)));
     const height = Math.round((this.width - (columns - 1) * gap) / columns / tileRatio);
 
@@ -212,7 +216,7 @@ export class Timeline {
         name: 'No date',
         year: 'No date',
         index: datedCount,
-        count: Math.min(count, reachableCount + UNDATED_LOOKAHEAD) - datedCount,
+        count: Math.min(count, seekableCount + UNDATED_LOOKAHEAD) - datedCount,
       });
     }
 
@@ -237,7 +241,7 @@ export class Timeline {
    */
   #scrollTo(targetY) {
     const y = Math.round(Math.max(0, Math.min(targetY, this.layout.height)));
-    const pageY = this.layout.toPage(y);
+    const pageY = this.layout.timelineToPage(y);
     this.scrollOffset = y - pageY;
     // On phones the header scrolls out of view, so a second scroll may be needed.
     if (y) {
@@ -257,10 +261,12 @@ export class Timeline {
     if (!this.#isShown) return;
     const pageY = this.#viewportTop();
     const { layout } = this;
-    const scrollOffset = Math.round(layout.fromPage(pageY) - pageY);
+    const scrollOffset = Math.round(layout.pageToTimeline(pageY) - pageY);
     if (Math.abs(pageY - this.lastPageY) > JUMP_SCREENS * innerHeight) this.scrollOffset = scrollOffset;
     this.lastPageY = pageY;
 
+    // Within `UNSCALED_MARGIN` of either end, page pixels and timeline pixels map one to one. Correct any drift there,
+    // so that the page and the timeline reach their end together.
     const y = pageY + this.scrollOffset;
     const nearEnd = Math.min(pageY, layout.pageHeight - pageY, y, layout.height - y) < UNSCALED_MARGIN / 2;
     if (nearEnd && scrollOffset !== this.scrollOffset) this.#scrollTo(y);
@@ -269,9 +275,8 @@ export class Timeline {
 
   #render() {
     const top = this.#viewportTop() + this.scrollOffset;
-    const lines = this.layout.lines(top - innerHeight, top + 2 * innerHeight);
-    // A line without images is a heading.
-    const keys = lines.map(({ from, to }) => (from === to ? from - 0.5 : from));
+    const items = this.layout.itemsBetween(top - innerHeight, top + 2 * innerHeight);
+    const keys = items.map(({ from, isHeading }) => (isHeading ? from - 0.5 : from));
     const offscreen = [...this.nodes].filter(([key]) => !keys.includes(key));
     for (const [key, node] of offscreen) {
       node.remove();
@@ -281,7 +286,7 @@ export class Timeline {
     if (offscreen.length && !$('#viewer').open) clearThumbnailQueue();
 
     // Load the visible rows first.
-    const rows = lines.filter(({ from, to }) => from < to);
+    const rows = items.filter(({ isHeading }) => !isHeading);
     const rowsByPriority = [
       ...rows.filter(({ y }) => y + this.layout.rowHeight > top),
       ...rows.filter(({ y }) => y + this.layout.rowHeight <= top).reverse(),
@@ -291,7 +296,7 @@ export class Timeline {
     for (const hit of compact(indexes.map((index) => hits.get(index)))) getThumbnail(collection, hit.id);
     this.missingIndexes = indexes.filter((index) => !hits.has(index));
 
-    for (const [i, line] of lines.entries()) this.#renderLine(line, keys[i], this.list.children[i]);
+    for (const [i, item] of items.entries()) this.#renderItem(item, keys[i], this.list.children[i]);
     const tiles = this.#tiles();
     const focusTile =
       tiles.find(({ index }) => index === this.focusIndex) ?? tiles.find(({ index }) => index === indexes[0]);
@@ -306,14 +311,14 @@ export class Timeline {
   }
 
   /**
-   * @param {Line} line
+   * @param {LayoutItem} item
    * @param {number} key
    * @param {Element | undefined} next
    */
-  #renderLine({ section, y, from, to }, key, next) {
+  #renderItem({ section, y, from, to, isHeading }, key, next) {
     let node = this.nodes.get(key);
     if (!node) {
-      node = from === to ? this.#renderHeading(section) : el('ol', { className: 'row' });
+      node = isHeading ? this.#renderHeading(section) : el('ol', { className: 'row' });
       this.nodes.set(key, node);
       this.list.insertBefore(node, next ?? null);
     }
@@ -329,7 +334,7 @@ export class Timeline {
         hits.map((hit, i) => {
           if (!hit) return null;
           const tile = Object.assign(createTile(source.collection, hit.id), { index: from + i, source });
-          tile.style.setProperty('--ratio', `${hit.ratio}`);
+          tile.style.setProperty('--ratio', `${hit.aspectRatio}`);
           bindTile(tile, source.collection, hit, nonNull(this.state).captionAttribute);
           return tile;
         }),
@@ -371,7 +376,7 @@ export class Timeline {
     document.body.classList.add('busy');
     try {
       for (let i = 0; i < Math.min(count, MAX_SELECTED + 1); i += 1) {
-        ids.push((await source.at(start + i))?.id);
+        ids.push((await source.loadHitAt(start + i))?.id);
         if (source !== this.state?.results.source) return [];
       }
     } finally {
@@ -381,14 +386,14 @@ export class Timeline {
   }
 
   /**
-   * Loads images for the current viewport, one request at a time, so that scrubbing does not load everything in
-   * between.
+   * Loads images for the current viewport. Sends one request at a time, so that dragging the scrubber does not load
+   * every month that it passes.
    */
   async #loadMissing() {
     if (this.isLoading || !this.missingIndexes.length) return;
     this.isLoading = true;
     const { source } = this;
-    await source.loadStep(this.missingIndexes[0]).catch(async ({ message, isRetryable }) => {
+    await source.loadToward(this.missingIndexes[0]).catch(async ({ message, isRetryable }) => {
       if (source === this.state?.results.source) showNotice(`${message} Trying again.`);
       await sleep(isRetryable ? RETRY_DELAY_MS : PERMANENT_ERROR_RETRY_DELAY_MS);
       if (source === this.state?.results.source) showNotice();
@@ -396,7 +401,7 @@ export class Timeline {
 
     this.isLoading = false;
     if (!this.#isShown) return;
-    if (this.layout.count < Math.min(this.source.count, this.source.reachableCount + UNDATED_LOOKAHEAD)) {
+    if (this.layout.count < Math.min(this.source.count, this.source.seekableCount + UNDATED_LOOKAHEAD)) {
       this.#measure();
     }
     this.#render();

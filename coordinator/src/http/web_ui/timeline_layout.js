@@ -14,8 +14,8 @@ export const UNSCALED_MARGIN = 2e4;
  * @typedef {{ name: string, year: string, index: number, count: number }} Section
  */
 /**
- * A row with the images in [`from`, `to`). An empty range represents the section's heading.
- * @typedef {{ section: Section, y: number, from: number, to: number }} Line
+ * A section heading, or a row with the images in [`from`, `to`). The range of a heading is empty.
+ * @typedef {{ section: Section, y: number, from: number, to: number, isHeading: boolean }} LayoutItem
  */
 
 /**
@@ -69,30 +69,30 @@ export class TimelineLayout {
    * @param {number} top
    * @param {number} bottom
    */
-  lines(top, bottom) {
-    /** @type {Line[]} */
-    const lines = [];
+  itemsBetween(top, bottom) {
+    /** @type {LayoutItem[]} */
+    const items = [];
     for (let i = binarySearch(this.sections, ({ y }) => y <= top); this.sections[i]?.y < bottom; i += 1) {
       const section = this.sections[i];
       const { y, index, count } = section;
-      if (y + this.headingHeight > top) lines.push({ section, y, from: index, to: index });
+      if (y + this.headingHeight > top) items.push({ section, y, from: index, to: index, isHeading: true });
       for (
         let row = Math.max(0, Math.floor((top - y - this.headingHeight) / this.rowHeight));
         row * this.columns < count;
         row += 1
       ) {
-        const line = this.rowAt(index + row * this.columns);
-        if (line.y >= bottom) break;
-        lines.push(line);
+        const item = this.rowAt(index + row * this.columns);
+        if (item.y >= bottom) break;
+        items.push(item);
       }
     }
-    return lines;
+    return items;
   }
 
   /**
    * Returns the row that contains the image at `index`.
    * @param {number} index
-   * @returns {Line}
+   * @returns {LayoutItem}
    */
   rowAt(index) {
     const section = this.sections[binarySearch(this.sections, (item) => item.index <= index)];
@@ -103,6 +103,7 @@ export class TimelineLayout {
       y: section.y + this.headingHeight + row * this.rowHeight,
       from,
       to: Math.min(from + this.columns, section.index + section.count),
+      isHeading: false,
     };
   }
 
@@ -117,8 +118,8 @@ export class TimelineLayout {
     /** @param {number} otherIndex */
     const sameColumnInRow = (otherIndex) => {
       if (otherIndex < 0 || otherIndex >= this.count) return index;
-      const line = this.rowAt(otherIndex);
-      return Math.min(line.from + index - from, line.to - 1);
+      const item = this.rowAt(otherIndex);
+      return Math.min(item.from + index - from, item.to - 1);
     };
 
     return {
@@ -135,7 +136,7 @@ export class TimelineLayout {
    * Converts a timeline position to a page position.
    * @param {number} y
    */
-  toPage(y) {
+  timelineToPage(y) {
     return rescale(y, this.height, this.pageHeight);
   }
 
@@ -143,7 +144,7 @@ export class TimelineLayout {
    * Converts a page position to a timeline position.
    * @param {number} y
    */
-  fromPage(y) {
+  pageToTimeline(y) {
     return rescale(y, this.pageHeight, this.height);
   }
 }

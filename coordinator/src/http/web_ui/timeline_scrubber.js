@@ -6,6 +6,7 @@ const MIN_LABEL_SPACING = 22;
 const POSITION_TOLERANCE_PIXELS = 2;
 /** The scrubber is hidden if the timeline is shorter than this many screens. */
 const MIN_TIMELINE_SCREENS = 1.5;
+/** The date label switches to the next section this far before that section reaches the top of the viewport. */
 const LABEL_LOOKAHEAD_PIXELS = 8;
 const IDLE_DELAY_MS = 1500;
 

@@ -18,7 +18,8 @@ const MAX_ASPECT_RATIO = 4;
  * @typedef {Period & { index: number }} Span
  */
 /**
- * A position at which a listing can start. `before` is null for undated images.
+ * A position at which a listing can start. The listing has the images taken before the time `before`, or the undated
+ * images if `before` is null.
  * @typedef {{ index: number, before: number | null, token?: string }} Cursor
  */
 
@@ -44,7 +45,10 @@ function toSpans(periods, first) {
  */
 const toHit = ({ id, file_attributes: { width, height } }) => ({
   id,
-  ratio: Math.min(MAX_ASPECT_RATIO, Math.max(MIN_ASPECT_RATIO, Number(width) / Number(height) || DEFAULT_ASPECT_RATIO)),
+  aspectRatio: Math.min(
+    MAX_ASPECT_RATIO,
+    Math.max(MIN_ASPECT_RATIO, Number(width) / Number(height) || DEFAULT_ASPECT_RATIO),
+  ),
 });
 
 export class TimelineSource {
@@ -76,8 +80,8 @@ export class TimelineSource {
     /** Initially one span per month. Large spans are split on demand. */
     this.spans = [...this.months];
     this.datedCount = periods.reduce((sum, period) => sum + period.count, 0);
-    /** The number of leading images that can be loaded directly. Undated images can only be paged through in order. */
-    this.reachableCount = this.datedCount;
+    /** The number of images that allow random access: all dated images, plus the undated images fetched so far. */
+    this.seekableCount = this.datedCount;
   }
 
   /**
@@ -85,16 +89,16 @@ export class TimelineSource {
    * if the image is cached. Several steps may be needed.
    * @param {number} index
    */
-  loadStep(index) {
-    const task = this.queue.then(() => (this.hits.has(index) ? undefined : this.#loadStep(index)));
+  loadToward(index) {
+    const task = this.queue.then(() => (this.hits.has(index) ? undefined : this.#loadToward(index)));
     this.queue = task.catch(() => {});
     return task;
   }
 
   /** @param {number} index */
-  async at(index) {
+  async loadHitAt(index) {
     if (index < 0 || index >= this.count) return null;
-    while (!this.hits.has(index)) await this.loadStep(index);
+    while (!this.hits.has(index)) await this.loadToward(index);
     return this.hits.get(index);
   }
 
@@ -107,7 +111,7 @@ export class TimelineSource {
   }
 
   /** @param {number} index */
-  async #loadStep(index) {
+  async #loadToward(index) {
     const span = index < this.datedCount ? nonNull(this.spans.findLast((item) => item.index <= index)) : null;
     /** @type {Cursor} */
     let start = span ? { index: span.index, before: span.to } : { index: this.datedCount, before: null };
@@ -155,7 +159,8 @@ export class TimelineSource {
       ];
     }
 
-    // The collection may have changed since it was counted. Drop any overflow, so that other spans keep their indexes.
+    // Images may have been added since the span was counted. Drop the parts that start beyond the span's index range,
+    // so that the other spans keep their indexes.
     const spans = toSpans(parts, index).filter((part) => part.index < index + count);
     this.spans.splice(this.spans.indexOf(span), 1, ...(spans.length ? spans : [{ ...span, from: to }]));
   }
@@ -187,7 +192,7 @@ export class TimelineSource {
     } else if (next < end) {
       this.cursors.set(next, { index: next, before, token: page.next_page_token });
     }
-    if (before === null) this.reachableCount = Math.max(this.reachableCount, next);
+    if (before === null) this.seekableCount = Math.max(this.seekableCount, next);
     for (const i of this.hits.keys()) {
       if (Math.abs(i - targetIndex) > CACHE_RADIUS) this.hits.delete(i);
     }

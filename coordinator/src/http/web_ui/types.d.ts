@@ -75,8 +75,8 @@ interface Feedback {
 /** An action on an image: use it as feedback, or search for similar images (`like`). */
 type ImageAction = Feedback['direction'] | 'like';
 
-/** A search hit, or a listed image, which has no score. `ratio` is its aspect ratio. */
-type Hit = Partial<Rest.Hit> & { id: string; ratio?: number };
+/** A search hit, or a listed image, which has no score. */
+type Hit = Partial<Rest.Hit> & { id: string; aspectRatio?: number };
 /** The element that shows a hit. In a timeline, `index` is its position in `source`. */
 type Tile = HTMLElement & { hit: Hit; captionAttribute?: string; index: number; source?: object };
 
@@ -114,7 +114,7 @@ interface Results extends Partial<Omit<Rest.Search, 'hits'>> {
   dates?: DateHistogram;
   source?: import('./timeline_source.js').TimelineSource;
   /** The mean aspect ratio of the timeline's first images. */
-  ratio?: number;
+  meanAspectRatio?: number;
 }
 
 /** The state of the search view. Each browser history entry has one. */
@@ -168,7 +168,7 @@ interface AppActions {
   /** Clears the search. */
   clear(): void;
   /** Reports the images on the map, from whose attributes filters are suggested. */
-  onPointsDrawn(images: Hit[]): void;
+  onMapPointsDrawn(images: Hit[]): void;
 }
 
 /** A lazily loaded view. */
@@ -183,7 +183,7 @@ interface ViewModule<T> {
 }
 
 /** An image's attributes and OCR lines. `custom` has the user's attributes; `all` adds file metadata and fields. */
-interface Details {
+interface ImageDetails {
   custom: Rest.Attributes;
   all: Rest.Attributes;
   lines: Rest.Line[];
@@ -195,11 +195,11 @@ interface Thumbnail {
   id: string;
   image: HTMLImageElement;
   /** The aspect ratio. It is set by the time `ready` resolves. */
-  ratio?: number;
+  aspectRatio?: number;
   ready: Promise<void>;
   resolveReady(): void;
-  attributes: Promise<Details>;
-  resolveAttributes(details: Details): void;
+  details: Promise<ImageDetails>;
+  resolveDetails(details: ImageDetails): void;
   isRequested?: boolean;
   isLoaded?: boolean;
   /** Whether the image has neither a stored thumbnail nor an original that the browser could load. */
@@ -211,10 +211,10 @@ interface Thumbnail {
 }
 
 /** A duplicate group. `order` lists its image IDs in the order in which they were first displayed. */
-type Group = Rest.DuplicateGroup & { order?: string[] };
+type DuplicateGroup = Rest.DuplicateGroup & { order?: string[] };
 
 /** The request body for a decision about duplicates. */
-interface Decision {
+interface UserDecision {
   keep?: string[];
   hide?: string[];
   unhide?: string[];

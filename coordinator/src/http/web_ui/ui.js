@@ -56,31 +56,31 @@ export const sleep = (ms) =>
  * The views that were requested so far, by name.
  * @type {Record<string, Promise<unknown>>}
  */
-const loadedViews = {};
+const loadedModules = {};
 
 /**
  * Loads the module and the style sheet of a view on first use. Resolves to the module's exports.
  * @param {string} name
  */
-export function loadView(name) {
+export function loadUiModule(name) {
   const loadStyleSheet = () =>
     new Promise((onload, onerror) => {
       document.head.append(el('link', { rel: 'stylesheet', href: `assets/${name}.css`, onload, onerror }));
     });
-  loadedViews[name] ??= Promise.all([import(`./${name}.js`), loadStyleSheet()]).then(
+  loadedModules[name] ??= Promise.all([import(`./${name}.js`), loadStyleSheet()]).then(
     ([module]) => module,
     () => {
       throw new Error('A part of this page could not be loaded. Please reload it.');
     },
   );
-  return loadedViews[name];
+  return loadedModules[name];
 }
 
 /**
  * Splits a message into nodes, and wraps commands such as `omma status` in `<code>`.
  * @param {string} message
  */
-export const formatCommands = (message) =>
+export const renderWithInlineCode = (message) =>
   message.split(/`(omma [^`]+)`/).map((part, i) => (i % 2 ? el('code', {}, part) : part));
 
 /**

@@ -4,9 +4,9 @@ import { cropToCanvas } from './crop.js';
 import { fetchOriginal } from './originals.js';
 import { cliCommand } from './panel.js';
 import { selection, showSelectionLimit } from './selection.js';
-import { describeMatches, showOcrLines } from './text_matches.js';
+import { describeKeywordMatches, showOcrLines } from './text_matches.js';
 import { getImageDetails, getThumbnail, originalUrl } from './thumbnails.js';
-import { $, copyToClipboard, el, eventTarget, formatCommands, formatValue, nonNull } from './ui.js';
+import { $, copyToClipboard, el, eventTarget, renderWithInlineCode, formatValue, nonNull } from './ui.js';
 
 const MIN_SWIPE_PIXELS = 60;
 
@@ -41,7 +41,7 @@ function formatMetadata({
     .filter(Boolean)
     .join(', ');
   const place = latitude != null && longitude != null && `${latitude.toFixed(4)}, ${longitude.toFixed(4)}`;
-  // Omit empty values and map coordinates, such as `map.x`.
+  // Omit empty values, and the coordinates on the embedding map, such as `map.x`.
   const entries = Object.entries({ taken, camera, folder, place, colors, ...rest, file }).filter(
     ([name, value]) => value && !/\.[xy]$/.test(name),
   );
@@ -67,7 +67,7 @@ function thumbnailNotice(collection, hasLoadFailed) {
     { id: 'thumbnail-notice' },
     el('summary', {}, 'Thumbnail only'),
     ...(hasLoadFailed ? ['The original could not be loaded.'] : instructions).map((text) =>
-      el('p', {}, ...formatCommands(text)),
+      el('p', {}, ...renderWithInlineCode(text)),
     ),
   );
 }
@@ -159,7 +159,7 @@ export class Viewer {
       pair.prepend(figure);
       // Wide images get more space, and the hit gets more than the query.
       figure.style.flexGrow = `${queryCanvas.width / queryCanvas.height}`;
-      hitFigure.style.flexGrow = `${1.5 * (thumbnail.ratio ?? 1)}`;
+      hitFigure.style.flexGrow = `${1.5 * (thumbnail.aspectRatio ?? 1)}`;
     }
 
     const detailList = el(
@@ -168,7 +168,7 @@ export class Viewer {
       hit?.relevance != null && detailRow('Relevance', hit.relevance.toFixed(2)),
       hit?.score != null && detailRow('Score', hit.score.toFixed(2)),
       hit?.box && detailRow('Region', describeBox(hit)),
-      hit?.matches && detailRow('Matched', describeMatches(hit)),
+      hit?.matches && detailRow('Matched', describeKeywordMatches(hit)),
       hit?.seed_id && detailRow('Similar to', hit.seed_id),
     );
 
@@ -227,7 +227,7 @@ export class Viewer {
       collection,
       id,
       detailList,
-      (lines) => thumbnail.isMissing || showOcrLines(hitFigure, lines, hit, thumbnail.ratio ?? 1),
+      (lines) => thumbnail.isMissing || showOcrLines(hitFigure, lines, hit, thumbnail.aspectRatio ?? 1),
     );
   }
 
@@ -264,9 +264,9 @@ export class Viewer {
    * @param {string | null} externalUrl
    * @param {Maybe<Hit>} next
    */
-  async #loadOriginal({ collection, id, ratio = 1, isMissing, image }, figure, externalUrl, next) {
+  async #loadOriginal({ collection, id, aspectRatio = 1, isMissing, image }, figure, externalUrl, next) {
     // `src` is null if the server has no original, and undefined if the request failed.
-    const src = externalUrl ?? (await fetchOriginal(collection, id, ratio).catch(() => undefined));
+    const src = externalUrl ?? (await fetchOriginal(collection, id, aspectRatio).catch(() => undefined));
     const fullImage = el('img', { alt: id, referrerPolicy: 'no-referrer', src });
     const isLoaded =
       src &&
@@ -286,7 +286,7 @@ export class Viewer {
     // Preload the next original.
     const nextThumbnail = getThumbnail(collection, next.id);
     await nextThumbnail.ready;
-    if (this.id === id) fetchOriginal(collection, next.id, nextThumbnail.ratio ?? 1).catch(() => {});
+    if (this.id === id) fetchOriginal(collection, next.id, nextThumbnail.aspectRatio ?? 1).catch(() => {});
   }
 
   close() {
