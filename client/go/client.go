@@ -32,7 +32,7 @@ const maxMessageBytes = 32 << 20
 type Client struct {
 	conn    *grpc.ClientConn
 	timeout time.Duration
-	// Whether any request has reached a server. Until then, a failure probably means that the endpoint is wrong.
+	// Whether any request has reached a server. Before the first one does, a failure suggests a wrong endpoint.
 	hasConnected atomic.Bool
 }
 

@@ -61,7 +61,7 @@ func (e *Error) Unwrap() error { return e.cause }
 // GRPCStatus lets [status.Code] read the error.
 func (e *Error) GRPCStatus() *status.Status { return status.New(e.Code, e.Message) }
 
-// StatusError returns the [*Error] in a result of the generated stubs, or nil if the result has none.
+// StatusError converts the per-item status in a response of the generated stubs to an [*Error], or to nil on success.
 func StatusError(s *ommav1.Status) error {
 	if s.GetCode() == 0 {
 		return nil
@@ -103,7 +103,7 @@ func toError(err error) *Error {
 	return e
 }
 
-// withCause adds the last retried error to a timeout or cancellation, because it is more informative.
+// withCause attaches the previous attempt's error to a timeout or cancellation, to explain why the request stalled.
 func (e *Error) withCause(last *Error) *Error {
 	if last != nil && (e.Code == codes.DeadlineExceeded || e.Code == codes.Canceled) {
 		e.Message += "; the last failure was: " + last.Message

@@ -66,8 +66,8 @@ func IDs(ids ...string) Filter {
 	return Filter{encoded: &ommav1.Filter{Condition: &ommav1.Filter_Ids{Ids: &ommav1.IdCondition{Ids: ids}}}}
 }
 
-// And matches if all filters match. It takes 1 to 64 filters. Each is parsed separately, so it cannot change the
-// meaning of the others.
+// And matches if all filters match. It takes 1 to 64 filters. Each filter is parsed separately, so an "or" in one
+// filter cannot bypass the others.
 func And(filters ...Filter) Filter {
 	list, err := encodeFilters(filters...)
 	return Filter{&ommav1.Filter{Condition: &ommav1.Filter_AllOf{AllOf: list}}, err}

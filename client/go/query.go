@@ -23,7 +23,7 @@ type Query struct {
 	// ImageID searches for images that are similar to this stored image, which is excluded from the hits.
 	ImageID   string
 	Embedding []float32
-	// Targets combine up to 16 of the above, with weights.
+	// Targets combines up to 16 weighted query inputs: images, texts, image IDs or embeddings.
 	Targets []*ommav1.WeightedTarget
 	// Box restricts the query to a region of Image or ImageID.
 	Box *Box

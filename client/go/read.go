@@ -83,8 +83,9 @@ type ImagePage struct {
 	Images []Image
 	// NextPageToken is empty after the last page.
 	NextPageToken string
-	// MissingCounts maps each computed field that is used to filter or sort to the number of images that lack it.
-	// If the map is not empty, the list may be incomplete. [Collection.Count] may also be too low for this filter.
+	// MissingCounts reports computed fields in the filter or sort order that some images do not have yet. It maps each
+	// field name to the number of such images. If the map is not empty, the list may be incomplete, and
+	// [Collection.Count] may be too low for this filter.
 	MissingCounts map[string]uint64
 }
 

@@ -22,8 +22,8 @@ const (
 	maxInitialAttempts = 5
 )
 
-// isTransient reports whether a retry may succeed. ResourceExhausted only qualifies with a RetryAfter, because gRPC
-// also uses that code for oversized messages.
+// isTransient reports whether a retry may succeed. A ResourceExhausted error is transient only if it has a RetryAfter,
+// because gRPC also uses that code for oversized messages.
 func (e *Error) isTransient() bool { return e.RetryAfter > 0 || e.Code == codes.Unavailable }
 
 // retryDelay returns the delay before the next attempt, and whether to retry. age is the time since the first attempt.
@@ -31,12 +31,12 @@ func retryDelay(err *Error, attempts int, age time.Duration, hasConnected bool) 
 	// Exponential backoff with jitter. The shift is capped to avoid overflow.
 	ceiling := min(minBackoff<<min(attempts, 10), maxBackoff)
 	wait := max(err.RetryAfter, ceiling/2) + mathrand.N(ceiling/2)
-	isEndpointSuspect := !hasConnected && attempts >= maxInitialAttempts
-	return wait, err.isTransient() && age+wait < retryWindow && !isEndpointSuspect
+	isEndpointLikelyWrong := !hasConnected && attempts >= maxInitialAttempts
+	return wait, err.isTransient() && age+wait < retryWindow && !isEndpointLikelyWrong
 }
 
-// checkResponse is a call option that validates each response. Its error is handled like an error from the RPC.
-type checkResponse struct {
+// responseValidator is a call option that validates each response. Its error is handled like an error from the RPC.
+type responseValidator struct {
 	grpc.EmptyCallOption
 	check func(response any) error
 }
@@ -65,7 +65,7 @@ func (c *Client) intercept(
 			c.hasConnected.Store(true)
 		}
 		for _, option := range options {
-			if option, ok := option.(checkResponse); ok && err == nil {
+			if option, ok := option.(responseValidator); ok && err == nil {
 				err = option.check(response)
 			}
 		}
@@ -87,15 +87,15 @@ func (c *Client) intercept(
 // withRequestID returns a shallow copy of the request with a new request ID, unless it already has an ID. The original
 // is not modified, because the caller may reuse it for a different write.
 func withRequestID(request protoreflect.Message) protoreflect.Message {
-	id := request.Descriptor().Fields().ByName("request_id")
-	if id == nil || request.Has(id) {
+	idField := request.Descriptor().Fields().ByName("request_id")
+	if idField == nil || request.Has(idField) {
 		return request
 	}
 	clone := request.New()
 	for field, value := range request.Range {
 		clone.Set(field, value)
 	}
-	clone.Set(id, protoreflect.ValueOfString(rand.Text()))
+	clone.Set(idField, protoreflect.ValueOfString(rand.Text()))
 	return clone
 }
 

@@ -124,7 +124,7 @@ func (c *Collection) Embed(ctx context.Context, input EmbedInput) (Embedding, er
 		Inputs:     []*ommav1.EmbedInput{{Image: input.Image, Text: input.Text}},
 	}
 	var result *ommav1.EmbedResult
-	response, err := c.searches.Embed(ctx, request, checkResponse{check: func(response any) error {
+	response, err := c.searches.Embed(ctx, request, responseValidator{check: func(response any) error {
 		results := response.(*ommav1.EmbedResponse).Results
 		if len(results) != 1 {
 			return missingResultError()

@@ -110,7 +110,7 @@ func newPendingImage(image NewImage) *pendingImage {
 
 type upload struct {
 	collection     *Collection
-	collectionUID  uint64               // Keeps later streams in the same collection if an alias is switched.
+	collectionUID  uint64               // Pins the upload to one collection, even if its alias is repointed before a reconnect.
 	source         <-chan *pendingImage // Nil once the source is exhausted.
 	window         []*pendingImage      // The oldest first.
 	bytes          int
@@ -134,7 +134,7 @@ func (u *upload) step(ctx context.Context) (*Result, error) {
 		if remaining <= 0 {
 			return nil, toError(context.DeadlineExceeded).withCause(u.lastErr)
 		}
-		timer = time.After(min(remaining, u.sendDue(ctx)))
+		timer = time.After(min(remaining, u.sendDueImages(ctx)))
 	}
 
 	select {
@@ -173,8 +173,8 @@ func (u *upload) enqueue(p *pendingImage) *Result {
 	return nil
 }
 
-// sendDue sends the images that are due, and returns the delay until the next image is due.
-func (u *upload) sendDue(ctx context.Context) time.Duration {
+// sendDueImages sends the images that are due, and returns the delay until the next image is due.
+func (u *upload) sendDueImages(ctx context.Context) time.Duration {
 	next := retryWindow
 	now := time.Now()
 	if now.Before(u.stream.notBefore) {

@@ -145,11 +145,11 @@ func (c *Collection) Update(ctx context.Context, updates ...Update) ([]Result, e
 }
 
 // writeBatch retries a request until each image has succeeded or failed permanently. If the request itself fails, the
-// remaining images get its error. call must pass the check option to its RPC.
+// remaining images get its error. The call function sends the request, and must pass its check argument to the RPC.
 func writeBatch(ids []string, call func(check grpc.CallOption) error) []Result {
 	results := make([]Result, len(ids))
 	isFinal := make([]bool, len(ids))
-	err := call(checkResponse{check: func(response any) (transientErr error) {
+	err := call(responseValidator{check: func(response any) (transientErr error) {
 		batchResults := make([]*ommav1.WriteResult, len(ids))
 		copy(batchResults, response.(interface{ GetResults() []*ommav1.WriteResult }).GetResults())
 		for i, id := range ids {

@@ -26,7 +26,7 @@ def box_from_proto(message: pb.Hit | pb.Relation | pb.Event) -> Box | None:
     return Box(box.left, box.top, box.width, box.height) if message.HasField("box") else None
 
 
-def to_box(box: Any) -> pb.BoundingBox:
+def box_to_proto(box: Any) -> pb.BoundingBox:
     """Converts `(left, top, width, height)`. Raises InvalidArgumentError unless the box lies within the image."""
     try:
         left, top, width, height = map(float, box)
@@ -41,12 +41,15 @@ def to_box(box: Any) -> pb.BoundingBox:
 
 
 def extract_boxes(attributes: Any) -> list[pb.BoundingBox] | None:
-    """Returns the boxes among the attributes of an image. None if `boxes` is missing, or is an ordinary attribute."""
+    """Parses the `boxes` key of an attribute dict as bounding boxes.
+
+    Returns None if the key is missing or holds something else, such as strings. Such a value is an ordinary attribute.
+    """
     boxes: Any = attributes.get("boxes") if hasattr(attributes, "get") else None
     boxes = boxes.tolist() if hasattr(boxes, "tolist") else boxes
     if not isinstance(boxes, (list, tuple)) or any(isinstance(box, str) for box in boxes):
         return None
-    return [to_box(box) for box in boxes]
+    return [box_to_proto(box) for box in boxes]
 
 
 def stored_boxes(image: pb.Image) -> list[pb.BoundingBox]:

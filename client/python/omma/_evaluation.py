@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from statistics import fmean
 from typing import TYPE_CHECKING, NamedTuple
 
-from omma._tables import BASE_COLUMNS, to_frame
+from omma._tables import BASE_NAMESPACE, to_frame
 
 if TYPE_CHECKING:
     import pandas
@@ -71,7 +71,7 @@ class Evaluation:
         """Returns a row for each query: `id`, `label`, `predicted` (the class of the first hit), `precision`, `recall`
         and `average_precision`. Requires pandas.
         """
-        return to_frame(({BASE_COLUMNS: query._asdict()} for query in self._queries), QueryMetrics._fields)
+        return to_frame(({BASE_NAMESPACE: query._asdict()} for query in self._queries), QueryMetrics._fields)
 
     def by_class(self) -> pandas.DataFrame:
         """Returns the metrics and the number of `queries` for each class, worst class first. Requires pandas."""

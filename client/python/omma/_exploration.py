@@ -1,4 +1,4 @@
-"""Settings and values of the dataset exploration fields: tags, the embedding map, outliers and mislabeled images."""
+"""Settings and values of the computed fields for exploring a dataset: tags, a 2D map, outliers and mislabeled images."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def new_field(
     labels: str = "",
     min_score: float | None = None,
 ) -> pb.Field:
-    """Converts the arguments of `add_field`."""
+    """Builds a field definition from the arguments of `add_field`. `source` names the algorithm that computes it."""
     field = pb.Field(name=check_string("the name", name), source=check_string("source=", source))
     field.input = check_string("input=", input)
     tag_names = to_string_list("tags=", tags)
@@ -69,8 +69,8 @@ def _pack_weights(embeddings: list[Any]) -> bytes:
 
 def check_settings_match(existing: Field, requested: pb.Field, ignore_cluster_names: bool) -> None:
     """Raises AlreadyExistsError unless the existing field has all requested settings."""
-    # The server names a map's clusters from the requested candidates, and stores only the names that it used. It
-    # numbers repeated names, as in "dog 2", and falls back to "cluster".
+    # The server picks the cluster names of a 2D map from the requested candidates, and stores only the names it picked.
+    # A repeated name gets a numeric suffix, as in "dog 2". The fallback name is "cluster".
     candidates = requested.map.cluster_names
     used_names = {name if name in candidates else re.sub(r" \d+$", "", name) for name in existing.cluster_names}
     min_score = requested.tags.min_score if requested.tags.HasField("min_score") else existing.min_score
@@ -88,7 +88,7 @@ def check_settings_match(existing: Field, requested: pb.Field, ignore_cluster_na
         raise AlreadyExistsError(message, code="ALREADY_EXISTS", reason="FIELD_EXISTS", advice=advice)
 
 
-def to_row(image: pb.Image, columns: Mapping[str, str]) -> dict[str, Any]:
+def image_to_row(image: pb.Image, columns: Mapping[str, str]) -> dict[str, Any]:
     """Returns a table row. `columns` maps column names to attribute or field names. Lists yield their first element."""
     cells: dict[str, Any] = {"id": image.id}
     for column, name in columns.items():

@@ -1,8 +1,8 @@
 """Writes images to a Parquet file.
 
 A Parquet schema must be known before the first row is written, but any image may introduce a new attribute or type. The
-pages are therefore buffered in a temporary file. A separate listing to find the schema would not be enough, because
-concurrent writes could add attributes before the second listing.
+pages of the image listing are therefore buffered in a temporary file. Listing the images twice, first for the schema and
+then for the rows, would not work, because concurrent writes could add attributes in between.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class Export:
     """Buffers pages of images with `add`, and then creates the Parquet file with `write`."""
 
     def __init__(self, pages: BinaryIO, path: Path) -> None:
-        self._pages = pages
+        self._buffer_file = pages
         self._path = path
         self.count = 0
         self._other_embedding_fields: set[str] = set()
@@ -68,8 +68,8 @@ class Export:
     def add(self, page: pb.ListImagesResponse, embedding_field: str, projection_fields: set[str]) -> None:
         """Buffers a page, and records the columns that it needs.
 
-        `embedding_field` is written to the column `embedding`. `projection_fields` are omitted, because the server
-        derives them from other embeddings and they could not be imported again.
+        `embedding_field` is written to the column `embedding`. `projection_fields` hold linear projections of other
+        embeddings. They are omitted, because only the server can compute them, so they could not be imported again.
         """
         self._embedding_field = embedding_field
         for image in page.images:
@@ -80,7 +80,7 @@ class Export:
                     self._nanosecond_attributes.add(name)
 
         data = page.SerializeToString()
-        self._pages.writelines((len(data).to_bytes(_LENGTH_PREFIX_BYTES), data))
+        self._buffer_file.writelines((len(data).to_bytes(_LENGTH_PREFIX_BYTES), data))
         self.count += len(page.images)
 
     def write(self) -> list[str]:
@@ -115,11 +115,11 @@ class Export:
         return columns
 
     def _read_row_groups(self) -> Iterator[list[pb.Image]]:
-        self._pages.seek(0)
+        self._buffer_file.seek(0)
         images: list[pb.Image] = []
         size = 0
-        while length := self._pages.read(_LENGTH_PREFIX_BYTES):
-            data = self._pages.read(int.from_bytes(length))
+        while length := self._buffer_file.read(_LENGTH_PREFIX_BYTES):
+            data = self._buffer_file.read(int.from_bytes(length))
             images += pb.ListImagesResponse.FromString(data).images
             size += len(data)
             if size + len(images) * _IMAGE_OVERHEAD_BYTES >= _ROW_GROUP_BYTES:
@@ -147,7 +147,7 @@ class Export:
 
 
 def _attributes(image: pb.Image) -> dict[str, pb.AttributeValue]:
-    """Returns the attributes and the file metadata, which an import could not recompute without the image file."""
+    """Merges the attributes with the file metadata. An import has no image file from which to read that metadata."""
     return {**image.file_attributes, **image.attributes}
 
 

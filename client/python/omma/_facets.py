@@ -6,7 +6,7 @@ import warnings
 from typing import TYPE_CHECKING, Literal, TypeAlias
 
 from omma._proto import api_pb2 as pb
-from omma._tables import BASE_COLUMNS, to_frame
+from omma._tables import BASE_NAMESPACE, to_frame
 from omma._values import Value, value_from_proto
 from omma.errors import invalid_argument
 
@@ -19,7 +19,7 @@ Period: TypeAlias = Literal["day", "month", "year"]
 _PERIODS = {None: pb.PERIOD_UNSPECIFIED, "day": pb.PERIOD_DAY, "month": pb.PERIOD_MONTH, "year": pb.PERIOD_YEAR}
 
 
-def to_period(period: Period | None) -> pb.Period:
+def period_to_proto(period: Period | None) -> pb.Period:
     """Converts the argument of `facet`."""
     if period not in _PERIODS:
         raise invalid_argument(f"period= must be 'day', 'month' or 'year', not {period!r:.60}")
@@ -36,7 +36,7 @@ class Facet(list[tuple[Value, int]]):
         """Returns the columns `value` and `count`. Warns if the attribute has more values. Requires pandas."""
         if self.truncated:
             warnings.warn(f"these are only the {len(self):,} most frequent values: see limit=", stacklevel=2)
-        return to_frame(({BASE_COLUMNS: {"value": value, "count": count}} for value, count in self), ["value", "count"])
+        return to_frame(({BASE_NAMESPACE: {"value": value, "count": count}} for value, count in self), ["value", "count"])
 
     @staticmethod
     def _from_proto(counts: pb.AttributeCounts) -> Facet:

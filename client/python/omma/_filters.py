@@ -16,14 +16,14 @@ from omma._values import check_string, is_missing, value_to_proto
 class Condition:
     """A filter created by `where`. Combine it with any `Filter` using `&` and `|`, or negate it with `~`.
 
-    Each operand is parsed separately, so it cannot change the meaning of the others.
+    Each operand is parsed separately, so an `or` in one operand cannot bypass the others.
     """
 
     _filter: pb.Filter | None
 
     def __and__(self, other: Filter | None) -> Condition:
         first = self._filter
-        second = to_operand(other)
+        second = to_filter_keeping_empty(other)
         if first is None or second is None:
             return Condition(first or second)
         # Flatten chains, because the server limits the nesting depth.
@@ -70,15 +70,15 @@ def where(filter: Filter | None, /, **parameters: Any) -> Condition:
     Parameter values are never parsed, so they need no quoting or escaping. A date means midnight UTC.
     """
     if not parameters:
-        return Condition(to_operand(filter))
+        return Condition(to_filter_keeping_empty(filter))
 
-    text = pb.Filter(text=check_string("a filter with parameters", filter))
+    expression = pb.Filter(text=check_string("a filter with parameters", filter))
     for name, value in parameters.items():
         if _is_list(value):
-            text.list_parameters[name].values.extend(value_to_proto(name, item) for item in value)
+            expression.list_parameters[name].values.extend(value_to_proto(name, item) for item in value)
         else:
-            text.parameters[name].CopyFrom(value_to_proto(name, value))
-    return Condition(text)
+            expression.parameters[name].CopyFrom(value_to_proto(name, value))
+    return Condition(expression)
 
 
 def exists(attribute: str) -> Condition:
@@ -112,7 +112,7 @@ def to_filter(filter: Filter | None) -> pb.Filter | None:
     return conditions[0] if len(conditions) == 1 else pb.Filter(all_of=pb.FilterList(filters=conditions))
 
 
-def to_operand(filter: Filter | None) -> pb.Filter | None:
+def to_filter_keeping_empty(filter: Filter | None) -> pb.Filter | None:
     """Like `to_filter`, but converts an empty filter to an empty expression instead of None.
 
     The server can then handle it safely. Searches ignore an empty expression. Writes reject it, because ignoring it
@@ -135,7 +135,7 @@ def _dict_entry_to_filter(name: str, value: Any) -> pb.Filter:
         return _equality_filter(name, value)
 
     conditions = [_equality_filter(name, item) for item in value]
-    if any(map(_is_day, value)):
+    if any(map(_is_date_without_time, value)):
         return pb.Filter(any_of=pb.FilterList(filters=conditions))
     return _filter_from_oneof("in", pb.InCondition(attribute=name, values=[item.equals.value for item in conditions]))
 
@@ -145,14 +145,14 @@ def _equality_filter(name: str, value: Any) -> pb.Filter:
         raise errors.invalid_argument(
             f'a dict filter only tests equality; for comparisons, pass an expression such as "{name} < 10"'
         )
-    if _is_day(value):
-        first = value_to_proto(name, value)
+    if _is_date_without_time(value):
+        day_start = value_to_proto(name, value)
         next_day = value_to_proto(name, value + timedelta(days=1))
-        return pb.Filter(range=pb.RangeCondition(attribute=name, at_least=first, less_than=next_day))
+        return pb.Filter(range=pb.RangeCondition(attribute=name, at_least=day_start, less_than=next_day))
     return pb.Filter(equals=pb.EqualsCondition(attribute=name, value=value_to_proto(name, value)))
 
 
-def _is_day(value: Any) -> bool:
+def _is_date_without_time(value: Any) -> bool:
     return isinstance(value, date) and not isinstance(value, datetime)
 
 

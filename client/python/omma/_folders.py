@@ -48,8 +48,8 @@ def list_folder(root: Path) -> Listing:
     while queue:
         prefix, folder = queue.popleft()
         if folder.is_symlink():
-            # Visit linked folders last. An image's ID is its path, so a direct path must win over a path through a
-            # link.
+            # Visit symlinked folders last. An image's ID is its path, and an image that is reachable both directly and
+            # through a link should get the direct path as its ID.
             queue.append((prefix, folder.resolve()))
             continue
         if folder in visited:

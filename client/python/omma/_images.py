@@ -80,7 +80,7 @@ def new_image(id: str, content: Any, *attributes: Mapping[str, Any] | None) -> p
     """Builds the message for an image to upsert. Raises InvalidArgumentError for unsupported content or attributes.
 
     Two attribute keys are special. A dict under `embeddings` maps field names to embeddings, and makes `content`
-    optional. A list of rectangles under `boxes` gives the image's regions.
+    optional. A list of rectangles under `boxes` selects parts of the image to index separately.
     """
     image = pb.NewImage(id=check_string("the ID", id))
     for attribute_set in attributes:
@@ -96,7 +96,7 @@ def new_image(id: str, content: Any, *attributes: Mapping[str, Any] | None) -> p
                 image.attributes[name].CopyFrom(value)
 
     if content is not None or not image.embeddings:
-        data = to_content(content)
+        data = to_bytes_or_embedding(content)
         image.MergeFrom(pb.NewImage(content=data) if isinstance(data, bytes) else pb.NewImage(embedding=data))
     if hasattr(content, "getexif") and min(content.size) > 2 * _DOWNSCALED_SHORT_SIDE:
         # Send the original size, so that duplicate detection does not mistake the downscaled image for a smaller copy.
@@ -107,7 +107,7 @@ def new_image(id: str, content: Any, *attributes: Mapping[str, Any] | None) -> p
 
 
 def extract_embeddings(attributes: Any) -> Mapping[Any, Any]:
-    """Returns the named embeddings among the attributes of an image."""
+    """Returns the `embeddings` entry of an attribute dict, which maps field names to embeddings, or an empty dict."""
     embeddings = attributes.get("embeddings") if hasattr(attributes, "get") else None
     return embeddings if isinstance(embeddings, Mapping) else {}
 
@@ -170,7 +170,7 @@ def _serialize_float32(values: Any) -> bytes | None:
     return bytes([*head, length]) + view.tobytes()
 
 
-def to_content(image: Any) -> bytes | pb.Embedding:
+def to_bytes_or_embedding(image: Any) -> bytes | pb.Embedding:
     """Returns the bytes of an image file, or an embedding. Raises InvalidArgumentError for unsupported objects."""
     if isinstance(image, pb.Embedding):
         return image

@@ -25,8 +25,8 @@ class Field:
 
     name: str
     kind: str
-    """`vector`, `multi_vector` (regions), `number`, `keywords`, `text` or `attributes`. Filters refer to number,
-    keywords and text fields by their names.
+    """`vector`, `multi_vector` (one vector per image region), `number`, `keywords`, `text` or `attributes` (several
+    named values). Filters refer to number, keywords and text fields by their names.
     """
     source: str
     """What computes the values, such as `model`, `regions` or `projection`. `supplied` means that clients provide them."""
@@ -47,7 +47,7 @@ class Field:
     tags: tuple[str, ...] = ()
     """For the source `tags`: the tags that can be assigned."""
     cluster_names: tuple[str, ...] = ()
-    """For the source `map`: the names of the clusters."""
+    """For the source `map`, a 2D layout of the embeddings: the names of its clusters."""
     min_score: float | None = None
     """For the source `tags`: the minimum score at which a tag is assigned."""
     labels: str = ""
@@ -114,9 +114,11 @@ class CollectionInfo:
     target_recall: float = 0.97
     """The recall@10 that the vector index is tuned for."""
     recalls: dict[str, float] = field(default_factory=dict, compare=False)
-    """The measured recall of each field's index. Empty if `images` is None."""
+    """The measured recall of each field's index. Empty in the results of `Client.collections`."""
     memory_bytes: int | None = field(default=None, compare=False)
-    """Approximate memory usage of indexes, IDs and attributes, excluding replication. None if `images` is None."""
+    """Approximate memory usage of indexes, IDs and attributes, excluding replication. None in the results of
+    `Client.collections`.
+    """
 
     @staticmethod
     def _from_proto(collection: pb.Collection) -> CollectionInfo:

@@ -27,7 +27,7 @@ from omma._outage import (
     MAX_OUTAGE_SECONDS,
     RESPONSE_TIMEOUT,
     OutageTracker,
-    rejection_delay,
+    resend_delay,
 )
 from omma._progress import ProgressLine, format_ingest_progress
 from omma._proto import api_pb2 as pb
@@ -91,18 +91,18 @@ class Ingest:
         self._progress = ProgressLine(progress)
         self._format_progress = partial(format_ingest_progress, self._report, self._source.total)
 
-        # Guards the report and the fields below. Each thread has a separate condition variable, so that one image does
-        # not wake all threads.
+        # Guards the report and the fields below. Each thread waits on its own condition variable, so that progress on
+        # one image wakes only the thread that has to act.
         self._lock = threading.RLock()
         self._window_drained = threading.Condition(self._lock)
-        self._images_read = threading.Condition(self._lock)
-        self._work_changed = threading.Condition(self._lock)
+        self._lookup_ready = threading.Condition(self._lock)
+        self._send_queue_changed = threading.Condition(self._lock)
         self._window = Window()
         self._outage = OutageTracker()
 
         # The error that aborted the ingest, if any.
         self._error: BaseException | None = None
-        self._call: Any = None
+        self._stream: Any = None
         self._stream_id = 0
         self._last_response_at = 0.0
 
@@ -118,7 +118,7 @@ class Ingest:
             for thread in threads:
                 thread.start()
 
-            # Resolve an alias once, so that switching it does not redirect the rest of the ingest.
+            # The name may be an alias. Resolve it once, so that repointing it cannot redirect the rest of the ingest.
             request = pb.GetCollectionRequest(collection=self._collection)
             response = self._call_with_retries(
                 "CollectionService/GetCollection", request, pb.GetCollectionResponse, INITIAL_CONNECT_SECONDS
@@ -145,14 +145,14 @@ class Ingest:
     def stop(self) -> None:
         """Stops the ingest. Images that were sent may still be stored."""
         self._abort(errors.OmmaError("the ingest was cancelled", code="CANCELLED"))
-        # This cancels all calls.
+        # Closing the connection cancels all pending RPCs.
         self._connection.close()
 
     def _abort(self, error: BaseException) -> None:
         """Stops all threads. Only the first error is kept."""
         with self._lock:
             self._error = self._error or error
-            for condition in (self._window_drained, self._images_read, self._work_changed):
+            for condition in (self._window_drained, self._lookup_ready, self._send_queue_changed):
                 condition.notify_all()
 
     def _run_thread(self, work: Callable[[], None]) -> None:
@@ -185,7 +185,7 @@ class Ingest:
             can_continue = self._window.has_room if self._window.has_room() else self._window.is_below_low_watermark
             self._wait_until(can_continue)
             self._window.push(self._collection, image, has_attributes and self._replace_attributes)
-            self._images_read.notify()
+            self._lookup_ready.notify()
 
     def _add_failure(self, image_id: str, error: Exception) -> None:
         with self._lock:
@@ -197,9 +197,9 @@ class Ingest:
             self._window_drained.wait(timeout=0.2)
             self._progress.update(self._format_progress)
             is_stalled = time.monotonic() - self._last_response_at > RESPONSE_TIMEOUT
-            if self._call and self._window.unacknowledged and is_stalled:
+            if self._stream and self._window.unacknowledged and is_stalled:
                 self._last_response_at = time.monotonic()
-                self._call.cancel()
+                self._stream.cancel()
 
         if self._error:
             raise self._error
@@ -210,20 +210,20 @@ class Ingest:
         if self._window.is_below_low_watermark():
             self._window_drained.notify()
         if self._window.has_pending_lookup():
-            self._images_read.notify()
+            self._lookup_ready.notify()
 
     # A second thread looks up which images are stored.
 
     def _look_up_images(self) -> None:
         while True:
             with self._lock:
-                self._images_read.wait_for(lambda: self._error or self._window.has_pending_lookup())
+                self._lookup_ready.wait_for(lambda: self._error or self._window.has_pending_lookup())
                 if self._error:
                     return
                 entries = self._window.take_for_lookup(_LOOKUP_BATCH_SIZE)
-            self._send_changed(entries)
+            self._send_changed_images(entries)
 
-    def _send_changed(self, entries: Sequence[Entry]) -> None:
+    def _send_changed_images(self, entries: Sequence[Entry]) -> None:
         """Sends the images that are new or changed. Merges in stored attributes, unless `replace_attributes` is set."""
         try:
             stored_images = self._look_up([entry.request.image.id for entry in entries])
@@ -233,8 +233,8 @@ class Ingest:
             if len(entries) > 1:
                 # Bisect the batch to isolate the invalid ID.
                 middle = len(entries) // 2
-                self._send_changed(entries[:middle])
-                return self._send_changed(entries[middle:])
+                self._send_changed_images(entries[:middle])
+                return self._send_changed_images(entries[middle:])
 
             with self._lock:
                 self._add_failure(entries[0].request.image.id, error)
@@ -247,7 +247,7 @@ class Ingest:
             image = entry.request.image
             stored = stored_images.get(entry.request.image.id)
             has_same_content = bool(stored and image.content and blake3(image.content).digest() == stored.content_digest)
-            # The stored record has never had an image file and needs one, so this file does not conflict with it.
+            # If the image was stored without a file and the server needs the file, uploading it is not an ID conflict.
             awaits_first_upload = stored and image.content and stored.needs_content and not stored.content_digest
             if stored and not (has_same_content or awaits_first_upload or self._may_replace):
                 conflicts.append(entry)
@@ -277,7 +277,7 @@ class Ingest:
 
             for entry in changed:
                 self._window.send(entry)
-            self._work_changed.notify_all()
+            self._send_queue_changed.notify_all()
 
     def _look_up(self, ids: Sequence[str]) -> Mapping[str, pb.Image]:
         """Returns the stored images by ID."""
@@ -314,7 +314,7 @@ class Ingest:
         """Opens a new stream whenever there are unacknowledged images."""
         while True:
             with self._lock:
-                self._work_changed.wait_for(lambda: self._error or self._window.unacknowledged)
+                self._send_queue_changed.wait_for(lambda: self._error or self._window.unacknowledged)
                 if self._error:
                     return
                 self._stream_id += 1
@@ -334,18 +334,18 @@ class Ingest:
         has_responded = False
         try:
             requests = self._requests(stream_id)
-            self._call = self._connection.stream("ImageService/IngestImages", requests, pb.IngestImagesResponse)
-            for response in self._call:
+            self._stream = self._connection.stream("ImageService/IngestImages", requests, pb.IngestImagesResponse)
+            for response in self._stream:
                 has_responded = True
                 self._handle_response(response)
         except grpc.RpcError as error:
             return has_responded, errors.from_rpc_error(error, self._connection.settings.target)
         finally:
             with self._lock:
-                self._call = None
+                self._stream = None
                 # Ends the generator of this stream's requests.
                 self._stream_id += 1
-                self._work_changed.notify_all()
+                self._send_queue_changed.notify_all()
 
         return has_responded, errors.UnavailableError(
             "the server ended the stream", code="UNAVAILABLE", reason=errors.CONNECTION_FAILED
@@ -363,7 +363,7 @@ class Ingest:
                     if request:
                         break
                     retry_at = self._window.next_retry_at()
-                    self._work_changed.wait(None if retry_at is None else retry_at - now)
+                    self._send_queue_changed.wait(None if retry_at is None else retry_at - now)
             yield request
 
     def _handle_response(self, response: pb.IngestImagesResponse) -> None:
@@ -377,13 +377,13 @@ class Ingest:
                 return
             if error and error.reason == "IMAGE_CHANGED" and entry.lookup_count < _MAX_LOOKUPS:
                 self._window.look_up_again(entry)
-                return self._images_read.notify()
+                return self._lookup_ready.notify()
             if error:
                 entry.first_rejected_at = entry.first_rejected_at or now
-                delay = rejection_delay(error, entry.rejection_count, now - entry.first_rejected_at)
+                delay = resend_delay(error, entry.rejection_count, now - entry.first_rejected_at)
                 if delay is not None:
                     self._window.schedule_retry(entry, now + delay)
-                    return self._work_changed.notify_all()
+                    return self._send_queue_changed.notify_all()
                 if error.reason in FATAL_REASONS:
                     return self._abort(error)
                 self._add_failure(response.result.id, error)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
 from omma._proto import api_pb2 as pb
-from omma._tables import BASE_COLUMNS, to_frame
+from omma._tables import BASE_NAMESPACE, to_frame
 
 _FLOAT32_BYTES = 4
 if TYPE_CHECKING:
@@ -57,7 +57,9 @@ class Classification:
         import numpy as np
         import pandas
 
-        table = to_frame(({BASE_COLUMNS: {"id": id, "label": label}} for id, label in self.labels.items()), ["id", "label"])
+        table = to_frame(
+            ({BASE_NAMESPACE: {"id": id, "label": label}} for id, label in self.labels.items()), ["id", "label"]
+        )
         table["score"] = np.nanmax(self.scores, axis=1)
         return table.join(pandas.DataFrame(self.scores, columns=[f"score_{name}" for name in self.classes]))
 

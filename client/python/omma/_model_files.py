@@ -116,10 +116,13 @@ def list_model_files(folder: Path) -> list[pb.ModelFile]:
 
 
 def _find_ocr_files(folder: Path) -> list[Path]:
-    """Returns an OCR model's detector (`det` in its path), recognizer (`rec`) and recognizer configuration."""
-    graphs = [*folder.glob("*.onnx"), *folder.glob("*/*.onnx")]
-    words = {path: re.split(r"[\W\d_]+", str(path.relative_to(folder))) for path in graphs}
-    match [[path for path in graphs if word in words[path]] for word in ("det", "rec")]:
+    """Returns the files of an OCR model: the text detector, the text recognizer and the recognizer's configuration.
+
+    The two ONNX files are identified by `det` and `rec` in their paths. Returns an empty list for other models.
+    """
+    onnx_files = [*folder.glob("*.onnx"), *folder.glob("*/*.onnx")]
+    words_by_path = {path: re.split(r"[\W\d_]+", str(path.relative_to(folder))) for path in onnx_files}
+    match [[path for path in onnx_files if word in words_by_path[path]] for word in ("det", "rec")]:
         case [[detector], [recognizer]]:
             return [path for path in (detector, recognizer, recognizer.with_suffix(".yml")) if path.is_file()]
     return []
@@ -134,11 +137,11 @@ def _verify_digests(folder: Path, paths: list[Path]) -> None:
             recorded = json.loads(read_chunk(manifest, offset=0)).get("files", {})
             digests |= {folder / name: digest.rpartition(":")[2] for name, digest in recorded.items()}
         except (ValueError, AttributeError):
-            raise _damaged_file_error(manifest) from None
+            raise _corrupt_file_error(manifest) from None
 
     for path, digest in digests.items():
         if not path.is_file() or not _has_digest(path, digest):
-            raise _damaged_file_error(path)
+            raise _corrupt_file_error(path)
 
 
 def _has_digest(path: Path, digest: str) -> bool:
@@ -152,7 +155,7 @@ def _has_digest(path: Path, digest: str) -> bool:
     return hasher.hexdigest() == digest
 
 
-def _damaged_file_error(path: Path) -> Exception:
+def _corrupt_file_error(path: Path) -> Exception:
     return invalid_argument(f"{path} is missing or damaged", advice="delete the model's folder, and fetch it again")
 
 

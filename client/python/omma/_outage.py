@@ -62,7 +62,7 @@ class OutageTracker:
         return max(error.retry_after or 0, self._backoff.next_delay())
 
 
-def rejection_delay(error: errors.OmmaError, rejection_count: int, age: float) -> float | None:
+def resend_delay(error: errors.OmmaError, rejection_count: int, age: float) -> float | None:
     """Returns the backoff in seconds before a rejected image is resent, or None if it should not be retried.
 
     `age` is the number of seconds since the first rejection.

@@ -19,7 +19,7 @@ try:
 except ImportError as error:
     raise ImportError("Parquet needs pyarrow: pip install 'omma[parquet]'") from error
 
-__all__ = ["ATTRIBUTE_NAME_KEY", "NANOSECONDS_PER_UNIT", "pa", "pq", "read_rows", "read_summary"]
+__all__ = ["ATTRIBUTE_NAME_KEY", "NANOSECONDS_PER_UNIT", "pa", "pq", "read_row_count_and_columns", "read_rows"]
 
 # The column metadata key that holds the attribute's name, which may differ from the column's name.
 ATTRIBUTE_NAME_KEY = b"omma.attribute"
@@ -41,7 +41,7 @@ def _open(path: str | os.PathLike[str]) -> Iterator[Any]:
         raise invalid_argument(f"cannot read {path}: {error}", reason="FILE_NOT_READABLE") from None
 
 
-def read_summary(path: str | os.PathLike[str]) -> tuple[int, list[str], list[str]]:
+def read_row_count_and_columns(path: str | os.PathLike[str]) -> tuple[int, list[str], list[str]]:
     """Returns the row count, all column names, and the names of the Hugging Face image columns."""
     with _open(path) as file:
         schema = file.schema_arrow
@@ -49,14 +49,17 @@ def read_summary(path: str | os.PathLike[str]) -> tuple[int, list[str], list[str
 
 
 def read_rows(path: str | os.PathLike[str]) -> Iterator[tuple[dict[str, Any], dict[str, Any], dict[str, Any]]]:
-    """Yields three dicts for each row: ordinary cells, cells that `to_parquet` marked as attributes, and named
-    embeddings. Their keys may overlap.
+    """Yields three dicts for each row, whose keys may overlap.
+
+    1. The values of ordinary columns, by column name.
+    2. The values of columns whose metadata has `ATTRIBUTE_NAME_KEY`, by attribute name.
+    3. The members of the struct column `embeddings`, by field name.
     """
     with _open(path) as file:
-        groups = (file.metadata.row_group(number) for number in range(file.num_row_groups))
-        row_bytes = max((group.total_byte_size // max(group.num_rows, 1) for group in groups), default=0)
-        size = min(_BATCH_ROWS, 1 + _BATCH_BYTES // (1 + row_bytes))
-        for batch in file.iter_batches(size, use_threads=False):
+        row_groups = (file.metadata.row_group(number) for number in range(file.num_row_groups))
+        row_bytes = max((group.total_byte_size // max(group.num_rows, 1) for group in row_groups), default=0)
+        batch_size = min(_BATCH_ROWS, 1 + _BATCH_BYTES // (1 + row_bytes))
+        for batch in file.iter_batches(batch_size, use_threads=False):
             cells = {}
             attributes = []
             embeddings = []
@@ -84,14 +87,14 @@ def _select_row(columns: list[tuple[str, list[Any]]], row: int) -> dict[str, Any
     return {name: values[row] for name, values in columns if values[row] is not None}
 
 
-def _is_image(kind: Any) -> bool:
-    return pa.types.is_struct(kind) and {field.name for field in kind} == {"bytes", "path"}
+def _is_image(arrow_type: Any) -> bool:
+    return pa.types.is_struct(arrow_type) and {field.name for field in arrow_type} == {"bytes", "path"}
 
 
 def _column_values(column: Any) -> list[Any]:
     if pa.types.is_timestamp(column.type):
         # Convert directly to protobuf, because Python's datetime would lose the nanoseconds.
-        nanoseconds_per_tick = NANOSECONDS_PER_UNIT[column.type.nanoseconds_per_tick]
+        nanoseconds_per_tick = NANOSECONDS_PER_UNIT[column.type.unit]
         return [
             None if ticks is None else _to_timestamp(ticks * nanoseconds_per_tick)
             for ticks in column.cast(pa.int64()).to_pylist()
@@ -115,8 +118,8 @@ def _column_vectors(name: str, column: Any) -> list[Any]:
 
     # Arrow stores tensors as an extension type that wraps a list.
     column = column.storage if isinstance(column, pa.ExtensionArray) else column
-    kind = getattr(column.type, "value_type", pa.null())
-    if not (pa.types.is_floating(kind) or pa.types.is_integer(kind)):
+    arrow_type = getattr(column.type, "value_type", pa.null())
+    if not (pa.types.is_floating(arrow_type) or pa.types.is_integer(arrow_type)):
         raise invalid_argument(f"the column {name} must have lists of floats, not {column.type}")
 
     # Replace null components with NaN. The server then rejects that one image, and the rest of the file is imported.

@@ -9,7 +9,7 @@ import sys
 import sysconfig
 from pathlib import Path
 
-from omma.errors import start_error
+from omma.errors import server_start_error
 
 
 def find_binary() -> str:
@@ -17,7 +17,7 @@ def find_binary() -> str:
     configured_path = os.environ.get("OMMA_BINARY")
     if configured_path:
         if not Path(configured_path).is_file():
-            raise start_error(f"OMMA_BINARY is {configured_path}, which does not exist", "correct it, or unset it")
+            raise server_start_error(f"OMMA_BINARY is {configured_path}, which does not exist", "correct it, or unset it")
         return configured_path
 
     script_folders = [
@@ -32,7 +32,7 @@ def find_binary() -> str:
             return binary
 
     advice = "install this package from a wheel, or set OMMA_BINARY to a compiled omma"
-    raise start_error("the program `omma` was not found", advice)
+    raise server_start_error("the program `omma` was not found", advice)
 
 
 def onnxruntime_env() -> dict[str, str]:

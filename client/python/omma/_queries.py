@@ -6,15 +6,15 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any, Literal, TypeAlias, TypedDict, TypeVar
 
-from omma._boxes import to_box
+from omma._boxes import box_to_proto
 from omma._filters import Filter, to_filter
-from omma._images import ImageInput, to_content, to_embedding
+from omma._images import ImageInput, to_bytes_or_embedding, to_embedding
 from omma._proto import api_pb2 as pb
 from omma._values import check_ids, check_positive_int, check_string, to_string_list
 from omma.errors import FILE_NOT_FOUND, InvalidArgumentError, invalid_argument
 from omma.results import Hit, Image
 
-# The weight of the negative examples in `less`. It matches the CLI and the web UI.
+# The weight of the negative examples in the `less` ("less like this") argument. It matches the CLI and the web UI.
 _NEGATIVE_EXAMPLE_WEIGHT = -0.5
 _MAX_BATCH_QUERIES = 64
 _MAX_BATCH_BYTES = 24 << 20
@@ -173,7 +173,7 @@ Order: TypeAlias = Literal["newest", "oldest", "shuffled"]
 
 
 def image_order(order_by: str | None, order: Order | None) -> pb.ImageOrder | None:
-    """Converts the arguments of `list`. Returns None for the order by ID."""
+    """Converts the sort arguments of `Collection.list`. Returns None for the default order, which is by ID."""
     if order_by and order:
         raise invalid_argument("pass either order_by= or order=")
     if order not in (None, "newest", "oldest", "shuffled"):
@@ -190,7 +190,7 @@ def _to_target(spec: Mapping[str, Any]) -> pb.WeightedTarget:
     values = dict(_require_mapping("a target", spec))
     weight = values.pop("weight", 1.0)
     box = values.pop("box", None)
-    make_target = partial(pb.WeightedTarget, weight=weight, box=None if box is None else to_box(box))
+    make_target = partial(pb.WeightedTarget, weight=weight, box=None if box is None else box_to_proto(box))
     if len(values) != 1 or not values.keys() <= {*_TARGET_KEYS}:
         raise invalid_argument(
             f"a target needs exactly one of {', '.join(_TARGET_KEYS)}; this one has {', '.join(spec) or 'none'}"
@@ -207,7 +207,7 @@ def _to_target(spec: Mapping[str, Any]) -> pb.WeightedTarget:
         return make_target(embedding=to_embedding(value))
 
     try:
-        content = to_content(value)
+        content = to_bytes_or_embedding(value)
     except InvalidArgumentError as error:
         if error.reason == FILE_NOT_FOUND:
             error.advice = "use text= to search by text, or image_id= to search by a stored image"

@@ -1,6 +1,6 @@
 """Result types of duplicate detection.
 
-Duplicates form groups. Each group has a representative: the image to which the relations of all other members refer.
+Duplicates form groups. Each group has one representative image, with which all other members are compared.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, TypeAlias, get_args
 
 from omma._boxes import Box, box_from_proto
 from omma._proto import api_pb2 as pb
-from omma._tables import BASE_COLUMNS, to_frame
+from omma._tables import BASE_NAMESPACE, to_frame
 from omma._values import Value, attributes_from_proto
 from omma.errors import invalid_argument
 
@@ -105,19 +105,21 @@ class DuplicateImage:
     relation: Relation | None
     """How it relates to the representative. None for the representative."""
     keep: bool
-    """False if the image is redundant or hidden."""
+    """False if the image can be deleted without loss, or if the user has hidden it from searches."""
     reason: str | None
     """Why the preferred copy (see `preferred_id`) is better than this image, if known. Examples are `more_pixels`,
     `more_metadata` and `not_cropped`. `first_id` means that both are equally good, and the ID broke the tie.
     """
     decision: Literal["kept", "hidden"] | None
-    """The user's decision, if any."""
+    """The user's choice, if any: keep the image, or hide it from searches. See `verdict` for Omma's recommendation."""
     identical_to: str | None = None
-    """The ID of another member with the same bytes, other than the representative. If set, `kind` is `identical`."""
+    """The ID of a byte-identical member of the group, which is never the representative. If set, `kind` is `identical`."""
     file_attributes: dict[str, Value] = field(default_factory=dict, repr=False)
     """The available file metadata among `width`, `height`, `bytes`, `format`, `page`, `taken`, `camera` and `folder`."""
     verdict: Literal["keep", "redundant", "review"] = "keep"
-    """A `redundant` image can be deleted without loss. `review` marks a copy that may have unique content or metadata."""
+    """Omma's recommendation. A `redundant` image can be deleted without loss. `review` marks a copy that may have unique
+    content or metadata.
+    """
     preferred_id: str | None = None
     """The ID of the copy that is kept in preference to this image."""
     review_reason: str | None = None
@@ -189,7 +191,7 @@ def groups_to_frame(groups: Iterable[DuplicateGroup]) -> pandas.DataFrame:
 
     def row(group: DuplicateGroup, image: DuplicateImage) -> dict[str, Mapping[str, Any]]:
         cells = {"group": group.id, **vars(image), "relation": None, "file_attributes": None}
-        return {BASE_COLUMNS: cells | (vars(image.relation) if image.relation else {}), "file": image.file_attributes}
+        return {BASE_NAMESPACE: cells | (vars(image.relation) if image.relation else {}), "file": image.file_attributes}
 
     required_columns = ["group", "id", "kind", "keep", "reason", "decision", "verdict"]
     return to_frame((row(group, image) for group in groups for image in group.images), required_columns)
@@ -197,7 +199,7 @@ def groups_to_frame(groups: Iterable[DuplicateGroup]) -> pandas.DataFrame:
 
 @dataclass(frozen=True)
 class DuplicateCount:
-    """The number of images of one kind in all groups, without the representatives."""
+    """The number of duplicates of one `DuplicateKind`, summed over all groups. Representatives are not counted."""
 
     images: int = 0
     hidden: int = 0

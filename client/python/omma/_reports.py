@@ -28,7 +28,7 @@ class WriteResult:
 
     effect: Effect
     duplicates: list[Duplicate]
-    """The duplicates of the image, as in `Duplicates.search`. Concurrently written images are not compared."""
+    """The duplicates of the image, as in `Duplicates.search`. Duplicates written at the same time may be missed."""
     incomplete: bool = False
     """Whether `duplicates` may lack some copies, for example because the collection has no thumbnails."""
 

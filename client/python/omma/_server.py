@@ -20,7 +20,7 @@ from typing import ClassVar
 
 from omma._process import start_process
 from omma._program import find_binary, onnxruntime_env
-from omma.errors import ServerStartError, UnavailableError, start_error
+from omma.errors import ServerStartError, UnavailableError, server_start_error
 
 _LOG = logging.getLogger("omma")
 # Timeouts in seconds. A large collection takes a while to load.
@@ -64,7 +64,7 @@ class Server:
                 server = cls._servers[path] = cls(path, arguments)
             elif arguments and [*arguments] != server._arguments:
                 advice = "close its clients with db.close(), or restart the notebook or program"
-                raise start_error(f"the server of {path} already runs with other arguments", advice)
+                raise server_start_error(f"the server of {path} already runs with other arguments", advice)
             elif server.has_exited:
                 # The user may have fixed the cause of the crashes before calling `local` again.
                 server._restart_times.clear()
@@ -96,7 +96,7 @@ class Server:
             folder.mkdir(parents=True, exist_ok=True)
         except OSError as error:
             advice = "choose another folder"
-            raise start_error(f"cannot create the folder {folder}: {error.strerror}", advice) from None
+            raise server_start_error(f"cannot create the folder {folder}: {error.strerror}", advice) from None
 
         self._start(reuse_address=False)
         atexit.register(self.stop)
@@ -164,7 +164,7 @@ class Server:
         if _LOCKED_MESSAGE in log:
             address = self._address_file.read_text() if self._address_file.exists() else "ADDRESS"
             advice = f"stop the program or notebook that uses it, or connect to its server: omma.connect({address!r})"
-            raise start_error(f"the folder {self._folder} is in use by another program", advice)
+            raise server_start_error(f"the folder {self._folder} is in use by another program", advice)
 
         self._check_disk()
         raise self._error(f"the server did not start: {self._exit_reason()}")
@@ -220,7 +220,7 @@ class Server:
     def _check_disk(self) -> None:
         """Raises an error if the disk is full. The server cannot log the problem in that case."""
         if shutil.disk_usage(self._folder).free < _MAX_LOG_BYTES:
-            raise start_error(f"the disk of {self._folder} is full", "free some space")
+            raise server_start_error(f"the disk of {self._folder} is full", "free some space")
 
     def _read_log(self) -> str:
         """Returns the log output of the most recent process."""
@@ -244,7 +244,7 @@ class Server:
         return self._last_log_line() or exit_status
 
     def _error(self, message: str) -> ServerStartError:
-        return start_error(message, f"see {self._log_file}")
+        return server_start_error(message, f"see {self._log_file}")
 
     def stop(self) -> None:
         """Stops the server and waits until it has exited."""

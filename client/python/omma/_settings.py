@@ -185,11 +185,11 @@ class RetryState:
             advice = self._last_error.advice
             raise errors.DeadlineError(message, code=error.code, reason=error.reason, advice=advice) from None
 
-        hint = retry_delay(error)
-        if self._retries_left == 0 or hint is None:
+        min_delay = retry_delay(error)
+        if self._retries_left == 0 or min_delay is None:
             raise error from None
 
-        delay = max(hint, self._backoff.next_delay())
+        delay = max(min_delay, self._backoff.next_delay())
         if delay >= self.time_left:
             raise error from None
 

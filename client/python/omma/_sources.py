@@ -88,8 +88,8 @@ def open_source(source: Any, ids: Iterable[str | int] | None = None) -> Items:
     if isinstance(source, (str, os.PathLike)):
         path = Path(source).expanduser()
         if path.is_dir() and _is_parquet(path):
-            # Spark and pyarrow write a table as a folder of files. If there are none, report the pattern as a missing
-            # file.
+            # Spark and pyarrow write a table as a folder of Parquet files. If the folder has no such files, open the
+            # literal path `*.parquet`, which raises a "file not found" error.
             return open_source(sorted(path.glob("*.parquet")) or path / "*.parquet")
         if path.is_dir():
             return _read_folder(path)
@@ -213,7 +213,7 @@ def _is_parquet(entry: Any) -> bool:
 def _read_parquet(path: str | os.PathLike[str], id_prefix: str = "") -> Items:
     from omma import _parquet
 
-    total, columns, image_columns = _parquet.read_summary(path)
+    total, columns, image_columns = _parquet.read_row_count_and_columns(path)
     image_column = image_columns[0] if image_columns and not {*columns} & {"image", "embedding"} else None
     if len({*columns}) < len(columns):
         raise invalid_argument(f"{path} has several columns with one name: {', '.join(columns)}")
@@ -239,7 +239,7 @@ def _read_parquet(path: str | os.PathLike[str], id_prefix: str = "") -> Items:
 
 
 def _read_dataset(dataset: Any) -> Items:
-    """Reads a Hugging Face dataset. Images are not decoded, and labels become their names."""
+    """Reads a Hugging Face dataset without decoding its images. Converts integer class labels to class names."""
     features = dataset.features or {}
     image_column = next((name for name, feature in features.items() if type(feature).__name__ == "Image"), None)
     if image_column:

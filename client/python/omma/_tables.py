@@ -11,15 +11,15 @@ if TYPE_CHECKING:
     import pandas
 
 
-# The namespace of a result's own columns, such as `id` and `score`.
-BASE_COLUMNS = ""
+# The namespace of the built-in columns, such as `id` and `score`.
+BASE_NAMESPACE = ""
 
 
 def to_frame(records: Iterable[Mapping[str, Mapping[str, Any]]], required_columns: Sequence[str]) -> pandas.DataFrame:
     """Builds a DataFrame with one row per record. `required_columns` come first, followed by all other non-empty
     columns.
 
-    A record groups its values by namespace, as in `{BASE_COLUMNS: {"id": …}, "attribute": {…}}`. If a name is already
+    A record groups its values by namespace, as in `{BASE_NAMESPACE: {"id": …}, "attribute": {…}}`. If a name is already
     used by an earlier namespace, its column gets the namespace as a prefix: `attribute_id`. None values are ignored.
     """
     try:
@@ -27,7 +27,7 @@ def to_frame(records: Iterable[Mapping[str, Mapping[str, Any]]], required_column
     except ImportError as error:
         raise ImportError("to_pandas needs pandas: pip install 'omma[pandas]'") from error
 
-    namespaces: dict[str, dict[str, dict[int, Any]]] = {BASE_COLUMNS: {name: {} for name in required_columns}}
+    namespaces: dict[str, dict[str, dict[int, Any]]] = {BASE_NAMESPACE: {name: {} for name in required_columns}}
     rows = [*records]
     for row, record in enumerate(rows):
         for namespace, values in record.items():
@@ -54,7 +54,7 @@ def to_frame(records: Iterable[Mapping[str, Mapping[str, Any]]], required_column
 
 
 def with_id_column(table: Any) -> Any:
-    """Returns the DataFrame with an index named `id` converted to a column.
+    """If the DataFrame's index is named `id`, turns the index into a column. Returns the resulting DataFrame.
 
     Raises InvalidArgumentError for duplicate column names, because one of the columns would be lost.
     """

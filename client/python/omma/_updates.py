@@ -17,7 +17,7 @@ _MAX_BATCH_UPDATES = 1000
 _MAX_BATCH_BYTES = 3 << 20
 
 
-def build_change(attributes: Mapping[str, Any] | None, remove: str | Iterable[str]) -> dict[str, Any]:
+def attribute_update_fields(attributes: Mapping[str, Any] | None, remove: str | Iterable[str]) -> dict[str, Any]:
     """Returns the `set` and `remove` fields of a request. Rejects None and NaN, which could mean either "keep" or
     "remove".
     """
@@ -34,11 +34,13 @@ def _names_without_value(attributes: Mapping[Any, Any]) -> list[str]:
 
 def read_updates(source: Any, remove_missing: bool, report: Report) -> Iterator[pb.AttributeUpdate]:
     """Yields an update for each row of an `update_many` source. Invalid and empty rows are recorded in `report`."""
-    for number, row in enumerate(_rows(source)):
+    for row_number, row in enumerate(_rows(source)):
         if not (isinstance(row, (tuple, list)) and len(row) == 2 and hasattr(row[1], "items")):
-            raise invalid_argument(f"each ID needs a dict, as in {{'a.jpg': {{'price': 5}}}}; entry {number} is {row!r:.60}")
+            raise invalid_argument(
+                f"each ID needs a dict, as in {{'a.jpg': {{'price': 5}}}}; entry {row_number} is {row!r:.60}"
+            )
 
-        item = new_item(number, row[0], content=None)
+        item = new_item(row_number, row[0], content=None)
         attributes = row[1]
         try:
             if item.error:

@@ -49,7 +49,7 @@ class Window:
         self._lookup_queue: deque[Entry] = deque()
 
         # The IDs of the images between `take_for_lookup` and `remove`.
-        self._busy_ids: set[str] = set()
+        self._in_flight_ids: set[str] = set()
         self.unacknowledged: dict[int, Entry] = {}
         """Queued and sent images that await a response, by sequence number."""
         self._send_queue: deque[int] = deque()
@@ -80,14 +80,14 @@ class Window:
 
     def has_pending_lookup(self) -> bool:
         """Whether `take_for_lookup` returns any images."""
-        return bool(self._lookup_queue) and self._lookup_queue[0].request.image.id not in self._busy_ids
+        return bool(self._lookup_queue) and self._lookup_queue[0].request.image.id not in self._in_flight_ids
 
     def take_for_lookup(self, max_images: int) -> list[Entry]:
         """Returns the next images to look up. Writes to the same ID are serialized, so that the last one wins."""
         entries: list[Entry] = []
         while self.has_pending_lookup() and len(entries) < max_images:
             entries.append(self._lookup_queue.popleft())
-            self._busy_ids.add(entries[-1].request.image.id)
+            self._in_flight_ids.add(entries[-1].request.image.id)
         return entries
 
     def send(self, entry: Entry) -> None:
@@ -115,11 +115,14 @@ class Window:
         heapq.heappush(self._retry_queue, (time, entry.request.sequence))
 
     def look_up_again(self, entry: Entry) -> None:
-        """Requeues an image that another client has changed since its lookup, ahead of later writes to the same ID."""
+        """Requeues an image for lookup, because another client has changed the stored image since the last lookup.
+
+        The image goes to the front of the queue, so that it still precedes later writes to the same ID.
+        """
         request = entry.request
         image = entry.request.image
         del self.unacknowledged[request.sequence]
-        self._busy_ids.remove(image.id)
+        self._in_flight_ids.remove(image.id)
 
         for name in set(image.attributes) - entry.supplied_attributes:
             del image.attributes[name]
@@ -133,7 +136,7 @@ class Window:
     def remove(self, entry: Entry) -> None:
         """Removes an image that is done."""
         self.unacknowledged.pop(entry.request.sequence, None)
-        self._busy_ids.remove(entry.request.image.id)
+        self._in_flight_ids.remove(entry.request.image.id)
         self._image_count -= 1
         self._bytes -= entry.size_bytes
 

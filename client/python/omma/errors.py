@@ -116,7 +116,7 @@ class OmmaError(Exception):
     """Base class of all errors.
 
     - `INTERNAL`: a bug in Omma.
-    - `DATA_LOSS`: stored data is damaged.
+    - `DATA_LOSS`: stored data is corrupt.
     - `UNIMPLEMENTED`: the server does not implement the RPC, because it is outdated or not an Omma server.
     """
 
@@ -166,7 +166,7 @@ class InvalidArgumentError(OmmaError, ValueError):
 
     - `INVALID_ARGUMENT`: for example a mistake in a filter, or a number out of range. `fields` may say which field is
       wrong.
-    - `INVALID_IMAGE`: the file is damaged or not an image.
+    - `INVALID_IMAGE`: the file is corrupt or not an image.
     - `UNSUPPORTED_IMAGE`: the format of the image is not supported.
     - `IMAGE_TOO_LARGE`: the image has too many bytes or pixels.
     - `MESSAGE_TOO_LARGE`: the request or its response has too many bytes.
@@ -208,8 +208,8 @@ class PreconditionError(OmmaError):
     - `IMAGE_HAS_CONTENT`: an embeddings-only upsert would overwrite an image that was uploaded as a file. Pass
       `drop_content=True` to allow this.
     - `COLLECTION_IN_USE`: the collection has an alias, and cannot be deleted.
-    - `FIELD_IN_USE`: a projection or subscription depends on the field, or it is the default and no other field is
-      ready.
+    - `FIELD_IN_USE`: the field cannot be dropped, because a derived field or a subscription uses it. The default field
+      also cannot be dropped until another field is ready to replace it.
     - `QUOTA_EXCEEDED`: the tenant or the cluster has reached a limit, which the message names.
     - `UNUSABLE_MODEL`: a node cannot run the model, or has too little memory for it.
     - `JOB_ENDED`: the job is done or cancelled.
@@ -286,7 +286,7 @@ def file_not_found_error(path: object, advice: str | None = None) -> InvalidArgu
     return invalid_argument(f"{str(path)!r} does not exist{location}", reason=FILE_NOT_FOUND, advice=advice)
 
 
-def start_error(message: str, advice: str) -> ServerStartError:
+def server_start_error(message: str, advice: str) -> ServerStartError:
     """Creates the error for a server that `omma.local` could not start."""
     return ServerStartError(message, code="FAILED_PRECONDITION", reason="SERVER_NOT_STARTED", advice=advice)
 
@@ -333,7 +333,7 @@ def _transport_reason(code: str) -> str:
 
 def _from_details(code: str, status: pb.Status) -> OmmaError:
     info = pb.ErrorInfo()
-    request = pb.BadRequest()
+    bad_request = pb.BadRequest()
     retry = pb.RetryInfo()
     retry_after = None
 
@@ -344,7 +344,7 @@ def _from_details(code: str, status: pb.Status) -> OmmaError:
             case "ErrorInfo":
                 info.ParseFromString(detail.value)
             case "BadRequest":
-                request.ParseFromString(detail.value)
+                bad_request.ParseFromString(detail.value)
             case "RetryInfo":
                 retry.ParseFromString(detail.value)
                 retry_after = retry.retry_delay.seconds + retry.retry_delay.nanos / 1e9
@@ -353,7 +353,7 @@ def _from_details(code: str, status: pb.Status) -> OmmaError:
         status.message,
         code=code,
         reason=info.reason if info.domain == _DOMAIN else _transport_reason(code),
-        fields=tuple(FieldViolation(v.field, v.description) for v in request.field_violations),
+        fields=tuple(FieldViolation(v.field, v.description) for v in bad_request.field_violations),
         retry_after=retry_after,
         metadata=dict(info.metadata),
     )

@@ -20,7 +20,7 @@ from omma._matrices import Classification, Embeddings
 from omma._proto import api_pb2 as pb
 from omma._relations import Duplicate, DuplicateCount, DuplicateGroup, DuplicateImage, DuplicateKind, Relation
 from omma._reports import Effect, Failure, Report, WriteResult
-from omma._tables import BASE_COLUMNS, to_frame
+from omma._tables import BASE_NAMESPACE, to_frame
 from omma._texts import TextLine, TextMatch
 from omma._values import Value, attributes_from_proto, to_datetime
 from omma.errors import invalid_argument
@@ -78,8 +78,9 @@ _MAX_CAPTION_ATTRIBUTES = 4
 
 
 class _Displayable:
-    """A record that fetches its thumbnail when a notebook displays it. The loader is not a dataclass field."""
+    """Base class of hits and images, which fetch their thumbnail when a notebook displays them."""
 
+    # Not a dataclass field, so that it is excluded from comparisons and from `repr`.
     _thumbnail_loader: ThumbnailLoader | None = None
 
     def _with_thumbnail_loader(self, thumbnails: ThumbnailLoader) -> Self:
@@ -129,7 +130,7 @@ class Hit(_Displayable):
         cells["matched"] = "; ".join(map(str, self.matches)) or None
         scores = {f"score_{name}": score for name, score in sorted(self.scores.items())}
         return {
-            BASE_COLUMNS: cells | position | scores,
+            BASE_NAMESPACE: cells | position | scores,
             "attribute": self.attributes,
             "field": self.fields,
             "file": self.file_attributes,
@@ -199,7 +200,7 @@ class Image(_Displayable):
 
         cells: dict[str, Any] = {"id": self.id, "thumbnail": self.thumbnail}
         cells |= {f"embedding_{name}": np.asarray(values) for name, values in self.embeddings.items()}
-        return {BASE_COLUMNS: cells, "attribute": self.attributes, "field": self.fields, "file": self.file_attributes}
+        return {BASE_NAMESPACE: cells, "attribute": self.attributes, "field": self.fields, "file": self.file_attributes}
 
     @staticmethod
     def _from_proto(image: pb.Image) -> Image:
@@ -416,5 +417,7 @@ class BatchHits(list[Hits]):
         `Gallery.to_pandas`.
         """
         rows = ((query, rank, hit._row()) for query, hits in enumerate(self) for rank, hit in enumerate(hits, 1))
-        numbered = (row | {BASE_COLUMNS: {"query": query, "rank": rank, **row[BASE_COLUMNS]}} for query, rank, row in rows)
+        numbered = (
+            row | {BASE_NAMESPACE: {"query": query, "rank": rank, **row[BASE_NAMESPACE]}} for query, rank, row in rows
+        )
         return to_frame(numbered, ["query", "rank", "id", "score"])

@@ -43,7 +43,7 @@ def read(file: Any, times: int = 1) -> Any:
     ],
 )
 def test_arrays_are_encoded_as_images(image: Any) -> None:
-    data = _images.to_content(image)
+    data = _images.to_bytes_or_embedding(image)
     assert isinstance(data, bytes)
     pixels = np.asarray(Image.open(io.BytesIO(data)).convert("L"))
     assert pixels.shape == (4, 5) and pixels[0, 0] in (128, 255)
@@ -51,7 +51,7 @@ def test_arrays_are_encoded_as_images(image: Any) -> None:
 
 @pytest.mark.parametrize("mode", ["1", "L", "LA", "P", "PA", "RGB", "RGBA", "CMYK", "YCbCr", "LAB", "HSV", "I", "I;16", "F"])
 def test_pillow_images_of_all_modes(mode: str) -> None:
-    assert _images.to_content(Image.new(mode, (5, 4))).startswith(b"\x89PNG")  # type: ignore[union-attr]
+    assert _images.to_bytes_or_embedding(Image.new(mode, (5, 4))).startswith(b"\x89PNG")  # type: ignore[union-attr]
 
 
 INVALID_IMAGES: dict[str, tuple[Any, str]] = {
@@ -82,7 +82,7 @@ INVALID_IMAGES: dict[str, tuple[Any, str]] = {
 def test_invalid_images_raise_helpful_errors(name: str) -> None:
     image, message = INVALID_IMAGES[name]
     with pytest.raises(errors.InvalidArgumentError, match=message):
-        _images.to_content(image)
+        _images.to_bytes_or_embedding(image)
 
 
 def test_closed_file_is_rejected(tmp_path: Path) -> None:
@@ -90,7 +90,7 @@ def test_closed_file_is_rejected(tmp_path: Path) -> None:
     with (tmp_path / "a").open("rb") as file:
         pass
     with pytest.raises(errors.InvalidArgumentError, match="cannot read the open file: read of closed file"):
-        _images.to_content(file)
+        _images.to_bytes_or_embedding(file)
 
 
 def ids(source: Any) -> list[str]:
@@ -135,7 +135,7 @@ def test_large_images_are_scaled_down() -> None:
     exif = Image.Exif()
     exif[0x0110] = "Box"
     exif[0x0112] = 6
-    data = _images.to_content(jpeg(noise, quality=100, exif=exif.tobytes()) + bytes(12 << 20))
+    data = _images.to_bytes_or_embedding(jpeg(noise, quality=100, exif=exif.tobytes()) + bytes(12 << 20))
     assert isinstance(data, bytes) and Image.open(io.BytesIO(data)).size == (1024, 1024)
     assert dict(Image.open(io.BytesIO(data)).getexif()) == {0x0110: "Box"}, (
         "the orientation is applied, and the camera model is kept"

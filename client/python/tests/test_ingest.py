@@ -384,10 +384,10 @@ def test_retries_keep_their_request_id() -> None:
 
 def test_rejection_backoff_grows_and_expires() -> None:
     error = errors.OverloadedError("full", code="RESOURCE_EXHAUSTED", reason="OVERLOADED", retry_after=0.1)
-    assert [_outage.rejection_delay(error, n, 0) for n in (0, 2, 40)] == [0.1, 0.4, 2.0]
-    assert _outage.rejection_delay(error, 0, 60) is None
-    assert _outage.rejection_delay(errors.invalid_argument("no picture"), 0, 0) is None
+    assert [_outage.resend_delay(error, n, 0) for n in (0, 2, 40)] == [0.1, 0.4, 2.0]
+    assert _outage.resend_delay(error, 0, 60) is None
+    assert _outage.resend_delay(errors.invalid_argument("no picture"), 0, 0) is None
     timeout_error = errors.DeadlineError(
         "not encoded before the deadline", code="DEADLINE_EXCEEDED", reason="DEADLINE_EXCEEDED"
     )
-    assert (_outage.rejection_delay(timeout_error, 0, 0), _outage.rejection_delay(timeout_error, 0, 60)) == (0.01, None)
+    assert (_outage.resend_delay(timeout_error, 0, 0), _outage.resend_delay(timeout_error, 0, 60)) == (0.01, None)

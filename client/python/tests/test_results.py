@@ -95,4 +95,4 @@ def test_every_error_has_a_reason() -> None:
     assert raised.value.reason == "CONNECTION_FAILED"
     assert errors.OmmaError("message", code="CANCELLED").reason == "CANCELLED"
     assert errors.invalid_argument("message").reason == "INVALID_ARGUMENT"
-    assert errors.start_error("message", "advice").reason == "SERVER_NOT_STARTED"
+    assert errors.server_start_error("message", "advice").reason == "SERVER_NOT_STARTED"

@@ -1,5 +1,5 @@
 import { clientError, unwrapSingle } from "./error.js";
-import { batches, upsertBatch } from "./ingest.js";
+import { splitIntoBatches, upsertBatch } from "./ingest.js";
 import { toJson } from "./json.js";
 import {
   type Api,
@@ -34,7 +34,7 @@ export class Collection {
     return { params: { path: { collection: this.name } }, fetch: this.#transport.fetcher(options) };
   }
 
-  #readInit(options: ReadOptions = {}) {
+  #readRequestInit(options: ReadOptions = {}) {
     const { params, fetch } = this.#requestInit(options);
     return { params: { ...params, query: { consistency: options.consistency } }, fetch };
   }
@@ -65,7 +65,7 @@ export class Collection {
     options: CallOptions & { onResult?: (result: WriteResult) => void } = {},
   ): Promise<{ stored: number; failed: WriteResult[] }> {
     const report = { stored: 0, failed: [] as WriteResult[] };
-    for await (const batch of batches(images)) {
+    for await (const batch of splitIntoBatches(images)) {
       for (const result of await upsertBatch(batch, (subset, requestId) => this.upsertMany(subset, { ...options, requestId }))) {
         if (result.error) report.failed.push(result);
         else report.stored++;
@@ -116,7 +116,7 @@ export class Collection {
   async getMany(ids: readonly string[], include?: IncludeOptions, options?: ReadOptions): Promise<Image[]> {
     if (ids.length === 0) return [];
     const response = await responseBody(
-      this.#api.POST(`${PATH}/get`, { ...this.#readInit(options), body: await toJson({ ...include, ids }) }),
+      this.#api.POST(`${PATH}/get`, { ...this.#readRequestInit(options), body: await toJson({ ...include, ids }) }),
     );
     return [...response.images, ...(await this.getMany(response.remaining_ids ?? [], include, options))];
   }
@@ -125,14 +125,14 @@ export class Collection {
   async *list(request: Body<"ListImagesByBody"> = {}, options?: ReadOptions): AsyncGenerator<Image> {
     const fetchPage = async (page_token: string) =>
       responseBody(
-        this.#api.POST(`${PATH}/list`, { ...this.#readInit(options), body: await toJson({ ...request, page_token }) }),
+        this.#api.POST(`${PATH}/list`, { ...this.#readRequestInit(options), body: await toJson({ ...request, page_token }) }),
       );
     for await (const page of paginate(fetchPage, request.page_token)) yield* page.images;
   }
 
   /** Counts images, in total and for each value of some attributes. */
   async count(request: Body<"CountImagesByBody"> = {}, options?: ReadOptions): Promise<Schemas["CountImagesResponse"]> {
-    return responseBody(this.#api.POST(`${PATH}/count`, { ...this.#readInit(options), body: await toJson(request) }));
+    return responseBody(this.#api.POST(`${PATH}/count`, { ...this.#readRequestInit(options), body: await toJson(request) }));
   }
 
   /**
@@ -141,7 +141,7 @@ export class Collection {
    */
   async search(query: Query, options?: ReadOptions): Promise<Schemas["SearchResponse"]> {
     return responseBody(
-      this.#api.POST(`${PATH}/search`, { ...this.#readInit(options), body: await toJson<Schemas["Query"]>(query) }),
+      this.#api.POST(`${PATH}/search`, { ...this.#readRequestInit(options), body: await toJson<Schemas["Query"]>(query) }),
     );
   }
 
@@ -153,7 +153,7 @@ export class Collection {
 
   /** Returns a page of recommendations, given a user's liked and disliked images. */
   async recommend(request: Body<"Recommend">, options?: ReadOptions): Promise<Schemas["RecommendResponse"]> {
-    return responseBody(this.#api.POST(`${PATH}/recommend`, { ...this.#readInit(options), body: await toJson(request) }));
+    return responseBody(this.#api.POST(`${PATH}/recommend`, { ...this.#readRequestInit(options), body: await toJson(request) }));
   }
 
   /** Embeds 1 to 64 images or texts without storing them. Each input succeeds or fails independently. */
@@ -193,7 +193,7 @@ export class Collection {
     options: CallOptions & { onMissed?: () => void } = {},
   ): AsyncGenerator<Schemas["Event"]> {
     const path = { collection: this.name, subscription };
-    // The first request returns immediately, so that later retries have a cursor to resume from.
+    // The first request does not wait for events. It obtains a cursor, from which later retries can resume.
     let query = { ...from, wait: 0 };
     for (;;) {
       // Allow for a full long poll both before and after an outage.

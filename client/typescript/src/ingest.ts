@@ -10,7 +10,7 @@ const MAX_BATCH_BYTES = 8 << 20;
 type Upsert = (images: NewImage[], requestId: string) => Promise<WriteResult[]>;
 
 /** Splits images into batches within the limits and without repeated IDs. An oversized image gets a separate batch. */
-export async function* batches(images: Iterable<NewImage> | AsyncIterable<NewImage>): AsyncGenerator<NewImage[]> {
+export async function* splitIntoBatches(images: Iterable<NewImage> | AsyncIterable<NewImage>): AsyncGenerator<NewImage[]> {
   let batch: NewImage[] = [];
   let bytes = 0;
   for await (const image of images) {
@@ -27,7 +27,7 @@ export async function* batches(images: Iterable<NewImage> | AsyncIterable<NewIma
   if (batch.length > 0) yield batch;
 }
 
-/** Upserts a batch, and retries transient errors as long as each attempt makes progress. */
+/** Upserts a batch. Retries transient errors for as long as each attempt reduces the number of failed images. */
 export async function upsertBatch(images: NewImage[], upsert: Upsert): Promise<WriteResult[]> {
   const requestId = newRequestId();
   let results: WriteResult[];

@@ -31,9 +31,10 @@ async function convert(value: unknown, name: string): Promise<unknown> {
     throw invalidArgument(`${name} is a ${value.constructor.name}: use a plain object, an array or bytes`);
   }
 
-  // `set` and `attributes` hold user-defined attributes, in which `if_match` is an ordinary name.
   const undefinedEntry = name === "set" && Object.entries(value).find(([, item]) => item === undefined);
   if (undefinedEntry) throw invalidArgument(`set.${undefinedEntry[0]} is undefined: leave it out, or name it in remove`);
+
+  // `set` and `attributes` hold user-defined attributes, in which `if_match` is an ordinary name.
   if (name !== "set" && name !== "attributes" && "if_match" in value && !value.if_match) {
     throw invalidArgument("if_match is empty, which would make the write unconditional");
   }

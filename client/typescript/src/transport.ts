@@ -25,7 +25,7 @@ export interface WriteOptions extends CallOptions {
 }
 
 export interface ReadOptions extends CallOptions {
-  /** By default a read sees all acknowledged writes. With `any` it may lag, but needs no leader. */
+  /** The read consistency. By default, a read sees all acknowledged writes. `any` allows stale reads from any replica. */
   consistency?: "linearizable" | "any";
 }
 
@@ -135,8 +135,8 @@ export class Transport {
 function connectionError(url: string, cause: unknown): OmmaError {
   const rootCause = cause instanceof Error && cause.cause ? cause.cause : cause;
   // Browsers do not distinguish CORS errors from network errors.
-  const origin = globalThis.location ? `, and was the server started with --http-origin ${location.origin}` : "";
-  const message = `no response from ${new URL(url).origin} (${rootCause}): is this Omma's HTTP port${origin}?`;
+  const corsHint = globalThis.location ? `, and was the server started with --http-origin ${location.origin}` : "";
+  const message = `no response from ${new URL(url).origin} (${rootCause}): is this Omma's HTTP port${corsHint}?`;
   return clientError("UNAVAILABLE", "CONNECTION_FAILED", message, cause);
 }
 

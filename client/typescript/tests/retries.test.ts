@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Omma } from "../src/index.js";
-import { batches, upsertBatch } from "../src/ingest.js";
+import { splitIntoBatches, upsertBatch } from "../src/ingest.js";
 import { take } from "./server.js";
 
 type Handler = (init: RequestInit) => Response | Promise<Response>;
@@ -88,7 +88,7 @@ test("an upload retries while it makes progress", async () => {
 test("batches are limited in bytes", async () => {
   const largeImages = [9, 3, 3, 3].map((mib, i) => ({ id: `${i}`, content: new ArrayBuffer(mib << 20) }));
   assert.deepEqual(
-    (await take(batches(largeImages))).map((batch) => batch.length),
+    (await take(splitIntoBatches(largeImages))).map((batch) => batch.length),
     [1, 2, 1],
   );
 });

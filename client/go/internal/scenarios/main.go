@@ -45,21 +45,21 @@ func main() {
 	roots.AppendCertsFromPEM(readFile(os.Getenv("OMMA_CA")))
 	client, err := omma.NewClient("https://"+os.Getenv("OMMA_ADDRESS"), omma.WithTLS(&tls.Config{RootCAs: roots}),
 		omma.WithAPIKey(os.Getenv("OMMA_API_KEY")), omma.WithTimeout(2*time.Minute))
-	check(err)
+	exitOnError(err)
 	defer client.Close()
 	in := json.NewDecoder(os.Stdin)
 	out := json.NewEncoder(os.Stdout)
 	in.UseNumber()
 	for in.More() {
 		var c command
-		check(in.Decode(&c))
+		exitOnError(in.Decode(&c))
 		outcome, err := c.run(context.Background(), client.Collection(c.Collection))
 		if failure, ok := errors.AsType[*omma.Error](err); ok {
 			outcome = response{"error": failure.Reason, "message": failure.Error()}
 		} else {
-			check(err)
+			exitOnError(err)
 		}
-		check(out.Encode(outcome))
+		exitOnError(out.Encode(outcome))
 	}
 }
 
@@ -140,11 +140,11 @@ func readFile(path string) []byte {
 		return nil
 	}
 	content, err := os.ReadFile(path)
-	check(err)
+	exitOnError(err)
 	return content
 }
 
-func check(err error) {
+func exitOnError(err error) {
 	if err != nil {
 		log.Fatal(err)
 	}

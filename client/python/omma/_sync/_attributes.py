@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from omma import _updates
-from omma._filters import Filter, to_filter, to_operand
+from omma._filters import Filter, to_filter, to_filter_keeping_empty
 from omma._outage import FATAL_REASONS
 from omma._proto import api_pb2 as pb
 from omma._reports import EFFECTS
@@ -55,8 +55,8 @@ class CollectionAttributes(CollectionBase):
             id=check_string("the ID", id),
             remove_others=remove_others,
             if_match=None if if_match is None else check_string("if_match=", if_match),
-            condition=to_operand(condition),
-            **_updates.build_change(attributes, remove),
+            condition=to_filter_keeping_empty(condition),
+            **_updates.attribute_update_fields(attributes, remove),
         )
         [result] = self._update([update])
         if error := from_status(result.error):
@@ -82,7 +82,7 @@ class CollectionAttributes(CollectionBase):
         """
         report = Report()
         started = time.monotonic()
-        # Resolve an alias once, so that switching it does not redirect later batches.
+        # The name may be an alias. Resolve it once, so that repointing it cannot redirect later batches.
         collection = CollectionAttributes(self._connection, (self._info()).name)
         batches = _updates.split_into_batches(_updates.read_updates(source, remove_missing, report))
 
@@ -116,9 +116,9 @@ class CollectionAttributes(CollectionBase):
         Returns the number of updated images. Warns if images were skipped because they would exceed an attribute limit.
 
         - `all_images`: must be True to update all images without a filter.
-        - `allow_unknown_attributes`: by default, the server rejects a negated condition if no image has its attribute, or
-          if the value has the wrong type, because a typo would match every image. Set this to allow such a filter, for
-          example `not exists(seen)` before any image has `seen`.
+        - `allow_unknown_attributes`: turns off a check for typos. A negated condition on an unknown attribute, or with
+          a value of the wrong type, matches every image, so the server rejects it by default. Set this to allow such a
+          filter, for example `not exists(seen)` before any image has `seen`.
         """
         request = pb.UpdateMatchingImagesRequest(
             collection=self.name,
@@ -126,7 +126,7 @@ class CollectionAttributes(CollectionBase):
             all_images=all_images,
             allow_unknown_attributes=allow_unknown_attributes,
             request_id=new_request_id(),
-            **_updates.build_change(attributes, remove),
+            **_updates.attribute_update_fields(attributes, remove),
         )
         response = self._connection.call("ImageService/UpdateMatchingImages", request, pb.UpdateMatchingImagesResponse)
         if not allow_unknown_attributes:

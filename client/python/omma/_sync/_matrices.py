@@ -10,7 +10,7 @@ from collections.abc import Iterator, Iterable, Mapping
 from typing import TYPE_CHECKING
 
 from omma._filters import Filter
-from omma._images import ImageInput, to_content
+from omma._images import ImageInput, to_bytes_or_embedding
 from omma._matrices import stack_embeddings
 from omma._progress import ProgressLine
 from omma._proto import api_pb2 as pb
@@ -176,6 +176,6 @@ def _text_inputs(texts: Iterable[str] | None) -> list[pb.EmbedInput]:
 
 
 def _image_input(image: ImageInput) -> pb.EmbedInput:
-    if not isinstance(content := to_content(image), bytes):
+    if not isinstance(content := to_bytes_or_embedding(image), bytes):
         raise invalid_argument("this is an embedding already; embed_many takes a list of images")
     return pb.EmbedInput(image=content)

@@ -21,7 +21,7 @@ from omma.results import Effect, Image, Report, WriteResult
 _MAX_IDS_PER_DELETE = 1000
 
 
-def _as_row(embeddings: Mapping[str, Any] | None, boxes: Iterable[Any] | None) -> dict[str, Any]:
+def _to_ingest_row(embeddings: Mapping[str, Any] | None, boxes: Iterable[Any] | None) -> dict[str, Any]:
     """Converts upsert options to the row format of `ingest`.
 
     Raises InvalidArgumentError for a value of the wrong type, which would otherwise be stored as an ordinary attribute.
@@ -93,7 +93,8 @@ class CollectionWrites(CollectionBase):
         - `embeddings={"mine": [0.1, …]}`: embeddings that you computed, by field name. With them, `content` may be
           None.
         - `boxes=[(left, top, width, height), …]`: up to 16 parts of the image to index separately, in fractions from 0
-          to 1. They replace the default grid of regions until the image file changes. Requires `add_regions`.
+          to 1. Requires `add_regions`, which by default splits each image into a fixed grid. The boxes replace that grid
+          until the image file changes.
         - `find_duplicates`: also search for duplicates of the image. It is stored either way.
         - `drop_content`: allow an embeddings-only upsert to overwrite an image that was uploaded as a file. This deletes
           its thumbnail. To change only attributes, use `update_attributes`.
@@ -102,7 +103,7 @@ class CollectionWrites(CollectionBase):
         InvalidArgumentError if the file cannot be decoded. Warns if replacing the image drops field values.
         """
         # Reading and encoding an image would block the event loop.
-        image = new_image(id, content, attributes, _as_row(embeddings, boxes))
+        image = new_image(id, content, attributes, _to_ingest_row(embeddings, boxes))
         image.find_duplicates = find_duplicates
         image.drop_content = drop_content and not image.content
         result = self._upsert(image)
@@ -124,7 +125,7 @@ class CollectionWrites(CollectionBase):
         `stored` is the image as you last read it, or None if it must not exist. If another client has changed it, this
         raises PreconditionError with the reason `IMAGE_CHANGED`. Read the image again, and retry.
         """
-        image = new_image(id, content, attributes, _as_row(embeddings, boxes))
+        image = new_image(id, content, attributes, _to_ingest_row(embeddings, boxes))
         image.if_match = stored.etag if stored else ""
         image.if_absent = not stored
         image.drop_content = drop_content and not image.content
@@ -202,7 +203,8 @@ class CollectionWrites(CollectionBase):
             return self._delete_matching(filter)
 
         all_ids = flatten_ids(ids)
-        # Pin the collection by its UID after the first batch, in case its alias is switched.
+        # The name may be an alias that is repointed during the loop. Later batches therefore send the collection UID
+        # from the first response. 0 means that the UID is not known yet.
         collection_uid = 0
         deleted_count = 0
         for begin in range(0, len(all_ids), _MAX_IDS_PER_DELETE):

@@ -31,7 +31,8 @@ def warn_about_filter(*responses: Any, stacklevel: int = 3) -> None:
         message = f"the filter compares {name!r} with a value of another type, such as the string '8' with the number 8"
         warnings.warn(message, stacklevel=stacklevel)
 
-    # Search results expose `missing_counts`. Lists, counts and jobs can only report it as a warning.
+    # `missing_counts` is the number of images that lack each field. Callers can read it from search results. The results
+    # of lists, counts and jobs have no such property, so warn instead.
     for response in responses:
         if not isinstance(response, pb.SearchResponse | pb.RecommendResponse):
             for name, count in sorted(response.missing_counts.items()):
@@ -86,7 +87,9 @@ class CollectionBase:
 
     async def _list_pages(self, filter: Filter | None, *, embeddings: bool = False) -> AsyncIterator[pb.ListImagesResponse]:
         """Yields all images that match the filter, using the maximum page size."""
-        request = pb.ListImagesRequest(collection=self.name, filter=_filters.to_filter(filter), **self._read_options())
+        request = pb.ListImagesRequest(
+            collection=self.name, filter=_filters.to_filter(filter), **self._consistency_options()
+        )
         request.page_size = MAX_PAGE_SIZE
         request.include_embeddings = embeddings
         while True:
@@ -97,12 +100,12 @@ class CollectionBase:
                 return
             request.page_token = page.next_page_token
 
-    async def _warn_if_unknown(self, attribute: str) -> None:
+    async def _warn_if_unknown_attribute(self, attribute: str) -> None:
         exists = _filters.to_filter(_filters.exists(attribute))
         warn_about_filter((await self._count(exists)), stacklevel=4)
 
     async def _count(self, filter: pb.Filter | None, **options: Any) -> pb.CountImagesResponse:
-        request = pb.CountImagesRequest(collection=self.name, filter=filter, **options, **self._read_options())
+        request = pb.CountImagesRequest(collection=self.name, filter=filter, **options, **self._consistency_options())
         return await self._connection.call("ImageService/CountImages", request, pb.CountImagesResponse)
 
     async def _delete_matching(self, filter: Filter) -> int:
@@ -132,7 +135,7 @@ class CollectionBase:
             raise PreconditionError(message, code="FAILED_PRECONDITION", reason="JOB_ENDED", advice="call again to continue")
         return job
 
-    def _read_options(self) -> dict[str, Any]:
+    def _consistency_options(self) -> dict[str, Any]:
         """The consistency fields that all read requests have."""
         settings = self._connection.settings
         session = self._connection.session

@@ -130,8 +130,8 @@ class Client:
         try:
             await self._connection.call("CollectionService/ListCollections", request, pb.ListCollectionsResponse, retries=0)
         except (UnavailableError, AccessError) as error:
-            # Other errors show that the server is reachable. It may be starting, or the key may lack only this
-            # permission.
+            # Ignore all other errors, because they prove that the server is reachable. It may be starting, or the API
+            # key may be valid but lack the permission to list collections.
             if error.reason == CONNECTION_FAILED or error.code == "UNAUTHENTICATED":
                 raise
 
@@ -169,7 +169,7 @@ class Client:
           them, the collection has the model that the server was started with.
         - `regions`: enable search for objects within images: see `CollectionFields.add_regions`.
         - `dimension`: the dimension of embeddings that you supply, 1 to 8192. By default, Omma computes the embeddings.
-        - `vector_space`: a name for the model of your own embeddings.
+        - `vector_space`: an ID for the model that computed the embeddings that you supply.
         - `thumbnails`: whether to keep a thumbnail of each image, about 14 KB.
         - `keep_gps`: whether to store GPS coordinates, for `filter="place within 5 km of (48.14, 11.58)"`.
         - `image_url`: the URL template of the original files, such as `https://example.com/{id}`.

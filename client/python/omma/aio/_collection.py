@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from omma import _filters, _queries
-from omma._facets import Period, to_period
+from omma._facets import Period, period_to_proto
 from omma._filters import Filter
 from omma._images import Array, ImageInput, to_embedding_matrix
 from omma._proto import api_pb2 as pb
@@ -45,7 +45,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
 
     More methods are inherited from `CollectionWrites` (upsert and delete), `CollectionAttributes` (attribute updates),
     `CollectionFields` (models, regions and other fields), `CollectionLearning` (learn, evaluate and recommend),
-    `CollectionEmbeddings` (embeddings) and `CollectionExploration` (tags, the embedding map and outliers).
+    `CollectionEmbeddings` (embeddings) and `CollectionExploration` (tags, a 2D map of the images, and outliers).
     """
 
     def __repr__(self) -> str:
@@ -60,7 +60,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
 
     @property
     def duplicates(self) -> Duplicates:
-        """Finds duplicates and copies, and stores decisions about them."""
+        """Finds duplicate images, and records which of them the user keeps or hides."""
         return Duplicates(self._connection, self.name)
 
     @property
@@ -135,7 +135,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
     ) -> Hits:
         """Returns the `k` most similar images that match the filter, best first.
 
-        The query can combine up to 16 targets:
+        The query can combine up to 16 inputs, which the API calls targets:
 
         - `image`: an image or an embedding;
         - `image_id`: the ID of a stored image, which is not returned itself;
@@ -163,7 +163,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         - `include_hidden`: also find images that `duplicates.hide` has hidden.
         - `without_regions`: compare only whole images, even if `add_regions` has also indexed parts of images.
         - `text_weight`: the weight of keyword matches in hybrid search, 0 to 100. Default: 1. See `Hit.matches`.
-        - `parse_dates`: turn a date in `text`, such as `in March 2022`, into a filter on `taken`. See
+        - `parse_dates`: turn a date in `text`, such as `in March 2022`, into a filter on the capture time. See
           `Hits.date_filter`.
         - `accuracy`: trades latency for recall, from 0.1 to 100. Default: 1. A value of 2 takes up to twice as long,
           and 100 runs an exact search.
@@ -196,14 +196,14 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
 
         # Reading and encoding an image would block the event loop.
         query = await to_thread(_queries.create_query, target | options | thresholds | text_options | grouping | regions)
-        request_options = _queries.hit_include_options(attributes, thumbnail) | self._read_options()
+        request_options = _queries.hit_include_options(attributes, thumbnail) | self._consistency_options()
         request = pb.SearchRequest(
             collection=self.name, query=query, allow_partial=allow_partial, page_token=after, **request_options
         )
         response = await fetch_full_page(self._connection, request, pb.SearchResponse)
         warn_about_filter(response)
         if group_by and not any(group_by in hit.attributes for hit in response.hits):
-            await self._warn_if_unknown(group_by)
+            await self._warn_if_unknown_attribute(group_by)
         if response.unknown_words:
             warnings.warn(unknown_words_message(response.unknown_words), stacklevel=2)
         return Hits._from_proto(response, self._thumbnail_loader)
@@ -234,7 +234,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
             queries if (matrix := to_embedding_matrix(queries)) is None else ({"embedding": row} for row in matrix)
         )
         all_queries = (_queries.create_query(query, defaults) for query in query_specs)
-        request_options = _queries.hit_include_options(attributes, thumbnail) | self._read_options()
+        request_options = _queries.hit_include_options(attributes, thumbnail) | self._consistency_options()
         request = pb.BatchSearchRequest(collection=self.name, allow_partial=allow_partial, **request_options)
         results = BatchHits()
         empty_responses = []
@@ -251,8 +251,8 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
 
     async def get(self, id: str, *, embeddings: bool = False, thumbnail: bool = False) -> Image:
         """Returns an image, optionally with its embeddings and thumbnail. Raises NotFoundError if it does not exist."""
-        fields = {"include_embeddings": embeddings, "include_thumbnail": thumbnail, **self._read_options()}
-        request = pb.GetImageRequest(collection=self.name, id=check_string("the ID", id), **fields)
+        request_options = {"include_embeddings": embeddings, "include_thumbnail": thumbnail, **self._consistency_options()}
+        request = pb.GetImageRequest(collection=self.name, id=check_string("the ID", id), **request_options)
         response = await self._connection.call("ImageService/GetImage", request, pb.GetImageResponse)
         return Image._from_proto(response.image)._with_thumbnail_loader(self._thumbnail_loader)
 
@@ -266,7 +266,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
                 ids=all_ids[begin : begin + _PAGE_SIZE],
                 include_embeddings=embeddings,
                 include_thumbnail=thumbnail,
-                **self._read_options(),
+                **self._consistency_options(),
             )
             images += await fetch_images(self._connection, request)
         return Images(map(Image._from_proto, images), self._thumbnail_loader)
@@ -345,7 +345,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
             page_token=after,
             include_embeddings=embeddings,
             include_thumbnail=thumbnail,
-            **self._read_options(),
+            **self._consistency_options(),
         )
         response = await self._connection.call("ImageService/ListImages", request, pb.ListImagesResponse)
         warn_about_filter(response)
@@ -385,9 +385,9 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         Each string in a list attribute is counted separately.
         """
         counts = await self._count(
-            _filters.to_filter(filter), attributes=[attribute], max_values=limit, period=to_period(period)
+            _filters.to_filter(filter), attributes=[attribute], max_values=limit, period=period_to_proto(period)
         )
         facet = Facet._from_proto(counts.attributes[0])
         if not facet:
-            await self._warn_if_unknown(attribute)
+            await self._warn_if_unknown_attribute(attribute)
         return facet

@@ -7,7 +7,7 @@ from asyncio import to_thread
 from collections.abc import AsyncIterator, Iterable
 from typing import TYPE_CHECKING, Any
 
-from omma._images import ImageInput, to_content
+from omma._images import ImageInput, to_bytes_or_embedding
 from omma._proto import api_pb2 as pb
 from omma._relations import counts_from_proto, groups_to_frame, kind_to_proto
 from omma._settings import new_request_id
@@ -33,14 +33,15 @@ _PAGE_SIZE = 0
 class Duplicates:
     """Duplicate detection for a collection, available as `Collection.duplicates`. It never deletes images.
 
-        The vector index finds candidates, which are verified by comparing their thumbnails: see `DuplicateKind`. Without
-        thumbnails, only identical files are found.
+    The vector index finds candidates, which are verified by comparing their thumbnails: see `DuplicateKind`. Without
+    thumbnails, only identical files are found.
 
-    Duplicates form groups. Each group has a representative, with which its other members are compared.
+    Duplicates form groups. Each group has a representative, with which its other members are compared. A member is
+    either a copy of the same image, or a similar shot: another photo of the same scene.
 
-        The methods that store decisions accept IDs or lists of IDs. A decision lasts until it is reset or the image file is
-        replaced. These methods raise NotFoundError if an image does not exist. They send batches of 1000 IDs, and an error
-        does not roll back earlier batches.
+    `keep`, `hide` and `not_duplicates` store the user's decisions, and accept IDs or lists of IDs. A decision lasts until
+    it is reset or the image file is replaced. These methods raise NotFoundError if an image does not exist. They send
+    batches of 1000 IDs, and an error does not roll back earlier batches.
     """
 
     def __init__(self, connection: Connection, collection: str) -> None:
@@ -83,12 +84,12 @@ class Duplicates:
         return groups_to_frame([group async for group in self.groups(kind)])
 
     async def counts(self) -> dict[DuplicateKind, DuplicateCount]:
-        """Counts the images of all groups by their kinds, without the representatives."""
+        """Returns the number of duplicates of each kind, summed over all groups. Representatives are not counted."""
         return counts_from_proto(await self._list(pb.ListDuplicatesRequest(collection=self._collection, page_size=1)))
 
     async def keep(self, *ids: str | Iterable[str]) -> None:
         """Marks these images as kept, overriding Omma's suggestion. They must belong to duplicate groups."""
-        await self._decide_each("keep", ids)
+        await self._send_decision_in_batches("keep", ids)
 
     async def hide(self, *ids: str | Iterable[str]) -> None:
         """Hides these images from searches that do not set `include_hidden=True`. They are still listed and counted.
@@ -96,22 +97,22 @@ class Duplicates:
         The images must belong to duplicate groups. The next `find` unhides an image if it no longer has a group, or if
         its whole group is hidden.
         """
-        await self._decide_each("hide", ids)
+        await self._send_decision_in_batches("hide", ids)
 
     async def not_duplicates(self, *ids: str | Iterable[str]) -> None:
         """Marks 2 to 1000 images as not being duplicates of each other, so that they are never grouped again.
 
-        The images are unhidden, and all except representatives leave their groups immediately.
+        The images are unhidden. Each image leaves its group immediately, unless it is the group's representative.
         """
-        await self._decide(not_duplicates=[pb.ImageIds(ids=dict.fromkeys(flatten_ids(ids)))])
+        await self._send_decisions(not_duplicates=[pb.ImageIds(ids=dict.fromkeys(flatten_ids(ids)))])
 
     async def unhide(self, *ids: str | Iterable[str]) -> None:
         """Clears the `hide` and `keep` decisions of these images."""
-        await self._decide_each("unhide", ids)
+        await self._send_decision_in_batches("unhide", ids)
 
     async def reset(self, *ids: str | Iterable[str]) -> None:
         """Clears all decisions about these images. The next `find` regroups images that were removed from a group."""
-        await self._decide_each("reset", ids)
+        await self._send_decision_in_batches("reset", ids)
 
     async def search(self, image: ImageInput | None = None, /, *, image_id: str | None = None) -> list[Duplicate]:
         """Returns up to 16 stored copies and similar shots of one image, closest first, including hidden images. Does
@@ -128,7 +129,7 @@ class Duplicates:
         if image_id is not None:
             request.image_id = check_string("image_id=", image_id)
         # Reading and encoding an image would block the event loop.
-        elif isinstance(content := await to_thread(to_content, image), bytes):
+        elif isinstance(content := await to_thread(to_bytes_or_embedding, image), bytes):
             request.image = content
         else:
             raise invalid_argument("duplicate search does not accept embeddings: pass an image, or search with min_score=")
@@ -152,12 +153,12 @@ class Duplicates:
     async def _list(self, request: pb.ListDuplicatesRequest) -> pb.ListDuplicatesResponse:
         return await self._connection.call("DuplicateService/ListDuplicates", request, pb.ListDuplicatesResponse)
 
-    async def _decide_each(self, decision: str, ids: Iterable[str | Iterable[str]]) -> None:
+    async def _send_decision_in_batches(self, decision: str, ids: Iterable[str | Iterable[str]]) -> None:
         all_ids = [*dict.fromkeys(flatten_ids(ids))]
         for begin in range(0, len(all_ids), _MAX_IDS_PER_DECISION):
-            await self._decide(**{decision: all_ids[begin : begin + _MAX_IDS_PER_DECISION]})
+            await self._send_decisions(**{decision: all_ids[begin : begin + _MAX_IDS_PER_DECISION]})
 
-    async def _decide(self, **decisions: Any) -> None:
+    async def _send_decisions(self, **decisions: Any) -> None:
         request = pb.DecideDuplicatesRequest(collection=self._collection, request_id=new_request_id(), **decisions)
         response = await self._connection.call("DuplicateService/DecideDuplicates", request, pb.DecideDuplicatesResponse)
         self._connection.session.record(response.session_token)

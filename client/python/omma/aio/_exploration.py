@@ -1,4 +1,4 @@
-"""Dataset exploration: tags, the embedding map, outliers, mislabeled images and image quality."""
+"""Dataset exploration: tags, a 2D map of the embeddings, outliers, mislabeled images and image quality."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from asyncio import to_thread
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING
 
-from omma._exploration import Tags, check_settings_match, new_field, to_row
+from omma._exploration import Tags, check_settings_match, image_to_row, new_field
 from omma._filters import Filter
 from omma._proto import api_pb2 as pb
-from omma._tables import BASE_COLUMNS, to_frame
+from omma._tables import BASE_NAMESPACE, to_frame
 from omma.aio._fields import CollectionFields
 from omma.errors import AccessError
 
@@ -23,8 +23,10 @@ _QUALITY_FIELDS = ("darkness", "overexposure", "sharpness", "emptiness")
 class CollectionExploration(CollectionFields):
     """The `Collection` methods for dataset exploration. They require pandas.
 
-    Each method adds a field if necessary, waits for its backfill, and returns one row per image. The field is kept, so
-    later calls only read it, and its values can be used to filter, count and sort.
+    Each method adds a computed field to the collection if necessary, waits until the field is backfilled, and returns
+    one row per image. The field is kept, so later calls only read it, and you can filter, count and sort by its values.
+
+    The methods share these arguments:
 
     - `name`: the name of the field. Raises AlreadyExistsError if it exists with different settings.
     - `input`: the embedding field to compute from. Default: the existing field's input, or for a new field, the
@@ -142,8 +144,8 @@ class CollectionExploration(CollectionFields):
         try:
             await self._add_and_backfill(field, wait=True, progress=progress, stacklevel=4)
         except AccessError:
-            # Waiting for the backfill means adding the field again, which requires admin permission. Without that
-            # permission, use the values that exist so far.
+            # The backfill job's ID comes from an AddField request, which requires admin permission even if the field
+            # exists. Without that permission, do not wait, and use the values that have been computed so far.
             if refresh or not existing:
                 raise
             missing_count = (info.images or 0) - (existing.images or 0)
@@ -151,12 +153,18 @@ class CollectionExploration(CollectionFields):
             return
 
         info = await self._info()
-        input = info.fields.get(info.fields[field.name].input)
-        if input and (missing_count := (info.images or 0) - (input.images or 0)) > 0:
-            warnings.warn(f"{field.name} has no value for {missing_count:,} images, which lack {input.name}", stacklevel=3)
+        input_field = info.fields.get(info.fields[field.name].input)
+        if input_field and (missing_count := (info.images or 0) - (input_field.images or 0)) > 0:
+            warnings.warn(
+                f"{field.name} has no value for {missing_count:,} images, which lack {input_field.name}", stacklevel=3
+            )
 
     async def _read_table(self, columns: Mapping[str, str], filter: Filter | None) -> pandas.DataFrame:
-        rows = [{BASE_COLUMNS: to_row(image, columns)} async for page in self._list_pages(filter) for image in page.images]
+        rows = [
+            {BASE_NAMESPACE: image_to_row(image, columns)}
+            async for page in self._list_pages(filter)
+            for image in page.images
+        ]
         return await to_thread(to_frame, rows, ["id", *columns])
 
 

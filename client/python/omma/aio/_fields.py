@@ -27,8 +27,8 @@ from omma.results import CollectionInfo, Job
 
 # Seconds that the nodes may take to download and load a model.
 _MODEL_LOAD_TIMEOUT = 3600
-# Seconds that the server may take to embed tag names, or to lay out a map.
-_FIT_TIMEOUT = 300
+# Seconds that the server may take to embed tag names, or to compute a 2D map of the embeddings.
+_SLOW_ADD_FIELD_TIMEOUT = 300
 # The maximum number of upload requests per file that may fail to make progress.
 _MAX_UPLOAD_STALLS = 10
 _MAX_UPSERT_IMAGES = 256
@@ -150,7 +150,7 @@ class CollectionFields(CollectionBase):
 
     async def _add(self, field: pb.Field) -> pb.AddFieldResponse:
         request = pb.AddFieldRequest(collection=self.name, field=field, request_id=new_request_id())
-        min_timeout = _FIT_TIMEOUT if field.source in ("tags", "map") else 0
+        min_timeout = _SLOW_ADD_FIELD_TIMEOUT if field.source in ("tags", "map") else 0
         return await self._connection.call(
             "CollectionService/AddField", request, pb.AddFieldResponse, min_timeout=min_timeout
         )
@@ -194,8 +194,8 @@ async def ensure_model(connection: Connection, model: str | os.PathLike[str], pr
     listing = await list_models(connection)
     existing = next((candidate for candidate in listing.models if candidate.name == name), None)
 
-    # Reuse a model by name only if the caller passed a plain name. Different folders or repositories can map to the
-    # same name, so those are compared by their files below.
+    # If the caller passed a model name, reuse the cluster's model with that name. For a folder or a repository,
+    # compare the files instead, because different folders or repositories can map to the same name.
     if existing and not folder and model in (name, _model_files.RECOMMENDED_MODELS.get(name)):
         return name
     if not folder and model not in _model_files.BUILT_IN_MODELS:

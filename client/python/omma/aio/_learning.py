@@ -21,7 +21,7 @@ from omma.results import Evaluation, Hit, Hits, Image, LearnResult
 
 _MAX_K = 1000
 # Evaluation batches are small because each query requests the maximum number of hits.
-_QUERIES_PER_CALL = 8
+_QUERIES_PER_REQUEST = 8
 _TRAINING_SET_WARNING = (
     "was learned from labels, so these metrics are far too high on its training images. Evaluate other images "
     "and pass held_out=True, or use the metrics of learn(…, dry_run=True)"
@@ -95,7 +95,8 @@ class CollectionLearning(CollectionBase):
         - `filter`: restricts both the queries and the hits, such as `split = 'test'`.
         - `k`: the cutoff for precision@k and recall@k.
         - `queries`: the maximum number of queries. Larger sets are sampled evenly.
-        - `held_out`: confirms that `learn` has not seen these images. Otherwise a learned field gives a warning.
+        - `held_out`: confirms that these images were not used to train `learn`. Without it, evaluating a field that
+          `learn` added gives a warning.
 
         Warns about ignored labels and images. Raises InvalidArgumentError if no class has two images.
         """
@@ -107,15 +108,15 @@ class CollectionLearning(CollectionBase):
             raise invalid_argument(f"there is nothing to measure: of {len(classes):,} labeled images, no two share a class")
 
         singleton_count = len(classes) - len(ids)
-        count = min(queries, len(ids))
-        ids = [ids[number * len(ids) // count] for number in range(count)]
+        query_count = min(queries, len(ids))
+        ids = [ids[number * len(ids) // query_count] for number in range(query_count)]
         options = {"k": _MAX_K, "fields": fields, "filter": filter, "accuracy": accuracy}
-        request = pb.BatchSearchRequest(collection=self.name, **self._read_options())
+        request = pb.BatchSearchRequest(collection=self.name, **self._consistency_options())
         query_metrics = []
         truncated_count = 0
 
-        for begin in range(0, count, _QUERIES_PER_CALL):
-            batch = [create_query({"image_id": id}, options) for id in ids[begin : begin + _QUERIES_PER_CALL]]
+        for begin in range(0, query_count, _QUERIES_PER_REQUEST):
+            batch = [create_query({"image_id": id}, options) for id in ids[begin : begin + _QUERIES_PER_REQUEST]]
             async for query, response in search_in_batches(self._connection, request, batch):
                 hit_ids = [hit.id for hit in response.hits]
                 relevant_count = class_sizes[classes[query.image_id]] - 1
@@ -191,7 +192,7 @@ class CollectionLearning(CollectionBase):
             collapse_duplicates=collapse_duplicates,
             page_token=after,
             **hit_include_options(attributes, thumbnail),
-            **self._read_options(),
+            **self._consistency_options(),
         )
         response = await fetch_full_page(self._connection, request, pb.RecommendResponse)
         warn_about_filter(response)

@@ -8,9 +8,9 @@ from asyncio import to_thread
 from collections.abc import AsyncIterator, Iterable
 from datetime import timedelta
 
-from omma._boxes import to_box
+from omma._boxes import box_to_proto
 from omma._filters import Filter, to_filter
-from omma._images import ImageInput, to_content
+from omma._images import ImageInput, to_bytes_or_embedding
 from omma._proto import api_pb2 as pb
 from omma._settings import new_request_id
 from omma._values import check_string
@@ -62,7 +62,7 @@ class Subscriptions:
             subscription=check_string("the name", name),
             text=check_string("text=", text),
             image_id=check_string("image_id=", image_id),
-            box=None if box is None else to_box(box),
+            box=None if box is None else box_to_proto(box),
             field=check_string("field=", field),
             filter=to_filter(filter),
             min_score=min_score,
@@ -72,7 +72,7 @@ class Subscriptions:
         request.retention.FromTimedelta(retention)
         if image is not None:
             # Reading and encoding an image would block the event loop.
-            if isinstance(content := await to_thread(to_content, image), bytes):
+            if isinstance(content := await to_thread(to_bytes_or_embedding, image), bytes):
                 request.image = content
             else:
                 request.embedding.CopyFrom(content)
@@ -104,7 +104,7 @@ class Subscriptions:
     async def events(
         self, name: str, cursor: str = "", *, only_new: bool = False, wait: bool = True, attributes: bool = False
     ) -> AsyncIterator[Event]:
-        """Yields the events of a subscription, and then each new one as it comes.
+        """Yields the retained events of a subscription, and then waits for new events.
 
         - `cursor`: the `Event.cursor` of the last event that you processed. Default: start at the oldest retained
           event.

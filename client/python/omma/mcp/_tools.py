@@ -26,7 +26,7 @@ _FILTER_HELP = (
 )
 _Filter: TypeAlias = Annotated[str, Field(description=_FILTER_HELP)]
 _Limit: TypeAlias = Annotated[int, Field(ge=1, le=_MAX_IMAGES, description="The maximum number of images to return")]
-_Token: TypeAlias = Annotated[
+_PageToken: TypeAlias = Annotated[
     str, Field(description="The next_page_token of the previous response. Keep all other arguments the same")
 ]
 
@@ -72,7 +72,7 @@ class Tools:
         filter: _Filter = "",
         limit: _Limit = 6,
         thumbnails: bool = True,
-        page_token: _Token = "",
+        page_token: _PageToken = "",
     ) -> Content:
         """Finds the images that best match a text, a stored image, a file, or several of these together. Returns them
         best first, each followed by its thumbnail. A hit with a relevance below 0.5 is probably not a match.
@@ -99,7 +99,7 @@ class Tools:
         order_by: Annotated[str, Field(description="A number or time attribute. Use -taken for newest first")] = "",
         limit: _Limit = _MAX_IMAGES,
         thumbnails: bool = False,
-        page_token: _Token = "",
+        page_token: _PageToken = "",
     ) -> Content:
         """Lists the images that match a filter, in the order of their IDs or of an attribute."""
         images = self._db.collection(collection)
