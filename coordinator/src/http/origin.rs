@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn cors_headers_keep_an_existing_vary_header() {
-        let mut response = Response::new(Body::default());
+        let mut response = Response::<Body>::default();
         let accept_encoding = HeaderValue::from_static("accept-encoding");
         response.headers_mut().insert(header::VARY, accept_encoding);
 

@@ -21,7 +21,7 @@ impl ShardApi {
         _: Deadline,
     ) -> ApiResult<StoreModelFileResponse> {
         let files = self.node.models.files();
-        let part = request.chunk.ok_or_else(|| errors::missing_field("part"))?;
+        let part = request.chunk.ok_or_else(|| errors::missing_field("chunk"))?;
         Ok(StoreModelFileResponse {
             received_bytes: blocking(move || files.store_for_client(request.client, &part)).await?,
         })

@@ -19,7 +19,7 @@ fn our_origin() -> BackupOrigin {
 impl Destination {
     async fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(StoreLocation::Folder(dir.path().to_owned()), Purpose::Writing)
+        let store = Store::open(StoreLocation::Folder(dir.path().to_owned()), AccessMode::Writing)
             .await
             .unwrap();
         Self { dir, store }

@@ -188,7 +188,7 @@ export class MapCanvas {
 
     context.reset();
     context.scale(pixelRatio, pixelRatio);
-    context.font = `NARROW_VIEW_PIXELS ${camera.width < NARROW_VIEW_PIXELS ? 11 : 13}px ${theme.font}`;
+    context.font = `600 ${camera.width < NARROW_VIEW_PIXELS ? 11 : 13}px ${theme.font}`;
     context.textAlign = 'center';
     context.textBaseline = 'middle';
     context.imageSmoothingQuality = this.isMoving ? 'low' : 'medium';

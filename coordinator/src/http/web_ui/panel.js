@@ -224,7 +224,7 @@ function renderQueryImage(panel, query, { image, crop }, onCropChange) {
     el(
       'p',
       { className: 'actions crop-hint' },
-      !image.isCrossOrigin && el('span', {}, 'Drag the cornerHandles to crop'),
+      !image.isCrossOrigin && el('span', {}, 'Drag the corners to crop'),
       resetButton,
     ),
   ];
