@@ -4,47 +4,47 @@ package omma
 
 // The reasons of errors.
 const (
-	// A field of the request is wrong; `BadRequest` says which.
+	// A field of the request is invalid. The `BadRequest` detail says which.
 	ErrInvalidArgument Reason = "INVALID_ARGUMENT"
-	// An embedding has the wrong dimension, or no direction.
+	// An embedding has the wrong dimension, contains NaN or infinity, or has a norm of zero.
 	ErrInvalidEmbedding Reason = "INVALID_EMBEDDING"
-	// The bytes are not a picture in a known format, or the picture is damaged.
+	// The file is not an image in a known format, or it is corrupt.
 	ErrInvalidImage Reason = "INVALID_IMAGE"
-	// The bytes are a picture in a format that is not supported.
+	// The file is an image in an unsupported format.
 	ErrUnsupportedImage Reason = "UNSUPPORTED_IMAGE"
-	// The picture has more bytes or pixels than allowed.
+	// The image has more bytes or pixels than allowed.
 	ErrImageTooLarge Reason = "IMAGE_TOO_LARGE"
 	// The collection does not exist.
 	ErrCollectionNotFound Reason = "COLLECTION_NOT_FOUND"
-	// A collection with this name exists.
+	// A collection with this name already exists.
 	ErrCollectionExists Reason = "COLLECTION_EXISTS"
 	// The name belongs to a collection that is still being deleted.
 	ErrCollectionDeleting Reason = "COLLECTION_DELETING"
-	// The tenant, the collection or the cluster has as much of something as it may. Metadata: `limit_name`, `limit`.
+	// The tenant, the collection or the cluster has reached a quota. Metadata: `limit_name`, `limit`.
 	ErrQuotaExceeded Reason = "QUOTA_EXCEEDED"
-	// The collection has an alias, which must be switched to another one or deleted first. Metadata: `alias`.
+	// An alias points to the collection. Switch or delete the alias first. Metadata: `alias`.
 	ErrCollectionInUse Reason = "COLLECTION_IN_USE"
 	// The alias does not exist.
 	ErrAliasNotFound Reason = "ALIAS_NOT_FOUND"
 	// The image does not exist.
 	ErrImageNotFound Reason = "IMAGE_NOT_FOUND"
-	// The stored image is not the one that the put's `if_match` or `if_absent` expects.
+	// The stored image does not satisfy the upsert's `if_match` or `if_absent`.
 	ErrImageChanged Reason = "IMAGE_CHANGED"
 	// The stored image does not satisfy the update's `condition`.
 	ErrConditionNotMet Reason = "CONDITION_NOT_MET"
-	// Embeddings would replace an image that was stored as a picture, and the put lacks `drop_content`.
+	// An embeddings-only upsert would overwrite an image that was uploaded as a file. Set `drop_content` to allow this.
 	ErrImageHasContent Reason = "IMAGE_HAS_CONTENT"
-	// The collection has no field of this name.
+	// The collection has no field with this name.
 	ErrFieldNotFound Reason = "FIELD_NOT_FOUND"
-	// The collection has another field of this name, or of this model.
+	// The collection already has a field with this name or this model.
 	ErrFieldExists Reason = "FIELD_EXISTS"
-	// A projection or a subscription needs the field, or it is the default and no other one can take its place.
+	// A projection or a subscription uses the field, or it is the default field and no other field can replace it.
 	ErrFieldInUse Reason = "FIELD_IN_USE"
-	// The collection has got another field or subscription since the write was prepared.
+	// A field or a subscription was added to the collection while the write was being prepared.
 	ErrSchemaChanged Reason = "SCHEMA_CHANGED"
-	// The cluster has no model of this name.
+	// The cluster has no model with this name.
 	ErrModelNotFound Reason = "MODEL_NOT_FOUND"
-	// The cluster has another model of this name.
+	// The cluster already has a different model with this name.
 	ErrModelExists Reason = "MODEL_EXISTS"
 	// A collection uses the model, or it is the cluster's default.
 	ErrModelInUse Reason = "MODEL_IN_USE"
@@ -52,17 +52,17 @@ const (
 	ErrModelNotReady Reason = "MODEL_NOT_READY"
 	// A shard node cannot run the model, or has too little memory for it.
 	ErrUnusableModel Reason = "UNUSABLE_MODEL"
-	// The collection has no subscription of this name, or not the one that the cursor is of.
+	// The collection has no subscription with this name, or the cursor belongs to a different subscription.
 	ErrSubscriptionNotFound Reason = "SUBSCRIPTION_NOT_FOUND"
-	// The collection has a subscription of this name.
+	// The collection already has a subscription with this name.
 	ErrSubscriptionExists Reason = "SUBSCRIPTION_EXISTS"
 	// The job does not exist, or ended long ago.
 	ErrJobNotFound Reason = "JOB_NOT_FOUND"
 	// The job is done or cancelled.
 	ErrJobEnded Reason = "JOB_ENDED"
-	// The field has no model that could encode a picture or words, or a node was started with the wrong model.
+	// The field has no model that can embed the image or text, or a node was started with the wrong model.
 	ErrVectorSpaceMismatch Reason = "VECTOR_SPACE_MISMATCH"
-	// A query asks for relevance, but it is not known what the scores of the collection's model mean.
+	// The query uses relevance, but the scores of the collection's model are not calibrated.
 	ErrNotCalibrated Reason = "NOT_CALIBRATED"
 	// The node has no encoder.
 	ErrNoEncoder Reason = "NO_ENCODER"
@@ -70,11 +70,11 @@ const (
 	ErrNotLeader Reason = "NOT_LEADER"
 	// The node has no replica of the group.
 	ErrUnknownGroup Reason = "UNKNOWN_GROUP"
-	// The group does not serve the slots of the request, or holds their writes while they move.
+	// The request's hash slots belong to another shard group, or writes to them are paused during resharding.
 	ErrSlotsMoved Reason = "SLOTS_MOVED"
 	// A group has no leader, or its leader has no majority.
 	ErrGroupUnavailable Reason = "GROUP_UNAVAILABLE"
-	// Some groups did not answer, and the caller does not accept a partial answer.
+	// Some groups did not respond, and the request does not allow partial results.
 	ErrPartialResult Reason = "PARTIAL_RESULT"
 	// A node could not be reached.
 	ErrNodeUnreachable Reason = "NODE_UNREACHABLE"
@@ -86,9 +86,9 @@ const (
 	ErrShuttingDown Reason = "SHUTTING_DOWN"
 	// The credentials are missing, unknown or expired.
 	ErrUnauthenticated Reason = "UNAUTHENTICATED"
-	// The caller may not do this, or not in this collection.
+	// The caller lacks permission for this operation or this collection.
 	ErrPermissionDenied Reason = "PERMISSION_DENIED"
-	// The server has too many requests, or this client has its share of them.
+	// The server has too many requests, or this client has used up its share.
 	ErrOverloaded Reason = "OVERLOADED"
 	// Too many images are waiting to enter the HNSW graph.
 	ErrIndexBehind Reason = "INDEX_BEHIND"
@@ -98,9 +98,9 @@ const (
 	ErrMemoryFull Reason = "MEMORY_FULL"
 	// The message is larger than allowed.
 	ErrMessageTooLarge Reason = "MESSAGE_TOO_LARGE"
-	// The snapshot of a group that a backup reads has expired. The backup of the group must start again.
+	// The backup's snapshot has expired. Restart the backup of this shard group.
 	ErrBackupExpired Reason = "BACKUP_EXPIRED"
-	// The write may or may not have taken effect; retry with the same request id.
+	// The write may or may not have taken effect; retry with the same request ID.
 	ErrOutcomeUnknown Reason = "OUTCOME_UNKNOWN"
 	// The deadline passed. A write may still take effect.
 	ErrDeadlineExceeded Reason = "DEADLINE_EXCEEDED"
@@ -108,15 +108,15 @@ const (
 	ErrWrongCluster Reason = "WRONG_CLUSTER"
 	// The shard node does not exist.
 	ErrNodeNotFound Reason = "NODE_NOT_FOUND"
-	// Too few other nodes for the replicas. Metadata: `needed`, `left`.
+	// Too few other nodes remain to hold the replicas. Metadata: `needed`, `left`.
 	ErrTooFewNodes Reason = "TOO_FEW_NODES"
 	// The node holds replicas or may receive some. It must be drained first.
 	ErrNodeInUse Reason = "NODE_IN_USE"
 	// The node was removed from the cluster. It can only return as a new node.
 	ErrNodeRemoved Reason = "NODE_REMOVED"
-	// Another node answers at the address.
+	// Another node is using the address.
 	ErrAddressInUse Reason = "ADDRESS_IN_USE"
-	// The members of a group are not those that a change was planned for, or do not permit the change.
+	// A step of a replica move or a slot move is outdated, or the group's current membership does not permit it.
 	ErrMembersChanged Reason = "MEMBERS_CHANGED"
 	// Stored data is damaged.
 	ErrDataLoss Reason = "DATA_LOSS"

@@ -40,8 +40,8 @@ type BackupServiceClient interface {
 	// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
 	// fields differ. After RestoreImages, call AddField for each field that was still backfilling.
 	RestoreCollection(ctx context.Context, in *RestoreCollectionRequest, opts ...grpc.CallOption) (*RestoreCollectionResponse, error)
-	// Stores images exactly as they were backed up, replacing images with the same IDs. Limits on IDs and attributes that
-	// were lowered by server flags do not apply, because the backup may predate the flags.
+	// Stores images exactly as they were backed up, replacing images with the same IDs. IDs and attributes are checked
+	// against the default limits, even if server flags set lower ones, because the backup may predate the flags.
 	RestoreImages(ctx context.Context, in *RestoreImagesRequest, opts ...grpc.CallOption) (*RestoreImagesResponse, error)
 }
 
@@ -108,8 +108,8 @@ type BackupServiceServer interface {
 	// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
 	// fields differ. After RestoreImages, call AddField for each field that was still backfilling.
 	RestoreCollection(context.Context, *RestoreCollectionRequest) (*RestoreCollectionResponse, error)
-	// Stores images exactly as they were backed up, replacing images with the same IDs. Limits on IDs and attributes that
-	// were lowered by server flags do not apply, because the backup may predate the flags.
+	// Stores images exactly as they were backed up, replacing images with the same IDs. IDs and attributes are checked
+	// against the default limits, even if server flags set lower ones, because the backup may predate the flags.
 	RestoreImages(context.Context, *RestoreImagesRequest) (*RestoreImagesResponse, error)
 	mustEmbedUnimplementedBackupServiceServer()
 }

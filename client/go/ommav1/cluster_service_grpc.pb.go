@@ -34,6 +34,9 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Reports the status of the cluster, and manages its nodes and shard groups.
+//
+// A shard group is a Raft group that stores one shard. Each image ID hashes to one of 4096 slots. The cluster map
+// assigns the slots to groups, and the groups' replicas to nodes.
 type ClusterServiceClient interface {
 	// Returns the status of the cluster. Queries every shard node, and lists those that do not respond as unreachable.
 	GetClusterStatus(ctx context.Context, in *GetClusterStatusRequest, opts ...grpc.CallOption) (*GetClusterStatusResponse, error)
@@ -148,6 +151,9 @@ func (c *clusterServiceClient) SetGroupCount(ctx context.Context, in *SetGroupCo
 // for forward compatibility.
 //
 // Reports the status of the cluster, and manages its nodes and shard groups.
+//
+// A shard group is a Raft group that stores one shard. Each image ID hashes to one of 4096 slots. The cluster map
+// assigns the slots to groups, and the groups' replicas to nodes.
 type ClusterServiceServer interface {
 	// Returns the status of the cluster. Queries every shard node, and lists those that do not respond as unreachable.
 	GetClusterStatus(context.Context, *GetClusterStatusRequest) (*GetClusterStatusResponse, error)

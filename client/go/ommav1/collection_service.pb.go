@@ -170,8 +170,8 @@ type Collection struct {
 	// The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
 	// image_count.
 	MemoryBytes *uint64 `protobuf:"varint,15,opt,name=memory_bytes,json=memoryBytes,proto3,oneof" json:"memory_bytes,omitempty"`
-	// The field that an embedding belongs to if a request names none. It is always the collection's first VECTOR field,
-	// even if the default field changes, so that the embeddings of two models never mix. Empty if that field was dropped.
+	// The field for client-supplied embeddings that come without a field name. It is always the collection's first VECTOR
+	// field, even if the default field changes, so that the embeddings of two models never mix. Empty if it was dropped.
 	EmbeddingField string `protobuf:"bytes,16,opt,name=embedding_field,json=embeddingField,proto3" json:"embedding_field,omitempty"`
 	// The tenant that is charged for the collection's resources. Empty if the collection was created without credentials,
 	// in which case only the cluster-wide limits apply.
@@ -382,8 +382,8 @@ type CreateCollectionRequest struct {
 	// See Collection.keep_gps.
 	KeepGps bool `protobuf:"varint,9,opt,name=keep_gps,json=keepGps,proto3" json:"keep_gps,omitempty"`
 	// See Collection.tenant. Follows the rules for collection names. Only an admin of all collections may set it. The
-	// default is the tenant in the credentials, otherwise the first collection that they name, and otherwise this
-	// collection's name.
+	// default is the tenant of the caller's credentials. If they have no tenant, it is the name of the first collection
+	// that they grant access to. If they list no collections either, it is the new collection's name.
 	Tenant string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// See Collection.text_attributes.
 	TextAttributes []string `protobuf:"bytes,11,rep,name=text_attributes,json=textAttributes,proto3" json:"text_attributes,omitempty"`
@@ -1235,12 +1235,13 @@ type LearnProjectionRequest struct {
 	Labels map[string]string `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The attribute that holds the labels, as strings, integers or booleans.
 	LabelAttribute string `protobuf:"bytes,3,opt,name=label_attribute,json=labelAttribute,proto3" json:"label_attribute,omitempty"`
-	// The field to learn from. Default: the collection's default field, or its input if that is a projection.
+	// The field to learn from. Default: the collection's default field. If the default field is itself a projection, its
+	// input field is used instead.
 	Input string `protobuf:"bytes,4,opt,name=input,proto3" json:"input,omitempty"`
 	// Name of the new field. Empty: "learned", with a number if that name is taken.
 	Name string `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
-	// Declares that the labels cover every class that the collection will ever contain. The projection may then perform
-	// worse on unseen classes.
+	// Declares that the labels cover every class that the collection will ever contain. A projection is then accepted
+	// even if it performs worse on unseen classes.
 	AllClasses bool `protobuf:"varint,6,opt,name=all_classes,json=allClasses,proto3" json:"all_classes,omitempty"`
 	// Evaluates the methods without adding a field.
 	DryRun bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`

@@ -55,22 +55,22 @@ type CollectionServiceClient interface {
 	// Adds a field: another model (`omma collection add-model`), regions, or a computed value.
 	//
 	// Unless clients supply the values, a job backfills them from the thumbnails or from the input field, without
-	// downtime. A new VECTOR field becomes the default once it is backfilled, unless a default was chosen in the
-	// meantime. Adding an existing field restarts its job, if that is not running. Fails with FIELD_EXISTS if a different
-	// field has the same name.
+	// downtime. A new VECTOR field becomes the default once it is backfilled, unless a user has chosen a default in the
+	// meantime. Adding a field that already exists restarts its backfill, unless the backfill is still running. Fails with
+	// FIELD_EXISTS if a different field has the same name.
 	AddField(ctx context.Context, in *AddFieldRequest, opts ...grpc.CallOption) (*AddFieldResponse, error)
 	// Drops a field. Its values are deleted within seconds. Its model is deleted too, if no other field uses it and the
-	// caller may delete models. Fails with FIELD_IN_USE if a projection or a subscription depends on the field, or if it
-	// is the default and no other model's field is ready to replace it.
+	// caller may delete models. Fails with FIELD_IN_USE if a projection or a subscription depends on the field. The
+	// default field can only be dropped if another model's field is ready to become the default.
 	DropField(ctx context.Context, in *DropFieldRequest, opts ...grpc.CallOption) (*DropFieldResponse, error)
 	// Fits a linear projection that brings images with the same label closer together, and evaluates it on held-out
-	// images and classes. If it improves on the input, it is added as by AddField. This takes several seconds.
+	// images and classes. If it improves retrieval, it is added as a new field: see AddField. This takes several seconds.
 	LearnProjection(ctx context.Context, in *LearnProjectionRequest, opts ...grpc.CallOption) (*LearnProjectionResponse, error)
-	// Returns the weights of a field whose source is "projection", "tags" or "map".
+	// Returns the matrix that a "projection", "tags" or "map" field applies to embeddings.
 	GetFieldWeights(ctx context.Context, in *GetFieldWeightsRequest, opts ...grpc.CallOption) (*GetFieldWeightsResponse, error)
 	// Creates an alias, or atomically switches it to another collection. Every RPC accepts an alias in place of a
-	// collection name, except those that create, update or delete collections. An alias has the permissions of its
-	// collection. This coordinator sees the change immediately, and others within about a second.
+	// collection name, except those that create, update or delete collections. Access is checked against the collection.
+	// The coordinator that handles this request sees the change immediately, and the others within about a second.
 	SetAlias(ctx context.Context, in *SetAliasRequest, opts ...grpc.CallOption) (*SetAliasResponse, error)
 	// Returns one alias. Fails with ALIAS_NOT_FOUND if it does not exist.
 	GetAlias(ctx context.Context, in *GetAliasRequest, opts ...grpc.CallOption) (*GetAliasResponse, error)
@@ -239,22 +239,22 @@ type CollectionServiceServer interface {
 	// Adds a field: another model (`omma collection add-model`), regions, or a computed value.
 	//
 	// Unless clients supply the values, a job backfills them from the thumbnails or from the input field, without
-	// downtime. A new VECTOR field becomes the default once it is backfilled, unless a default was chosen in the
-	// meantime. Adding an existing field restarts its job, if that is not running. Fails with FIELD_EXISTS if a different
-	// field has the same name.
+	// downtime. A new VECTOR field becomes the default once it is backfilled, unless a user has chosen a default in the
+	// meantime. Adding a field that already exists restarts its backfill, unless the backfill is still running. Fails with
+	// FIELD_EXISTS if a different field has the same name.
 	AddField(context.Context, *AddFieldRequest) (*AddFieldResponse, error)
 	// Drops a field. Its values are deleted within seconds. Its model is deleted too, if no other field uses it and the
-	// caller may delete models. Fails with FIELD_IN_USE if a projection or a subscription depends on the field, or if it
-	// is the default and no other model's field is ready to replace it.
+	// caller may delete models. Fails with FIELD_IN_USE if a projection or a subscription depends on the field. The
+	// default field can only be dropped if another model's field is ready to become the default.
 	DropField(context.Context, *DropFieldRequest) (*DropFieldResponse, error)
 	// Fits a linear projection that brings images with the same label closer together, and evaluates it on held-out
-	// images and classes. If it improves on the input, it is added as by AddField. This takes several seconds.
+	// images and classes. If it improves retrieval, it is added as a new field: see AddField. This takes several seconds.
 	LearnProjection(context.Context, *LearnProjectionRequest) (*LearnProjectionResponse, error)
-	// Returns the weights of a field whose source is "projection", "tags" or "map".
+	// Returns the matrix that a "projection", "tags" or "map" field applies to embeddings.
 	GetFieldWeights(context.Context, *GetFieldWeightsRequest) (*GetFieldWeightsResponse, error)
 	// Creates an alias, or atomically switches it to another collection. Every RPC accepts an alias in place of a
-	// collection name, except those that create, update or delete collections. An alias has the permissions of its
-	// collection. This coordinator sees the change immediately, and others within about a second.
+	// collection name, except those that create, update or delete collections. Access is checked against the collection.
+	// The coordinator that handles this request sees the change immediately, and the others within about a second.
 	SetAlias(context.Context, *SetAliasRequest) (*SetAliasResponse, error)
 	// Returns one alias. Fails with ALIAS_NOT_FOUND if it does not exist.
 	GetAlias(context.Context, *GetAliasRequest) (*GetAliasResponse, error)

@@ -86,7 +86,8 @@ const (
 	ReviewReason_REVIEW_REASON_EDITED ReviewReason = 1
 	// The image has something that the preferred copy lacks: see DuplicateImage.extras.
 	ReviewReason_REVIEW_REASON_EXTRA_DATA ReviewReason = 2
-	// Either file may be the original: they are different encodings of one size, or neither is clearly downscaled from the other.
+	// Either file may be the original. They have the same dimensions but different encodings, or their dimensions differ
+	// but the smaller one is not clearly downscaled from the larger one.
 	ReviewReason_REVIEW_REASON_AMBIGUOUS ReviewReason = 3
 	// The image is a document page or a medical image, in which differences can be too small for thumbnails to show.
 	ReviewReason_REVIEW_REASON_FINE_DETAIL ReviewReason = 4
@@ -155,16 +156,16 @@ const (
 	KeepReason_KEEP_REASON_NOT_CROPPED KeepReason = 2
 	// See Relation.is_edited.
 	KeepReason_KEEP_REASON_NOT_EDITED KeepReason = 3
-	// The other one is a downscaled copy.
+	// The other image is a downscaled copy.
 	KeepReason_KEEP_REASON_MORE_PIXELS KeepReason = 4
-	// They are equally good, and its ID is shorter or comes first.
+	// Both are equally good, and the preferred image's ID is shorter or sorts first.
 	KeepReason_KEEP_REASON_FIRST_ID KeepReason = 5
-	// The other one has more pixels, but seems to be upscaled.
+	// The other image has more pixels, but seems to be upscaled.
 	KeepReason_KEEP_REASON_NOT_UPSCALED KeepReason = 6
 	KeepReason_KEEP_REASON_NOT_DAMAGED  KeepReason = 7
-	// The other one's file is missing.
+	// The other image's file is missing.
 	KeepReason_KEEP_REASON_NOT_MISSING KeepReason = 8
-	// It has metadata, or words in its file name, that the other one lacks.
+	// The preferred image has metadata, or words in its file name, that the other image lacks.
 	KeepReason_KEEP_REASON_MORE_METADATA KeepReason = 9
 )
 
@@ -337,21 +338,21 @@ type DuplicateImage struct {
 	Relation *Relation `protobuf:"bytes,2,opt,name=relation,proto3" json:"relation,omitempty"`
 	// False if the image is redundant, or if a user has hidden it.
 	Keep bool `protobuf:"varint,3,opt,name=keep,proto3" json:"keep,omitempty"`
-	// Why the image preferred_id is the better copy, if there is evidence for that.
+	// Why the preferred copy (see preferred_id) is better than this image, if known.
 	Reason   KeepReason `protobuf:"varint,4,opt,name=reason,proto3,enum=omma.v1.KeepReason" json:"reason,omitempty"`
 	Decision Decision   `protobuf:"varint,5,opt,name=decision,proto3,enum=omma.v1.Decision" json:"decision,omitempty"`
 	// A subset of Image.file_attributes: width, height, bytes, format, page, pages, taken, camera, folder and missing.
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,6,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The ID of a byte-identical member other than the representative. If it is set, relation.kind is IDENTICAL, and only
-	// relation.transform refers to the representative.
+	// The ID of a byte-identical member other than the representative. If it is set, the field `relation` describes the
+	// relation to that member. The exception is relation.transform, which is still relative to the representative.
 	IdenticalTo string  `protobuf:"bytes,7,opt,name=identical_to,json=identicalTo,proto3" json:"identical_to,omitempty"`
 	Verdict     Verdict `protobuf:"varint,8,opt,name=verdict,proto3,enum=omma.v1.Verdict" json:"verdict,omitempty"`
 	// The copy that Omma recommends keeping instead of this image. Empty if the verdict is KEEP.
 	PreferredId string `protobuf:"bytes,9,opt,name=preferred_id,json=preferredId,proto3" json:"preferred_id,omitempty"`
 	// Why the image needs review. Only set if the verdict is REVIEW.
 	ReviewReason ReviewReason `protobuf:"varint,10,opt,name=review_reason,json=reviewReason,proto3,enum=omma.v1.ReviewReason" json:"review_reason,omitempty"`
-	// For REVIEW_REASON_EXTRA_DATA: what the preferred copy lacks, such as pixels, pages, taken, keywords, name,
-	// lifetime, or the name of an attribute.
+	// For REVIEW_REASON_EXTRA_DATA: what this image has and the preferred copy lacks. Each entry is the name of an
+	// attribute, or a keyword such as "pixels", "pages", "name" (words in the file name) or "lifetime" (a later expiry).
 	Extras []string `protobuf:"bytes,11,rep,name=extras,proto3" json:"extras,omitempty"`
 	// For a hidden image: the copy that searches return in its place.
 	KeptCopyId    string `protobuf:"bytes,12,opt,name=kept_copy_id,json=keptCopyId,proto3" json:"kept_copy_id,omitempty"`
@@ -785,8 +786,8 @@ type DecideDuplicatesRequest struct {
 	// must retain a visible image as the kept copy. A search only hides an image if it can find the kept copy, so a
 	// filter that excludes the kept copy reveals the hidden image.
 	Hide []string `protobuf:"bytes,3,rep,name=hide,proto3" json:"hide,omitempty"`
-	// Sets of images that must never be grouped together again. They are unhidden, and all except a representative leave
-	// their groups immediately.
+	// Sets of images that must never be grouped together again. Each image is unhidden, and immediately leaves its group,
+	// unless it is the group's representative.
 	NotDuplicates []*ImageIds `protobuf:"bytes,4,rep,name=not_duplicates,json=notDuplicates,proto3" json:"not_duplicates,omitempty"`
 	// Clears all decisions about these images. Images that had left a group rejoin it during the next job.
 	Reset_ []string `protobuf:"bytes,5,rep,name=reset,proto3" json:"reset,omitempty"`
@@ -1032,9 +1033,10 @@ type SearchDuplicatesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Up to 16 duplicates, the closest first. Hidden images are included.
 	Duplicates []*Duplicate `protobuf:"bytes,1,rep,name=duplicates,proto3" json:"duplicates,omitempty"`
-	// True if duplicates may be missing, because the image could not be compared with all similar images. This happens if it or
-	// one of them has no thumbnail, if it has no embedding in the vector space of the collection, or if the collection's
-	// embeddings are still being backfilled.
+	// True if duplicates may be missing from the result, for one of these reasons:
+	// - The query image or a candidate has no thumbnail.
+	// - The query image has no embedding in the collection's vector space.
+	// - The collection's embeddings are still being backfilled.
 	Incomplete    bool `protobuf:"varint,2,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1164,8 +1166,8 @@ type CompareCollectionsResponse struct {
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The number of images that were checked for this page.
 	CheckedCount uint32 `protobuf:"varint,3,opt,name=checked_count,json=checkedCount,proto3" json:"checked_count,omitempty"`
-	// How many of them could not be compared fully, so that their duplicates may be missing. The cause can be in either
-	// collection: see SearchDuplicatesResponse.incomplete.
+	// The number of checked images for which some comparisons were skipped, so that duplicates may be missing. The cause
+	// can be in either collection: see SearchDuplicatesResponse.incomplete.
 	SkippedCount  uint32 `protobuf:"varint,4,opt,name=skipped_count,json=skippedCount,proto3" json:"skipped_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -34,8 +34,8 @@ const (
 // thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
 type DuplicateServiceClient interface {
 	// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
-	// this request, so the job is queued if another one is running. Requests share a job that is still queued. The job
-	// only examines images that are new or changed since the previous job.
+	// this request. If such a job is already running, the new job is queued. If one is already queued, that job is
+	// returned instead. A job only examines images that are new or changed since the previous job.
 	FindDuplicates(ctx context.Context, in *FindDuplicatesRequest, opts ...grpc.CallOption) (*FindDuplicatesResponse, error)
 	// Lists the groups that the latest job found, ordered by ID.
 	ListDuplicates(ctx context.Context, in *ListDuplicatesRequest, opts ...grpc.CallOption) (*ListDuplicatesResponse, error)
@@ -115,8 +115,8 @@ func (c *duplicateServiceClient) CompareCollections(ctx context.Context, in *Com
 // thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
 type DuplicateServiceServer interface {
 	// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
-	// this request, so the job is queued if another one is running. Requests share a job that is still queued. The job
-	// only examines images that are new or changed since the previous job.
+	// this request. If such a job is already running, the new job is queued. If one is already queued, that job is
+	// returned instead. A job only examines images that are new or changed since the previous job.
 	FindDuplicates(context.Context, *FindDuplicatesRequest) (*FindDuplicatesResponse, error)
 	// Lists the groups that the latest job found, ordered by ID.
 	ListDuplicates(context.Context, *ListDuplicatesRequest) (*ListDuplicatesResponse, error)

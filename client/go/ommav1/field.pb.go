@@ -153,8 +153,8 @@ func (FieldState) EnumDescriptor() ([]byte, []int) {
 // colors and duplicate information. They are not listed, and cannot be added or dropped.
 type Field struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Follows the rules for collection names. The default is the model's name (followed by "-regions" for regions),
-	// "default" for supplied embeddings, and otherwise the source. Required for a projection.
+	// Follows the rules for collection names. A projection must be named explicitly. Other fields have a default: the
+	// model's name, "MODEL-regions" for regions, "default" for client-supplied embeddings, or else the name of the source.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Output only. Never reused within the collection.
 	Id uint32 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
@@ -179,15 +179,16 @@ type Field struct {
 	//
 	// "outlier" and "mislabeled" are always computed in the background, and are not updated when the neighbors change.
 	Source string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
-	// The field that this one is derived from: a ready VECTOR field that is not a projection. For regions, the default is
-	// the field of the given model, or else the collection's default field. For "tags", "map", "outlier" and
-	// "mislabeled", it is the default field, or its input if that is a projection.
+	// The field that this one is derived from: a ready VECTOR field that is not a projection. The default is the
+	// collection's default field, with two exceptions:
+	// - For "regions" with a model, it is the field of that model.
+	// - For "tags", "map", "outlier" and "mislabeled", a default field that is a projection is replaced by its input.
 	Input string `protobuf:"bytes,5,opt,name=input,proto3" json:"input,omitempty"`
 	// One of the cluster's models: see ModelService.
 	Model string `protobuf:"bytes,6,opt,name=model,proto3" json:"model,omitempty"`
-	// The vector space of the embeddings. For a model, the default is the model's space with the suffix "-whole", in
-	// which images are embedded without cropping. Set the model's own space to use its publisher's preprocessing, which
-	// may crop images.
+	// The vector space of the embeddings. Each model has two. The default one has an ID that ends in "-whole", and embeds
+	// images without cropping them. The other one, Model.vector_space, uses the model's original preprocessing, which may
+	// center-crop images.
 	VectorSpace *VectorSpace `protobuf:"bytes,7,opt,name=vector_space,json=vectorSpace,proto3" json:"vector_space,omitempty"`
 	// Computes the values in a job, so that writes do not wait for them. The source must not require the original file.
 	Background bool `protobuf:"varint,9,opt,name=background,proto3" json:"background,omitempty"`
@@ -198,7 +199,7 @@ type Field struct {
 	// Output only. For the kind ATTRIBUTES: the attribute names under which the values can be filtered, counted and
 	// sorted.
 	Attributes []string `protobuf:"bytes,15,rep,name=attributes,proto3" json:"attributes,omitempty"`
-	// The settings of the source "projection". Each of the settings messages is only allowed with its own source.
+	// The settings of the source "projection". This and the following settings are only allowed with the matching source.
 	Projection *ProjectionSettings `protobuf:"bytes,16,opt,name=projection,proto3" json:"projection,omitempty"`
 	// The settings of the source "ocr".
 	Ocr *OcrSettings `protobuf:"bytes,17,opt,name=ocr,proto3" json:"ocr,omitempty"`
@@ -416,7 +417,8 @@ type ProjectionSettings struct {
 	// A matrix of shape [1 + output dimensions, input dimensions], whose first row is the center. The input has at most
 	// 2048 dimensions, and the output has no more than the input.
 	Weights *Weights `protobuf:"bytes,1,opt,name=weights,proto3" json:"weights,omitempty"`
-	// The typical score of unrelated images. If it equals match_threshold, hits have no relevance.
+	// The typical score of unrelated images. If it equals match_threshold, the field is uncalibrated, and Hit.relevance
+	// is absent.
 	UnrelatedScore float32 `protobuf:"fixed32,2,opt,name=unrelated_score,json=unrelatedScore,proto3" json:"unrelated_score,omitempty"`
 	// The lowest score of a matching image.
 	MatchThreshold float32 `protobuf:"fixed32,3,opt,name=match_threshold,json=matchThreshold,proto3" json:"match_threshold,omitempty"`
@@ -694,7 +696,7 @@ func (x *MislabeledSettings) GetLabelAttribute() string {
 // The numeric parameters of a field. They are stored outside the schema, which identifies them by digest.
 type Weights struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Packed little-endian 32-bit floats, in row-major order. Among responses, only GetFieldWeights returns them.
+	// Packed little-endian 32-bit floats, in row-major order. Empty in all responses except that of GetFieldWeights.
 	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	// Output only. The BLAKE3-256 digest of the data.
 	Digest []byte `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`

@@ -22,8 +22,8 @@ const (
 )
 
 // Selects images by their attributes and IDs. A filter is limited to 8 levels of nesting, 64 conditions, 10,000 list
-// values and 512 KiB. A parameter counts each time it is used. A job's filter is limited to 64 KiB, and must not
-// contain an empty list or an empty expression.
+// values and 512 KiB. A parameter's value counts toward these limits each time it is used. The filter of a bulk update
+// or bulk delete is limited to 64 KiB, and must not contain an empty list or an empty expression.
 //
 // Strings, booleans and timestamps are only comparable with values of the same type. Integers and floats are compared
 // by their exact mathematical value: 3 equals 3.0, and 9007199254740993 does not equal 9007199254740992.0. A list of
@@ -250,10 +250,10 @@ type Filter_Not struct {
 }
 
 type Filter_Text struct {
-	// A filter expression, such as "color = 'red' and price < $limit". It supports =, !=, <, <=, >, >=, between, in
-	// (…), in $list, exists(…), has words, begins with, within … km of (…), and, or, not and parentheses. The name id
-	// refers to the image's ID. A nested expression is parsed on its own, so it cannot affect the rest of the filter.
-	// An empty expression matches all images, and is only allowed at the top level or in all_of.
+	// A filter expression, such as "color = 'red' and price < $limit". It supports =, !=, <, <=, >, >=, `between`,
+	// `in (…)`, `in $list`, `exists(…)`, `has words`, `begins with`, `within … km of (…)`, `and`, `or`, `not` and
+	// parentheses. The name `id` refers to the image's ID. A nested expression is parsed on its own, so it cannot affect
+	// the rest of the filter. An empty expression matches all images, and is only allowed at the top level or in all_of.
 	Text string `protobuf:"bytes,8,opt,name=text,proto3,oneof"`
 }
 

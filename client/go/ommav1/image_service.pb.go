@@ -144,23 +144,24 @@ type NewImage struct {
 	// must not begin with "omma.", or be the name of a NUMBER or KEYWORDS field.
 	Attributes map[string]*AttributeValue `protobuf:"bytes,4,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Recomputes the embeddings and the thumbnail even if the same file is already stored under this ID, for example
-	// after an upgrade. Supplied embeddings, boxes and file attributes are kept. Ignored without content.
+	// after an upgrade. Client-supplied embeddings, boxes and file attributes are kept. Ignored unless content is set.
 	Reencode bool `protobuf:"varint,5,opt,name=reencode,proto3" json:"reencode,omitempty"`
 	// Optimistic concurrency control: only stores the image if its current Image.etag has this value. Otherwise it fails
 	// with IMAGE_CHANGED. Optional.
 	IfMatch string `protobuf:"bytes,6,opt,name=if_match,json=ifMatch,proto3" json:"if_match,omitempty"`
 	// Only stores the image if its ID does not exist or has expired. Otherwise it fails with IMAGE_CHANGED.
 	IfAbsent bool `protobuf:"varint,7,opt,name=if_absent,json=ifAbsent,proto3" json:"if_absent,omitempty"`
-	// Precomputed embeddings, by field name. Together with content, they are only allowed for supplied fields. Stored
-	// embeddings that are omitted here are kept if the content is unchanged, or if the image had no content before.
+	// Precomputed embeddings, by field name. If content is also set, they are only allowed for fields whose source is
+	// "supplied". A stored embedding that is omitted here is kept if the upsert has the same file as before, or adds the
+	// image's first file.
 	Embeddings map[string]*Embedding `protobuf:"bytes,8,rep,name=embeddings,proto3" json:"embeddings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Updates only these supplied fields of a stored image. A listed field that has no value in this message is removed.
-	// The message must have neither content nor attributes (use UpdateAttributes). Fails with IMAGE_NOT_FOUND if the
-	// image does not exist.
+	// Turns the upsert into a partial update of these fields, which must hold client-supplied embeddings. A listed field
+	// that has no value in this message is cleared. The message must have neither content nor attributes (use
+	// UpdateAttributes). Fails with IMAGE_NOT_FOUND if the image does not exist.
 	UpdateMask []string `protobuf:"bytes,9,rep,name=update_mask,json=updateMask,proto3" json:"update_mask,omitempty"`
 	// File metadata that only the client knows, such as the folder or the contents of a sidecar file. See
-	// Image.file_attributes for the names. These values override what the server extracts. They require content, and are
-	// kept until it changes.
+	// Image.file_attributes for the names. These values override what the server extracts. They are only allowed together
+	// with content, and are kept until the image is upserted with a different file.
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,10,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Reports stored duplicates in WriteResult.duplicates. The image is stored either way. Requires read permission.
 	FindDuplicates bool `protobuf:"varint,11,opt,name=find_duplicates,json=findDuplicates,proto3" json:"find_duplicates,omitempty"`
@@ -168,11 +169,11 @@ type NewImage struct {
 	// kept until the content changes. The collection must have a regions field: see Field.source.
 	Boxes []*BoundingBox `protobuf:"bytes,12,rep,name=boxes,proto3" json:"boxes,omitempty"`
 	// For renaming an image within a collection: the Image.rename_token of its old ID. If the content is the same, the
-	// new image inherits the supplied embeddings, boxes, duplicate information and file attributes, except those that
-	// describe the old file, such as folder and bytes.
+	// new image inherits the duplicate information, and the embeddings, boxes and file attributes that clients supplied.
+	// File attributes that describe the old file itself, such as `folder` and `bytes`, are not inherited.
 	RenameToken []byte `protobuf:"bytes,13,opt,name=rename_token,json=renameToken,proto3" json:"rename_token,omitempty"`
-	// Allows embeddings to replace an image that was stored from a file. It loses its thumbnail, its digest and
-	// everything else that was computed from the file. Without this flag, such an upsert fails with IMAGE_HAS_CONTENT.
+	// Allows an embeddings-only upsert to overwrite an image that was uploaded as a file. The image loses its thumbnail,
+	// its digest and everything else that was computed from the file. Otherwise the upsert fails with IMAGE_HAS_CONTENT.
 	DropContent   bool `protobuf:"varint,14,opt,name=drop_content,json=dropContent,proto3" json:"drop_content,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -344,10 +345,10 @@ type WriteResult struct {
 	Effect WriteEffect            `protobuf:"varint,2,opt,name=effect,proto3,enum=omma.v1.WriteEffect" json:"effect,omitempty"`
 	// Absent or code 0 if the image is stored.
 	Error *Status `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
-	// With find_duplicates: see SearchDuplicatesResponse.duplicates. Images that are stored at the same time do not find each other.
+	// With find_duplicates: see SearchDuplicatesResponse.duplicates. Duplicates among concurrent upserts are not detected.
 	Duplicates []*Duplicate `protobuf:"bytes,4,rep,name=duplicates,proto3" json:"duplicates,omitempty"`
-	// The fields whose values this write removed, and which will not be recomputed. Examples are the supplied embeddings
-	// of the previous content, and omma.thumbnail.
+	// The fields whose values this write removed, and which will not be recomputed. For example, upserting a different
+	// file removes client-supplied embeddings, and drop_content removes omma.thumbnail.
 	DroppedFields []string `protobuf:"bytes,5,rep,name=dropped_fields,json=droppedFields,proto3" json:"dropped_fields,omitempty"`
 	// With find_duplicates: see SearchDuplicatesResponse.incomplete.
 	DuplicatesIncomplete bool `protobuf:"varint,6,opt,name=duplicates_incomplete,json=duplicatesIncomplete,proto3" json:"duplicates_incomplete,omitempty"`
@@ -1980,7 +1981,7 @@ func (x *CountImagesResponse) GetMissingCounts() map[string]uint64 {
 type AttributeCounts struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Attribute string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
-	// The maximum number of frequent first.
+	// Ordered by descending count.
 	Values []*ValueCount `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
 	// Some values were omitted because of max_values or the size of the response. If a shard group has more than 1000
 	// distinct values, or more than 512 KiB of them, the counts may be too low.

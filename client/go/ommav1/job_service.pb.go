@@ -90,14 +90,14 @@ const (
 	JobState_JOB_STATE_UNSPECIFIED JobState = 0
 	JobState_JOB_STATE_RUNNING     JobState = 1
 	JobState_JOB_STATE_PAUSED      JobState = 2
-	// The job is idle, and continues automatically. It waits either for the files of skipped images, or for new writes to
-	// a collection with a background field.
+	// The job is idle, and continues automatically. Either it waits for clients to upload the files of skipped images
+	// again, or it computes a background field (see Field.background) and waits for new images.
 	JobState_JOB_STATE_WAITING JobState = 3
 	JobState_JOB_STATE_DONE    JobState = 4
 	// The job was stopped by CancelJob, or because its collection or field was deleted.
 	JobState_JOB_STATE_CANCELLED JobState = 5
-	// The job made no progress for too long, and last_error gives the reason. ResumeJob continues it. Repeating the
-	// original request replaces it, unless other updates or deletions are queued behind it.
+	// The job made no progress for too long, and last_error gives the reason. ResumeJob continues it. Alternatively,
+	// repeating the original request replaces it with a new job, unless other updates or deletions are queued behind it.
 	JobState_JOB_STATE_FAILED JobState = 6
 	// The job starts automatically when the earlier jobs in its queue are done or canceled. Each collection has one queue for
 	// updates and deletions by filter, and one for finding duplicates.
@@ -230,8 +230,8 @@ type Job struct {
 	DoneCount uint64 `protobuf:"varint,6,opt,name=done_count,json=doneCount,proto3" json:"done_count,omitempty"`
 	// The approximate number of images that remain to be processed.
 	RemainingCount uint64 `protobuf:"varint,7,opt,name=remaining_count,json=remainingCount,proto3" json:"remaining_count,omitempty"`
-	// The number of images that could not be fully processed: see ListSkippedImages. For duplicate detection, it includes
-	// the images that earlier jobs skipped. The images that an update skips cannot be listed.
+	// The number of images that could not be fully processed. For duplicate detection, it includes the images that earlier
+	// jobs skipped. ListSkippedImages lists them, except for jobs of the kind UPDATE_MATCHING.
 	SkippedCount uint64 `protobuf:"varint,8,opt,name=skipped_count,json=skippedCount,proto3" json:"skipped_count,omitempty"`
 	// The recent throughput, or 0 if the job is not running.
 	ImagesPerSecond float64 `protobuf:"fixed64,9,opt,name=images_per_second,json=imagesPerSecond,proto3" json:"images_per_second,omitempty"`
@@ -243,7 +243,7 @@ type Job struct {
 	// For a failed job, the cause. For a running job, the latest error that it is retrying, other than overload. For a
 	// queued job, a note if the job ahead of it is paused or has failed.
 	LastError string `protobuf:"bytes,13,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
-	// Covers all of the job's writes so far.
+	// A read with this token sees all of the job's writes so far.
 	SessionToken *SessionToken `protobuf:"bytes,14,opt,name=session_token,json=sessionToken,proto3" json:"session_token,omitempty"`
 	// While the job is queued: the job at the head of its queue. Otherwise 0.
 	BlockingJobId uint64 `protobuf:"varint,15,opt,name=blocking_job_id,json=blockingJobId,proto3" json:"blocking_job_id,omitempty"`

@@ -28,7 +28,7 @@ type Model struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// For an OCR model, only the ID is set, and it begins with "omma-text-".
 	VectorSpace *VectorSpace `protobuf:"bytes,2,opt,name=vector_space,json=vectorSpace,proto3" json:"vector_space,omitempty"`
-	// Ordered by path. Empty for a built-in model, and for the one that the shard nodes were started with.
+	// Ordered by path. Empty for built-in models, and for the cluster's default model.
 	Files         []*ModelFile `protobuf:"bytes,3,rep,name=files,proto3" json:"files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

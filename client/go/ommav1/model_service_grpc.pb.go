@@ -41,7 +41,8 @@ type ModelServiceClient interface {
 	// registered in the cluster. Fails with UNUSABLE_MODEL if a node cannot run it or has too little memory, and with
 	// MODEL_EXISTS if a different model has the same name.
 	LoadModel(ctx context.Context, in *LoadModelRequest, opts ...grpc.CallOption) (*LoadModelResponse, error)
-	// Deletes a model that no field uses. A model is also deleted when an admin of all collections drops its last field.
+	// Deletes a model that no field uses. DropField also deletes a model that it leaves unused, if the caller is an admin
+	// of all collections.
 	DeleteModel(ctx context.Context, in *DeleteModelRequest, opts ...grpc.CallOption) (*DeleteModelResponse, error)
 }
 
@@ -109,7 +110,8 @@ type ModelServiceServer interface {
 	// registered in the cluster. Fails with UNUSABLE_MODEL if a node cannot run it or has too little memory, and with
 	// MODEL_EXISTS if a different model has the same name.
 	LoadModel(context.Context, *LoadModelRequest) (*LoadModelResponse, error)
-	// Deletes a model that no field uses. A model is also deleted when an admin of all collections drops its last field.
+	// Deletes a model that no field uses. DropField also deletes a model that it leaves unused, if the caller is an admin
+	// of all collections.
 	DeleteModel(context.Context, *DeleteModelRequest) (*DeleteModelResponse, error)
 	mustEmbedUnimplementedModelServiceServer()
 }

@@ -223,12 +223,12 @@ func (x *Duplicate) GetScore() float32 {
 type Relation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  DuplicateKind          `protobuf:"varint,1,opt,name=kind,proto3,enum=omma.v1.DuplicateKind" json:"kind,omitempty"`
-	// For PART_OF: this image contains the other one. Otherwise the other one contains this image.
+	// For PART_OF: true if this image contains the other one, and false if it is contained in the other one.
 	IsWhole bool `protobuf:"varint,2,opt,name=is_whole,json=isWhole,proto3" json:"is_whole,omitempty"`
 	// For PART_OF: the position of the smaller image within the larger one.
 	Box *BoundingBox `protobuf:"bytes,3,opt,name=box,proto3" json:"box,omitempty"`
-	// An affine transform [a, b, c, d, e, f], as in CSS's matrix(): the point (x, y) in this image corresponds to (ax +
-	// cy + e, bx + dy + f) in the other.
+	// An affine transform [a, b, c, d, e, f], as in CSS's matrix(). The point (x, y) in this image corresponds to
+	// (ax + cy + e, bx + dy + f) in the other image.
 	Transform   []float32    `protobuf:"fixed32,4,rep,packed,name=transform,proto3" json:"transform,omitempty"`
 	Differences []Difference `protobuf:"varint,5,rep,packed,name=differences,proto3,enum=omma.v1.Difference" json:"differences,omitempty"`
 	// This image appears to be derived from the other one: it has a caption or a border, or has lost colors, highlights

@@ -91,8 +91,8 @@ type Query struct {
 	//	*Query_Text
 	Target isQuery_Target `protobuf_oneof:"target"`
 	// Searches for the weighted sum of the embeddings of up to 16 targets ("more like these, less like those"). Stored
-	// images among them are excluded from the hits. If the model is calibrated, text is scaled to have the same influence
-	// as an image of equal weight.
+	// images among them are excluded from the hits. If the model is calibrated (see Hit.relevance), a text target is
+	// scaled to have the same influence as an image of equal weight.
 	Targets []*WeightedTarget `protobuf:"bytes,8,rep,name=targets,proto3" json:"targets,omitempty"`
 	// The number of hits per page: 1 to 1000; 0 means 10.
 	K uint32 `protobuf:"varint,4,opt,name=k,proto3" json:"k,omitempty"`
@@ -109,13 +109,13 @@ type Query struct {
 	// with FAILED_PRECONDITION if the model is not calibrated.
 	MinRelevance *float32 `protobuf:"fixed32,11,opt,name=min_relevance,json=minRelevance,proto3,oneof" json:"min_relevance,omitempty"`
 	// Up to 8 vector fields to search. Hits are ranked by the weighted mean of their scores. If the models are
-	// calibrated, equal weights have equal influence. Default: the collection's default field. For a text query that its
-	// model does not support, the default is the newest ready field whose model does.
+	// calibrated, equal weights have equal influence. Default: the collection's default field. If the query is text and
+	// that field's model cannot embed text, the newest ready field with a text-capable model is used instead.
 	Fields []*WeightedField `protobuf:"bytes,12,rep,name=fields,proto3" json:"fields,omitempty"`
 	// Returns only the best hit of each duplicate group: see FindDuplicates. Cannot be combined with group_by.
 	CollapseDuplicates bool `protobuf:"varint,13,opt,name=collapse_duplicates,json=collapseDuplicates,proto3" json:"collapse_duplicates,omitempty"`
-	// Also returns hidden duplicates: see DecideDuplicatesRequest.hide. Otherwise a hidden image is left out if this query can find
-	// its kept copy: that copy satisfies the filter, and matches the same words of the query.
+	// Also returns hidden duplicates: see DecideDuplicatesRequest.hide. By default, a hidden image is omitted as long as
+	// the copy that was kept in its place satisfies the filter and matches the same keywords.
 	IncludeHidden bool `protobuf:"varint,14,opt,name=include_hidden,json=includeHidden,proto3" json:"include_hidden,omitempty"`
 	// Crops the query image to this box. A stored image must have a thumbnail. The best hits are reranked: see
 	// Hit.verified.
@@ -131,9 +131,9 @@ type Query struct {
 	// For measuring recall: searches as if the stored image that is the first target were not indexed (leave-one-out).
 	// Otherwise its graph links lead directly to its neighbors, which overestimates the recall of new queries.
 	TreatAsUnseen bool `protobuf:"varint,19,opt,name=treat_as_unseen,json=treatAsUnseen,proto3" json:"treat_as_unseen,omitempty"`
-	// Turns a date in the query text, such as "in March 2022" or "2019", into a filter on the attribute taken. The result
-	// depends only on the text. A date in quotation marks stays text. SearchResponse.parsed_query reports what was
-	// parsed.
+	// Turns a date in the query text, such as "in March 2022" or "2019", into a filter on the capture time (`taken`).
+	// Parsing does not depend on the stored images. A date in quotation marks is not parsed. SearchResponse.parsed_query
+	// reports the result.
 	ParseDates    bool `protobuf:"varint,20,opt,name=parse_dates,json=parseDates,proto3" json:"parse_dates,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -334,7 +334,7 @@ type Query_Image struct {
 }
 
 type Query_Embedding struct {
-	// An embedding for the single field in fields, or for Collection.embedding_field if the query names none.
+	// A query vector. `fields` may name at most one field to search, and defaults to Collection.embedding_field.
 	Embedding *Embedding `protobuf:"bytes,2,opt,name=embedding,proto3,oneof"`
 }
 
@@ -731,15 +731,15 @@ type SearchResponse struct {
 	Fields []string `protobuf:"bytes,6,rep,name=fields,proto3" json:"fields,omitempty"`
 	// For each field that the search compares, filters by or groups by, the number of images in the collection that have no value
 	// for it, for example because a job has not computed it yet. Fields that all images have are omitted. The hits may be
-	// incomplete if this is not empty. The counts may be too high while slots move.
+	// incomplete if this is not empty. The counts may be too high during resharding.
 	MissingCounts map[string]uint64 `protobuf:"bytes,7,rep,name=missing_counts,json=missingCounts,proto3" json:"missing_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Empty if there are no more hits. A full page always has a token, so the last page may be empty. The token does not
 	// expire, and every coordinator accepts it. It grows by 8 characters for each hit, and for each group_by value.
 	NextPageToken string `protobuf:"bytes,8,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest.
 	Truncated bool `protobuf:"varint,9,opt,name=truncated,proto3" json:"truncated,omitempty"`
-	// The attributes that the filter compares with a string although they hold that value as a number, or vice versa, as
-	// in "price = '8'". Only set if no image matches the filter.
+	// The attributes that the filter compares with a value of the wrong type: a string instead of a number, as in
+	// "price = '8'", or vice versa. Only set if no image matches the filter.
 	MistypedAttributes []string `protobuf:"bytes,10,rep,name=mistyped_attributes,json=mistypedAttributes,proto3" json:"mistyped_attributes,omitempty"`
 	// Absent unless the query text has a negation, or a date that was parsed: see Query.parse_dates.
 	ParsedQuery   *ParsedQuery `protobuf:"bytes,11,opt,name=parsed_query,json=parsedQuery,proto3" json:"parsed_query,omitempty"`
@@ -859,12 +859,12 @@ type ParsedQuery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01". Empty without Query.parse_dates.
 	Date string `protobuf:"bytes,1,opt,name=date,proto3" json:"date,omitempty"`
-	// The resulting filter expression on the attribute taken. Images that match the date as keywords also pass.
+	// The resulting filter expression on the attribute `taken`. It also accepts images whose keywords contain the date.
 	Filter string `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
 	// The query text without the date. If the query has nothing else, all images of that period are hits, with the score 1.
 	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
-	// The words after "without", "no", "not" or "except". Models ignore negations, so pass these words as a target with a
-	// negative weight instead. Reporting them does not change the search.
+	// The words after "without", "no", "not" or "except". This is only a hint, and does not affect the search. Models
+	// ignore negations, so a client should send these words as a separate target with a negative weight.
 	Negated       string `protobuf:"bytes,4,opt,name=negated,proto3" json:"negated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -946,13 +946,14 @@ type Hit struct {
 	Fields         map[string]*AttributeValue `protobuf:"bytes,9,rep,name=fields,proto3" json:"fields,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The region or crop that produced the score. Absent if it was the whole image.
 	Box *BoundingBox `protobuf:"bytes,6,opt,name=box,proto3" json:"box,omitempty"`
-	// Geometric verification found the query image in this hit's thumbnail, at box. Verified hits come first, regardless
-	// of score. For a query with a single image, up to 24 candidates are checked: the best ones if the query has a box,
-	// and otherwise those with a region that scores almost as well as the best hit.
+	// Geometric verification found the query image in this hit's thumbnail, at `box`. Verified hits come first, regardless
+	// of score. Verification only runs for a query with a single image, on up to 24 candidates. If the query has a box,
+	// these are the top hits. Otherwise they are the hits with a region that scores almost as well as the best hit.
 	Verified bool `protobuf:"varint,7,opt,name=verified,proto3" json:"verified,omitempty"`
 	// For a recommendation: the ID of the liked image that it is based on.
 	SeedId string `protobuf:"bytes,8,opt,name=seed_id,json=seedId,proto3" json:"seed_id,omitempty"`
-	// The cosine similarity before fusion, by field name, including regions fields. Empty if only one field was searched.
+	// The cosine similarity in each searched field before fusion, by field name. Region embeddings count as a separate
+	// field. Empty if only one field was searched.
 	Scores map[string]float32 `protobuf:"bytes,10,rep,name=scores,proto3" json:"scores,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed32,2,opt,name=value"`
 	// See Image.thumbnail. Only returned on request. Also empty if the image was deleted during the search.
 	Thumbnail []byte `protobuf:"bytes,11,opt,name=thumbnail,proto3" json:"thumbnail,omitempty"`
@@ -1082,7 +1083,8 @@ type TextMatch struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the attribute or field; "id" for the image's ID.
 	Attribute string `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
-	// Up to 8 matching words in their original spelling, each extended to the next space or slash.
+	// Up to 8 excerpts that contain a matching word, in their original spelling. An excerpt is delimited by spaces or
+	// slashes: the query "0417" gives "IMG_0417.jpg".
 	Words []string `protobuf:"bytes,2,rep,name=words,proto3" json:"words,omitempty"`
 	// The weakest kind of match among the words.
 	Kind          TextMatchKind `protobuf:"varint,3,opt,name=kind,proto3,enum=omma.v1.TextMatchKind" json:"kind,omitempty"`
@@ -1607,8 +1609,8 @@ func (x *RecommendRequest) GetPageToken() string {
 
 type RecommendResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The hits of all interests, interleaved in proportion to the interests' sizes. Each score is relative to the hit's
-	// interest.
+	// The hits of all interests, interleaved in proportion to the interests' sizes. Each score is the similarity to the
+	// interest that produced the hit.
 	Hits []*Hit `protobuf:"bytes,1,rep,name=hits,proto3" json:"hits,omitempty"`
 	// The examples that were ignored because they do not exist or lack the field. The request fails with IMAGE_NOT_FOUND
 	// if no like remains.
@@ -1720,7 +1722,7 @@ type EmbedRequest struct {
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
 	// 1 to 64.
 	Inputs []*EmbedInput `protobuf:"bytes,2,rep,name=inputs,proto3" json:"inputs,omitempty"`
-	// The field whose vector space to use. Default: the field that a search for all of the inputs would use.
+	// The field whose vector space to use. The default is chosen as for Query.fields.
 	Field         string `protobuf:"bytes,3,opt,name=field,proto3" json:"field,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

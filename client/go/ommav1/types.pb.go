@@ -404,14 +404,15 @@ type Image struct {
 	Thumbnail []byte `protobuf:"bytes,5,opt,name=thumbnail,proto3" json:"thumbnail,omitempty"`
 	// When this ID was first stored, according to the server's clock. Later writes do not change it.
 	CreateTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
-	// Changes whenever the attributes, the content or a supplied embedding change. See NewImage.if_match.
+	// Changes whenever the attributes, the content or a client-supplied embedding change. See NewImage.if_match.
 	Etag string `protobuf:"bytes,7,opt,name=etag,proto3" json:"etag,omitempty"`
-	// The values of the NUMBER, KEYWORDS and TEXT fields by field name, and of the attributes in Field.attributes. It
-	// includes the dominant colors, as omma.colors.
+	// The computed values. NUMBER, KEYWORDS and TEXT fields appear under their field names, and ATTRIBUTES fields under
+	// the names in Field.attributes. The dominant colors appear as omma.colors.
 	Fields map[string]*AttributeValue `protobuf:"bytes,8,rep,name=fields,proto3" json:"fields,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// A field is missing that can only be computed from the original file. Upsert the file again.
+	// The image lacks a value, such as OCR text, that can only be computed from the original file. Upsert the file again.
 	NeedsContent bool `protobuf:"varint,9,opt,name=needs_content,json=needsContent,proto3" json:"needs_content,omitempty"`
-	// File metadata, where available. Filters, counts and sorting use these values unless attributes has the same name.
+	// File metadata, where available. It can be filtered, counted and sorted like `attributes`, which take precedence if
+	// a name occurs in both.
 	//   - All formats: taken, taken_source, year, camera, exposure, software, width, height, format, bytes, quality,
 	//     traits, title, caption, keywords, rating, has_place, page and pages.
 	//   - PDF and SVG: page_text.
@@ -419,8 +420,8 @@ type Image struct {
 	//   - With Collection.keep_gps: place.latitude and place.longitude.
 	//   - If the client sent them: folder, boxes, link, missing and file_digest.
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,10,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// An opaque value for NewImage.rename_token. Only returned on request, and empty if a renamed image would inherit
-	// nothing.
+	// To rename the image, upsert it under the new ID with this opaque value as NewImage.rename_token. Only returned on
+	// request, and empty if the image has no values to carry over.
 	RenameToken []byte `protobuf:"bytes,11,opt,name=rename_token,json=renameToken,proto3" json:"rename_token,omitempty"`
 	// The lines of the TEXT fields, in reading order.
 	Lines         []*TextLine `protobuf:"bytes,12,rep,name=lines,proto3" json:"lines,omitempty"`

@@ -25,12 +25,12 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Returns one alias. ALIAS_NOT_FOUND if it does not exist. */
+        /** @description Returns one alias. Fails with ALIAS_NOT_FOUND if it does not exist. */
         get: operations["GetAlias"];
-        /** @description Creates an alias, or switches it to another collection in one step. Every call accepts an alias in place of the name of its collection, except those that create, change or delete collections. The rights to an alias are those to its collection. This coordinator follows at once, others within about a second. */
+        /** @description Creates an alias, or atomically switches it to another collection. Every RPC accepts an alias in place of a collection name, except those that create, update or delete collections. Access is checked against the collection. The coordinator that handles this request sees the change immediately, and the others within about a second. */
         put: operations["SetAlias"];
         post?: never;
-        /** @description Deletes an alias. The collection stays. */
+        /** @description Deletes an alias, but not its collection. */
         delete: operations["DeleteAlias"];
         options?: never;
         head?: never;
@@ -44,7 +44,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Returns the state of the cluster. Asks every shard node; nodes that do not answer are listed as unreachable. */
+        /** @description Returns the status of the cluster. Queries every shard node, and lists those that do not respond as unreachable. */
         get: operations["GetClusterStatus"];
         put?: never;
         post?: never;
@@ -78,7 +78,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Lists replicas that are moving between nodes, at most one of each group, and slots that are moving between groups. */
+        /** @description Lists the replicas that are moving between nodes (at most one per group), and the slots that are moving between groups. */
         get: operations["ListMoves"];
         put?: never;
         post?: never;
@@ -132,7 +132,7 @@ export interface paths {
         get?: never;
         put?: never;
         post?: never;
-        /** @description Removes a drained node from the cluster for good. It can only return as a new node with an empty data folder. */
+        /** @description Permanently removes a drained node. It can only rejoin as a new node with an empty data directory. */
         delete: operations["RemoveNode"];
         options?: never;
         head?: never;
@@ -148,7 +148,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Starts to move everything off a node. The state of the node shows when it is drained. */
+        /** @description Starts moving all replicas off a node. NodeStatus.state shows when the node is drained. */
         post: operations["DrainNode"];
         delete?: never;
         options?: never;
@@ -199,14 +199,14 @@ export interface paths {
         };
         /** @description Returns one collection. */
         get: operations["GetCollection"];
-        /** @description Creates a collection. ALREADY_EXISTS if the name is taken, unless it was taken by a call with the same request id. */
+        /** @description Creates a collection. Fails with ALREADY_EXISTS if the name is taken, unless this is a retry with the same request ID. */
         put: operations["CreateCollection"];
         post?: never;
-        /** @description Deletes a collection and every image in it. After it returns, no write to the collection can succeed. COLLECTION_IN_USE if it has an alias. */
+        /** @description Deletes a collection and every image in it. After it returns, no write to the collection can succeed. Fails with COLLECTION_IN_USE if the collection has an alias. */
         delete: operations["DeleteCollection"];
         options?: never;
         head?: never;
-        /** @description Changes the settings that the request has. */
+        /** @description Updates the settings that are present in the request. */
         patch: operations["UpdateCollection"];
         trace?: never;
     };
@@ -217,10 +217,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Returns some of the images of a snapshot. BACKUP_EXPIRED if it was not read for two minutes, or if its node was restarted: the backup of the group must then begin again. */
+        /** @description Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or if its node restarted. In that case, begin the backup of that group again. */
         get: operations["ReadBackup"];
         put?: never;
-        /** @description Starts a snapshot of a collection in each shard group. It can be read while writes continue. */
+        /** @description Takes a snapshot of a collection in each shard group. The snapshots can be read while writes continue. */
         post: operations["BeginBackup"];
         delete?: never;
         options?: never;
@@ -235,7 +235,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Goes through a collection in pages, and lists the images that have copies in another one. Needs no job, and stores nothing. */
+        /** @description Lists the images of a collection that have duplicates in another collection, one page at a time. It needs no job, and stores nothing. */
         get: operations["CompareCollections"];
         put?: never;
         post?: never;
@@ -252,10 +252,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Counts the images that satisfy a filter, in total and for each value of some attributes. */
+        /** @description Counts the images that match a filter, in total and for each value of some attributes (facets). */
         get: operations["CountImages"];
         put?: never;
-        /** @description Counts the images that satisfy a filter, in total and for each value of some attributes. */
+        /** @description Counts the images that match a filter, in total and for each value of some attributes (facets). */
         post: operations["CountImagesByBody"];
         delete?: never;
         options?: never;
@@ -272,7 +272,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Deletes images by id. Ignores ids that do not exist. */
+        /** @description Deletes images by ID. Ignores IDs that do not exist. */
         post: operations["DeleteImages"];
         delete?: never;
         options?: never;
@@ -304,10 +304,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Lists the groups that the latest job has found, in the order of their ids. */
+        /** @description Lists the groups that the latest job found, ordered by ID. */
         get: operations["ListDuplicates"];
         put?: never;
-        /** @description Starts a job that puts the duplicates of a collection into groups. The result covers every write that was acknowledged before this request, so the job is queued if another one is running; requests share a job that is still queued. The job only looks at images that are new or changed since the previous job. */
+        /** @description Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before this request. If such a job is already running, the new job is queued. If one is already queued, that job is returned instead. A job only examines images that are new or changed since the previous job. */
         post: operations["FindDuplicates"];
         delete?: never;
         options?: never;
@@ -324,7 +324,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Stores decisions about images of groups. They last until they are reset, or the image gets another picture. */
+        /** @description Stores a user's decisions about duplicates. A decision lasts until it is reset, or until the image's content is replaced. */
         post: operations["DecideDuplicates"];
         delete?: never;
         options?: never;
@@ -339,10 +339,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Returns the stored copies of one picture. Needs no job, and stores nothing. */
+        /** @description Returns the stored duplicates of one image. It needs no job, and stores nothing. */
         get: operations["SearchDuplicatesOfImage"];
         put?: never;
-        /** @description Returns the stored copies of one picture. Needs no job, and stores nothing. */
+        /** @description Returns the stored duplicates of one image. It needs no job, and stores nothing. */
         post: operations["SearchDuplicates"];
         delete?: never;
         options?: never;
@@ -359,7 +359,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Returns the embeddings of up to 64 pictures or texts, and stores nothing. Each has its own outcome. */
+        /** @description Returns the embeddings of up to 64 images or strings, with a separate result for each. It stores nothing. */
         post: operations["Embed"];
         delete?: never;
         options?: never;
@@ -376,7 +376,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Adds a field: another model (`omma collection add-model`), regions, or a computed value. Unless callers supply it, a job backfills it from the thumbnails or from its input while the collection answers. Once every image has a new VECTOR, that becomes the default, unless one was chosen meanwhile. If the collection has the field already, this starts its job again, unless that is running. FIELD_EXISTS if the name is that of another field. */
+        /** @description Adds a field: another model (`omma collection add-model`), regions, or a computed value.  Unless clients supply the values, a job backfills them from the thumbnails or from the input field, without downtime. A new VECTOR field becomes the default once it is backfilled, unless a user has chosen a default in the meantime. Adding a field that already exists restarts its backfill, unless the backfill is still running. Fails with FIELD_EXISTS if a different field has the same name. */
         post: operations["AddField"];
         delete?: never;
         options?: never;
@@ -394,7 +394,7 @@ export interface paths {
         get?: never;
         put?: never;
         post?: never;
-        /** @description Drops a field. Its values are deleted within seconds, and so is its model if no other field uses that and the caller may delete models. FIELD_IN_USE if a projection or a subscription needs it, or if it is the default and no other field of a model is ready to take its place. */
+        /** @description Drops a field. Its values are deleted within seconds. Its model is deleted too, if no other field uses it and the caller may delete models. Fails with FIELD_IN_USE if a projection or a subscription depends on the field. The default field can only be dropped if another model's field is ready to become the default. */
         delete: operations["DropField"];
         options?: never;
         head?: never;
@@ -408,7 +408,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Returns the projection of a field, with its weights. */
+        /** @description Returns the matrix that a "projection", "tags" or "map" field applies to embeddings. */
         get: operations["GetFieldWeights"];
         put?: never;
         post?: never;
@@ -427,7 +427,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Returns up to 1000 images. Omits those that do not exist, and names those that do not fit into the answer's 4 MiB. */
+        /** @description Returns up to 1000 images, omitting those that do not exist. The response is limited to 4 MiB: see remaining_ids. */
         post: operations["BatchGetImages"];
         delete?: never;
         options?: never;
@@ -442,10 +442,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Lists images in pages, ordered by id, by the time when they were first stored, or by an attribute. The pages contain every image exactly once that exists the whole time, and whose attribute of the order keeps its value. */
+        /** @description Lists images with pagination, ordered by ID, creation time or an attribute. An image is returned exactly once if it exists during the whole listing and its sort key does not change. */
         get: operations["ListImages"];
         put?: never;
-        /** @description Stores a few images and answers once for all of them. Each image has its own outcome. Shortly before the deadline (30 s if the call has none), the pictures that are done are stored, and the others get OVERLOADED: send those again, or repeat the request, which goes on with them. If none is done, the call fails with that error. */
+        /** @description Inserts or replaces a batch of images, with a separate result for each. Shortly before the deadline (30 s by default), the images that have been processed are stored, and the others fail with OVERLOADED. Resend those, or retry the request to resume it. If no image has been processed, the whole request fails with OVERLOADED. */
         post: operations["UpsertImages"];
         delete?: never;
         options?: never;
@@ -460,9 +460,9 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Returns one image. NOT_FOUND if it does not exist. */
+        /** @description Returns one image. Fails with NOT_FOUND if it does not exist. */
         get: operations["GetImage"];
-        /** @description Stores one image, or replaces the one with its id. */
+        /** @description Stores one image, replacing any existing image with the same ID. */
         put: operations["UpsertImage"];
         post?: never;
         /** @description Deletes one image. */
@@ -480,7 +480,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Returns the picture of an image at the size of a screen, as a JPEG. This needs `omma serve --originals`. */
+        /** @description Returns the original image as a screen-sized JPEG. Requires `omma serve --originals`. */
         get: operations["GetOriginal"];
         put?: never;
         post?: never;
@@ -516,7 +516,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Stores a stream of images. Each is answered when it is durable, in any order. Images with the same id are written in the order in which they were sent. A bad image gets an error and does not end the stream. The server stops reading while too many images are unanswered. It may end the stream early with UNAVAILABLE, if it shuts down or the connection is too old: send the unanswered images again on a new stream. */
+        /** @description Upserts a stream of images. Each is acknowledged when it is durable, in any order. Images with the same ID are written in the order in which they were sent. An invalid image gets an error, but does not end the stream. The server applies backpressure while too many images are in flight. It ends the stream with UNAVAILABLE if it shuts down or the connection is too old. In that case, resend the unacknowledged images on a new stream. */
         post: operations["IngestImages"];
         delete?: never;
         options?: never;
@@ -533,7 +533,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Fits a linear projection that brings images with the same label together, and tries it on images and on classes that it has held back. If it is better, it is added as by AddField. This takes some seconds. */
+        /** @description Fits a linear projection that brings images with the same label closer together, and evaluates it on held-out images and classes. If it improves retrieval, it is added as a new field: see AddField. This takes several seconds. */
         post: operations["LearnProjection"];
         delete?: never;
         options?: never;
@@ -550,7 +550,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Lists images in pages, ordered by id, by the time when they were first stored, or by an attribute. The pages contain every image exactly once that exists the whole time, and whose attribute of the order keeps its value. */
+        /** @description Lists images with pagination, ordered by ID, creation time or an attribute. An image is returned exactly once if it exists during the whole listing and its sort key does not change. */
         post: operations["ListImagesByBody"];
         delete?: never;
         options?: never;
@@ -567,7 +567,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Finds images for somebody who has liked these and disliked those. The likes are clustered into interests, and each interest gets its share of the hits. */
+        /** @description Recommends images based on liked and disliked examples. The likes are clustered into interests, and each interest contributes a proportional share of the hits. */
         post: operations["Recommend"];
         delete?: never;
         options?: never;
@@ -584,7 +584,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Creates a collection with the settings, fields and subscriptions of a backup. If it exists with these settings and fields, it gets the default field and the subscriptions that it lacks; with others, COLLECTION_EXISTS. After RestoreImages, call AddField for each field that is backfilling. */
+        /** @description Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists, only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or fields differ. After RestoreImages, call AddField for each field that was still backfilling. */
         post: operations["RestoreCollection"];
         delete?: never;
         options?: never;
@@ -601,7 +601,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Stores images exactly as they were. They replace other images with the same ids. Limits of ids and attributes that flags have lowered do not apply, because the images may be older than the flags. */
+        /** @description Stores images exactly as they were backed up, replacing images with the same IDs. IDs and attributes are checked against the default limits, even if server flags set lower ones, because the backup may predate the flags. */
         post: operations["RestoreImages"];
         delete?: never;
         options?: never;
@@ -616,10 +616,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Answers one query with a page of hits. */
+        /** @description Runs one query, and returns a page of hits. */
         get: operations["SearchByParameters"];
         put?: never;
-        /** @description Answers one query with a page of hits. */
+        /** @description Runs one query, and returns a page of hits. */
         post: operations["Search"];
         delete?: never;
         options?: never;
@@ -636,7 +636,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Answers up to 64 queries. Each has its own outcome. Those whose hits do not fit into the answer's 4 MiB get MESSAGE_TOO_LARGE: send each of them to Search. */
+        /** @description Runs up to 64 queries, with a separate result for each. A query whose hits do not fit into the 4 MiB response fails with MESSAGE_TOO_LARGE, and should be sent to Search instead. */
         post: operations["BatchSearch"];
         delete?: never;
         options?: never;
@@ -669,7 +669,7 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** @description Creates a subscription. After it returns, each put or update that creates or changes a matching image makes exactly one event. Restores make none. SUBSCRIPTION_EXISTS if the name is taken. */
+        /** @description Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces exactly one event. Restores produce none. Fails with SUBSCRIPTION_EXISTS if the name is taken. */
         put: operations["CreateSubscription"];
         post?: never;
         /** @description Deletes a subscription and its events. */
@@ -686,7 +686,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Returns the next events after a cursor. Those of all acknowledged writes are there. */
+        /** @description Returns the events after a cursor. The events of all acknowledged writes are visible. */
         get: operations["ListEvents"];
         put?: never;
         post?: never;
@@ -703,7 +703,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Sends the events after a cursor, and then each new one. The first message comes at once, and one at least every 15 seconds. If the stream ends, call again with the last cursor. */
+        /** @description Streams the events after a cursor, and then each new event. The first message is sent immediately, and another at least every 15 seconds. If the stream ends, reconnect with the last cursor. */
         get: operations["FollowEvents"];
         put?: never;
         post?: never;
@@ -722,7 +722,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Sets and removes attributes of stored images, and leaves all else as it is. Each update is atomic and has its own outcome, so concurrent updates of different attributes all take effect. */
+        /** @description Sets and removes attributes of stored images (a partial update). Each update is atomic and has its own result, so concurrent updates of different attributes all take effect. */
         post: operations["UpdateAttributes"];
         delete?: never;
         options?: never;
@@ -754,7 +754,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Lists the jobs that have not ended and the latest 100 that have, the newest first. */
+        /** @description Lists all unfinished jobs and the latest 100 finished ones, newest first. */
         get: operations["ListJobs"];
         put?: never;
         post?: never;
@@ -771,7 +771,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Returns one job. JOB_NOT_FOUND if it does not exist, or ended long ago. */
+        /** @description Returns one job. Fails with JOB_NOT_FOUND if it does not exist, or is no longer retained. */
         get: operations["GetJob"];
         put?: never;
         post?: never;
@@ -790,7 +790,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Ends a job for good, as PauseJob pauses it. What it has done stays done. */
+        /** @description Permanently stops a job after its current step. Completed work is not rolled back. */
         post: operations["CancelJob"];
         delete?: never;
         options?: never;
@@ -807,7 +807,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Pauses a job until ResumeJob. Each shard group finishes its step first, which takes about two seconds. JOB_ENDED if the job is done or cancelled. Only admins control backfills. */
+        /** @description Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds. Fails with JOB_ENDED if the job is done or canceled. Only admins can control backfills. */
         post: operations["PauseJob"];
         delete?: never;
         options?: never;
@@ -824,7 +824,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Resumes a job where it was paused, or where it has failed. Here, as in PauseJob and CancelJob, a repeated request returns the job as it is now. */
+        /** @description Resumes a paused or failed job where it stopped. As with PauseJob and CancelJob, a retry returns the job's current state. */
         post: operations["ResumeJob"];
         delete?: never;
         options?: never;
@@ -839,7 +839,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Lists the images that a job has skipped and that are still so, ordered by id. It needs the right to read them. */
+        /** @description Lists the images that a job skipped and that are still unprocessed, ordered by ID. Requires read permission. */
         get: operations["ListSkippedImages"];
         put?: never;
         post?: never;
@@ -858,7 +858,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Uploads a part of a model's file. A call without data only asks how much of the file the cluster has. Files that no model has are deleted after an hour. */
+        /** @description Uploads a chunk of a model file. A request without data returns how many bytes the cluster already has. Files that belong to no model are deleted after an hour. */
         post: operations["UploadModelFile"];
         delete?: never;
         options?: never;
@@ -891,10 +891,10 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** @description Lets the shard nodes get, check and load a model. Call it again until the answer has the model: it then belongs to the cluster. UNUSABLE_MODEL if a node cannot run it or has too little memory; MODEL_EXISTS if another one has its name. */
+        /** @description Makes the shard nodes fetch, verify and load a model. Poll until the response contains the model, which is then registered in the cluster. Fails with UNUSABLE_MODEL if a node cannot run it or has too little memory, and with MODEL_EXISTS if a different model has the same name. */
         put: operations["LoadModel"];
         post?: never;
-        /** @description Deletes a model that no field uses. A model also goes when an admin of all collections drops its last field. */
+        /** @description Deletes a model that no field uses. DropField also deletes a model that it leaves unused, if the caller is an admin of all collections. */
         delete: operations["DeleteModel"];
         options?: never;
         head?: never;
@@ -910,137 +910,130 @@ export interface components {
             /** Format: date-time */
             create_time?: string;
             /**
-             * @description Name of the field that searches use unless they name others.
+             * @description The field that a search uses if it names none.
              * @default
              */
             default_field?: string;
             /**
-             * @description Changes with every image that is added, changed or deleted: if it is the same as before, so are all images. Only
-             *     returned by GetCollection, and empty while a shard group has no leader.
+             * @description A digest of all images, which changes whenever one is added, updated or deleted. Only returned by GetCollection,
+             *     and empty while a shard group has no leader.
              * @default
              */
             digest?: string;
             /**
-             * @description Name of the field of embeddings that name none: the first VECTOR that the collection was created with, whichever is the
-             *     default, so that those of two models never mix. Empty once that is dropped.
+             * @description The field for client-supplied embeddings that come without a field name. It is always the collection's first VECTOR
+             *     field, even if the default field changes, so that the embeddings of two models never mix. Empty if it was dropped.
              * @default
              */
             embedding_field?: string;
             /**
-             * @description Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-             *     without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
-             *     At most 256 bytes. Empty: no image expires.
+             * @description The name of a timestamp attribute that sets each image's expiry time (TTL). Expired images are no longer returned,
+             *     and are deleted soon after. Images without the attribute do not expire. A write that sets it to any other type is
+             *     rejected. At most 256 bytes. If empty, no image expires.
              * @default
              */
             expiry_attribute?: string;
             /**
-             * @description Its schema: 1 to 16 fields, the oldest first. At most 8 of them have embeddings.
+             * @description The schema: 1 to 16 fields, ordered by creation time. At most 8 of them have embeddings.
              * @default []
              */
             fields?: components["schemas"]["Field"][];
             /**
              * Format: uint64
-             * @description Number of images in all shard groups. Only present if one collection is read.
+             * @description The number of images. Not returned by ListCollections.
              */
             image_count?: number;
             /**
+             * @description A URL template for links to the original images: "<https://…/{id}",> where {id} is replaced by the image's ID.
+             *     Optional.
+             * @default
+             */
+            image_url?: string;
+            /**
              * Format: uint64
-             * @description The job that backfills the field; 0 if callers supply it.
+             * @description The job that backfills the field, or 0 if clients supply its values.
              */
             job_id: number;
             /**
-             * @description Images keep where their pictures were taken: see Image.file_attributes.
+             * @description Stores the GPS coordinates from the image files: see Image.file_attributes.
              * @default false
              */
             keep_gps?: boolean;
             /**
              * Format: uint64
-             * @description Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
+             * @description The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
              *     image_count.
              */
             memory_bytes?: number;
             /**
-             * @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
+             * @description 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit.
              * @default
              */
             name?: string;
             /**
-             * @description URL of the original pictures, for people: "<https://…/{id}",> where {id} stands for the image's id. May be empty.
-             * @default
-             */
-            image_url?: string;
-            /**
-             * @description Unspecified: the shard nodes' setting.
+             * @description Default: the shard nodes' setting.
              * @default unspecified
              */
             quantization?: components["schemas"]["Quantization"];
             /**
-             * @description The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
-             *     present if one collection is read.
+             * @description The measured recall of each field's index, by field name. Omits fields that have not been measured yet. Not
+             *     returned by ListCollections.
              */
             recalls?: {
                 [key: string]: number;
             };
             /**
              * Format: double
-             * @description The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
-             *     search, and chooses the least effort that reaches this. Absent: 0.97.
+             * @description The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
+             *     cheapest search parameters that reach the target. Default: 0.97.
              */
             target_recall?: number;
             /**
-             * @description The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
-             *     the limits of the whole cluster apply.
+             * @description The tenant that is charged for the collection's resources. Empty if the collection was created without credentials,
+             *     in which case only the cluster-wide limits apply.
              * @default
              */
             tenant?: string;
-            /** @description Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches. */
+            /** @description Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches. */
             text_attributes?: string[];
             /**
              * Format: uint64
-             * @description Size of all thumbnails; each replica stores as much. Present with image_count.
+             * @description The size of all thumbnails, without replication. Returned together with image_count.
              */
             thumbnail_bytes?: number;
             /**
              * Format: uint64
-             * @description Never reused, not even after the collection is deleted.
+             * @description A unique ID that is never reused, even after the collection is deleted.
              * @default 0
              */
             uid?: number;
-            /** @description That of the default field. */
+            /** @description The vector space of the default field. */
             vector_space?: components["schemas"]["VectorSpace"];
             /**
-             * @description Its images have no thumbnails.
+             * @description The collection stores no thumbnails.
              * @default false
              */
             without_thumbnails?: boolean;
         };
-        /**
-         * @description Whether the replicas of a group are equal.
-         *     - "equal": All replicas that answered have the same applied index and the same digest.
-         *     - "catching_up": The applied indexes differ, so the digests cannot be compared yet.
-         *     - "different": The applied indexes are equal, but the digests differ: at least one replica is damaged.
-         * @enum {string}
-         */
-        Agreement: "unspecified" | "equal" | "catching_up" | "different";
-        /** @description Another name of a collection. */
+        /** @description An alternative name for a collection. */
         Alias: {
-            /** @description The collection's own name. */
+            /** @description The name of the collection, not an alias. */
             collection: string;
-            /** @description As the name of a collection. No collection has it. */
+            /** @description Follows the rules for collection names, and differs from all of them. */
             name: string;
         };
         /** @description Number of images for each value of an attribute. Each string of a list counts separately. */
         AttributeCounts: {
             attribute: string;
             /**
-             * @description There are more values than were asked for, or than fit into the answer.
-             *     If a shard group has more than 1000, or more than 512 KiB of them, the counts may be too low.
+             * @description Some values were omitted because of max_values or the size of the response. If a shard group has more than 1000
+             *     distinct values, or more than 512 KiB of them, the counts may be too low.
              */
             truncated: boolean;
-            /** @description Most frequent first. */
+            /** @description Ordered by descending count. */
             values: components["schemas"]["ValueCount"][];
         };
-        /** @description A change of the attributes of one stored image. */
+        /** @description A partial update of one stored image. */
         AttributeUpdate: {
             /**
              * @description Updates the image only if it satisfies this filter of up to 4 KiB, such as "revision < 7". Otherwise its error is
@@ -1048,14 +1041,16 @@ export interface components {
              */
             condition?: components["schemas"]["Filter"];
             /**
-             * @description File attributes to add or overwrite, except boxes: see NewImage.file_attributes. The image must have been stored as a picture.
+             * @description The file attributes to add or overwrite, except boxes: see NewImage.file_attributes. The image must have been
+             *     stored from a file.
              * @default {}
              */
             file_attributes?: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
             /**
-             * @description IMAGE_NOT_FOUND if there is no such image, or it has expired; with if_match, IMAGE_CHANGED.
+             * @description If the image does not exist or has expired, the update fails with IMAGE_NOT_FOUND, or with IMAGE_CHANGED if
+             *     if_match is set.
              * @default
              */
             id?: string;
@@ -1065,7 +1060,7 @@ export interface components {
              */
             if_match?: string;
             /**
-             * @description Names of up to 64 attributes to remove, none of them in set. The image need not have them.
+             * @description Up to 64 attributes to remove, which must not appear in set. Missing attributes are ignored.
              * @default []
              */
             remove?: string[];
@@ -1075,14 +1070,14 @@ export interface components {
              */
             remove_others?: boolean;
             /**
-             * @description Attributes to add or overwrite. The limits of NewImage.attributes hold for all that the image has afterwards.
+             * @description The attributes to add or overwrite. The limits of NewImage.attributes apply to the result.
              * @default {}
              */
             set?: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
         };
-        /** @description A text, a number, a boolean, a list of texts, or a time. */
+        /** @description A string, a number, a boolean, a list of strings, or a timestamp. */
         AttributeValue: string | number | boolean | string[] | {
             /** Format: date-time */
             time: string;
@@ -1105,16 +1100,16 @@ export interface components {
              */
             id?: string;
             /**
-             * @description Also those of the built-in fields.
+             * @description The values of all fields, including the built-in ones.
              * @default []
              */
             values?: components["schemas"]["BackupValue"][];
         };
-        /** @description All that the cluster knows of a collection besides its images. */
+        /** @description Everything that belongs to a collection, except for its images. */
         BackupMetadata: {
             collection?: components["schemas"]["Collection"];
             /**
-             * @description The oldest first. Their events are not kept.
+             * @description Ordered by creation time. Their events are not backed up.
              * @default []
              */
             subscriptions?: components["schemas"]["BackupSubscription"][];
@@ -1135,7 +1130,7 @@ export interface components {
              */
             field?: string;
             /**
-             * @description By the field's kind: an encoded EmbeddingsValue, AttributeValue or AttributesValue, or plain bytes.
+             * @description An encoded EmbeddingsValue, AttributeValue or AttributesValue, or plain bytes, depending on the field's kind.
              * @default
              */
             value?: string;
@@ -1143,7 +1138,7 @@ export interface components {
         BatchGetImagesResponse: {
             /** @description In the order of the request, without those that do not exist. */
             images: components["schemas"]["Image"][];
-            /** @description The last ids of the request, if the answer had no room for their images. They may well exist: ask for them again. */
+            /** @description The trailing IDs of the request that did not fit into the response. Request them again. */
             remaining_ids: string[];
         };
         BatchSearchResponse: {
@@ -1153,40 +1148,40 @@ export interface components {
         BatchSearchResult: {
             coverage?: components["schemas"]["Coverage"];
             error?: components["schemas"]["Failure"];
-            /** @description Names of the fields that were compared. */
+            /** @description The fields that were searched. */
             fields?: string[];
-            /** @description Best first: the verified ones, then by score, then by id, unless the query has a diversity. */
+            /** @description Verified hits come first. The others are ordered by descending score and then by ID, unless Query.diversity is set. */
             hits?: components["schemas"]["Hit"][];
             /**
              * @description For each field that the search compares, filters by or groups by, the number of images in the collection that have no value
              *     for it, for example because a job has not computed it yet. Fields that all images have are omitted. The hits may be
-             *     incomplete if this is not empty. The counts may be too high while slots move.
+             *     incomplete if this is not empty. The counts may be too high during resharding.
              */
             missing_counts?: {
                 [key: string]: number;
             };
             /**
-             * @description Attributes that have a value of the filter, but as a number instead of a string or the other way round, as with "price = '8'".
-             *     Only set if no image satisfies the filter.
+             * @description The attributes that the filter compares with a value of the wrong type: a string instead of a number, as in
+             *     "price = '8'", or vice versa. Only set if no image matches the filter.
              */
             mistyped_attributes?: string[];
             /**
-             * @description Empty if there are no more hits. A full page always has one, so the last page may be empty. It does not expire, any coordinator
-             *     takes it, and it grows by 8 characters for each hit, and for each value by which hits are grouped.
+             * @description Empty if there are no more hits. A full page always has a token, so the last page may be empty. The token does not
+             *     expire, and every coordinator accepts it. It grows by 8 characters for each hit, and for each group_by value.
              */
             next_page_token?: string;
             /** @description Absent unless the query text has a negation, or a date that was parsed: see Query.parse_dates. */
-            reading?: components["schemas"]["Reading"];
+            parsed_query?: components["schemas"]["ParsedQuery"];
             timings?: components["schemas"]["SearchTimings"];
             /** @description The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest. */
             truncated?: boolean;
-            /** @description Attributes that the filter needs and that no image has: they are probably misspelled. Only set if no image satisfies it. */
+            /** @description Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter. */
             unknown_attributes?: string[];
-            /** @description Words of the query that the model does not know, and that the texts of no hit match. */
+            /** @description The query words that are outside the model's vocabulary, and that match no hit as keywords. */
             unknown_words?: string[];
         };
         BeginBackupResponse: {
-            /** @description See GetClusterStatusResponse.cluster_id. Uids of collections and epochs are only unique within a cluster. */
+            /** @description See GetClusterStatusResponse.cluster_id. Collection UIDs and epochs are only unique within a cluster. */
             cluster_id: string;
             group_backups: components["schemas"]["GroupBackup"][];
             /**
@@ -1194,10 +1189,13 @@ export interface components {
              * @description Epoch of the cluster map during the snapshots.
              */
             map_epoch: number;
-            /** @description The snapshots have the values of exactly these fields, whatever happens to the collection later. */
+            /** @description The snapshots contain exactly the fields listed here, even if the schema changes later. */
             metadata?: components["schemas"]["BackupMetadata"];
         };
-        /** @description A rectangle in an upright picture, in fractions of its width and height: 0 to 1, from its top left corner. */
+        /**
+         * @description A rectangle in an image, after its Exif orientation is applied. Coordinates are fractions of the width and height,
+         *     from 0 to 1, measured from the top left corner.
+         */
         BoundingBox: {
             /**
              * Format: float
@@ -1220,31 +1218,31 @@ export interface components {
              */
             width?: number;
         };
-        /** @description The box's left, top, width and height in fractions of the picture: as an object, as a list, or as a text with commas. */
+        /** @description The box's left, top, width and height as fractions of the image size, in an object, a list or a comma-separated string. */
         Box: components["schemas"]["BoundingBox"] | number[] | string;
-        /** @description Long work on the images of a collection. */
+        /** @description A long-running operation on the images of a collection. */
         CancelJobResponse: {
             /** @description While the job is queued: the job at the head of its queue. Otherwise 0. */
             blocking_job_id: string;
-            /** @description The collection's own name. */
+            /** @description The name of the collection, not an alias. */
             collection: string;
             /** Format: date-time */
             create_time?: string;
             /**
              * Format: uint64
-             * @description Images that the job has dealt with. May be too low if a shard node has failed meanwhile.
+             * @description The number of processed images. It may be too low after a failover.
              */
             done_count: number;
             /**
              * Format: date-time
-             * @description Absent until the job is done or cancelled.
+             * @description Absent until the job is done or canceled.
              */
             end_time?: string;
             /** @description Name of the field that the job backfills; empty for other kinds. */
             field: string;
             /**
              * Format: double
-             * @description Recent rate; 0 unless the job is running.
+             * @description The recent throughput, or 0 if the job is not running.
              */
             images_per_second: number;
             /**
@@ -1254,21 +1252,21 @@ export interface components {
             job_id: number;
             kind: components["schemas"]["JobKind"];
             /**
-             * @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
-             *     While it is queued: that the job it waits for is paused or has failed.
+             * @description For a failed job, the cause. For a running job, the latest error that it is retrying, other than overload. For a
+             *     queued job, a note if the job ahead of it is paused or has failed.
              */
             last_error: string;
             /**
              * Format: uint64
-             * @description Approximate number of images that it has yet to deal with.
+             * @description The approximate number of images that remain to be processed.
              */
             remaining_count: number;
-            /** @description Covers all that the job has done so far. */
+            /** @description A read with this token sees all of the job's writes so far. */
             session_token?: string;
             /**
              * Format: uint64
-             * @description Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
-             *     Those of an update are only counted.
+             * @description The number of images that could not be fully processed. For duplicate detection, it includes the images that earlier
+             *     jobs skipped. ListSkippedImages lists them, except for jobs of the kind UPDATE_MATCHING.
              */
             skipped_count: number;
             state: components["schemas"]["JobState"];
@@ -1280,130 +1278,131 @@ export interface components {
         };
         ClusterStatus: {
             cluster_id: string;
-            /** @description Those that are connected to a shard node that answered. */
+            /** @description The encoder nodes that are connected to a reachable shard node. */
             encoder_nodes: components["schemas"]["EncoderNodeStatus"][];
             /**
              * Format: uint64
              * @description Increases with each change of the cluster map.
              */
             epoch: number;
-            /** @description The metadata group (id 0) first, then the shard groups. */
+            /** @description The metadata group (ID 0) first, then the shard groups. */
             groups: components["schemas"]["GroupStatus"][];
             /** @description Moves are paused until ResumeMoves. */
             moves_paused: boolean;
             nodes: components["schemas"]["NodeStatus"][];
-            /** @description The requests that this coordinator has answered since it started. */
+            /** @description Request counts and latencies for each RPC, since this coordinator started. */
             requests: components["schemas"]["RequestCount"][];
-            /** @description Vector space of the model that the cluster was formed with. A node whose encoder has another one is not ready. */
-            vector_space?: components["schemas"]["VectorSpace"];
-            /** @description Version of the coordinator that answered. */
-            version: string;
             /**
              * Format: uint32
              * @description Requested number of shard groups.
              */
             target_group_count: number;
+            /** @description The vector space of the cluster's default model. A node that is started with a different model is not ready. */
+            vector_space?: components["schemas"]["VectorSpace"];
+            /** @description The version of the coordinator that handled the request. */
+            version: string;
         };
         /** @description A named set of images. */
         Collection: {
             /** Format: date-time */
             create_time?: string;
             /**
-             * @description Name of the field that searches use unless they name others.
+             * @description The field that a search uses if it names none.
              * @default
              */
             default_field?: string;
             /**
-             * @description Changes with every image that is added, changed or deleted: if it is the same as before, so are all images. Only
-             *     returned by GetCollection, and empty while a shard group has no leader.
+             * @description A digest of all images, which changes whenever one is added, updated or deleted. Only returned by GetCollection,
+             *     and empty while a shard group has no leader.
              * @default
              */
             digest?: string;
             /**
-             * @description Name of the field of embeddings that name none: the first VECTOR that the collection was created with, whichever is the
-             *     default, so that those of two models never mix. Empty once that is dropped.
+             * @description The field for client-supplied embeddings that come without a field name. It is always the collection's first VECTOR
+             *     field, even if the default field changes, so that the embeddings of two models never mix. Empty if it was dropped.
              * @default
              */
             embedding_field?: string;
             /**
-             * @description Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-             *     without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
-             *     At most 256 bytes. Empty: no image expires.
+             * @description The name of a timestamp attribute that sets each image's expiry time (TTL). Expired images are no longer returned,
+             *     and are deleted soon after. Images without the attribute do not expire. A write that sets it to any other type is
+             *     rejected. At most 256 bytes. If empty, no image expires.
              * @default
              */
             expiry_attribute?: string;
             /**
-             * @description Its schema: 1 to 16 fields, the oldest first. At most 8 of them have embeddings.
+             * @description The schema: 1 to 16 fields, ordered by creation time. At most 8 of them have embeddings.
              * @default []
              */
             fields?: components["schemas"]["Field"][];
             /**
              * Format: uint64
-             * @description Number of images in all shard groups. Only present if one collection is read.
+             * @description The number of images. Not returned by ListCollections.
              */
             image_count?: number;
             /**
-             * @description Images keep where their pictures were taken: see Image.file_attributes.
+             * @description A URL template for links to the original images: "<https://…/{id}",> where {id} is replaced by the image's ID.
+             *     Optional.
+             * @default
+             */
+            image_url?: string;
+            /**
+             * @description Stores the GPS coordinates from the image files: see Image.file_attributes.
              * @default false
              */
             keep_gps?: boolean;
             /**
              * Format: uint64
-             * @description Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
+             * @description The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
              *     image_count.
              */
             memory_bytes?: number;
             /**
-             * @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
+             * @description 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit.
              * @default
              */
             name?: string;
             /**
-             * @description URL of the original pictures, for people: "<https://…/{id}",> where {id} stands for the image's id. May be empty.
-             * @default
-             */
-            image_url?: string;
-            /**
-             * @description Unspecified: the shard nodes' setting.
+             * @description Default: the shard nodes' setting.
              * @default unspecified
              */
             quantization?: components["schemas"]["Quantization"];
             /**
-             * @description The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
-             *     present if one collection is read.
+             * @description The measured recall of each field's index, by field name. Omits fields that have not been measured yet. Not
+             *     returned by ListCollections.
              */
             recalls?: {
                 [key: string]: number;
             };
             /**
              * Format: double
-             * @description The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
-             *     search, and chooses the least effort that reaches this. Absent: 0.97.
+             * @description The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
+             *     cheapest search parameters that reach the target. Default: 0.97.
              */
             target_recall?: number;
             /**
-             * @description The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
-             *     the limits of the whole cluster apply.
+             * @description The tenant that is charged for the collection's resources. Empty if the collection was created without credentials,
+             *     in which case only the cluster-wide limits apply.
              * @default
              */
             tenant?: string;
-            /** @description Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches. */
+            /** @description Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches. */
             text_attributes?: string[];
             /**
              * Format: uint64
-             * @description Size of all thumbnails; each replica stores as much. Present with image_count.
+             * @description The size of all thumbnails, without replication. Returned together with image_count.
              */
             thumbnail_bytes?: number;
             /**
              * Format: uint64
-             * @description Never reused, not even after the collection is deleted.
+             * @description A unique ID that is never reused, even after the collection is deleted.
              * @default 0
              */
             uid?: number;
-            /** @description That of the default field. */
+            /** @description The vector space of the default field. */
             vector_space?: components["schemas"]["VectorSpace"];
             /**
-             * @description Its images have no thumbnails.
+             * @description The collection stores no thumbnails.
              * @default false
              */
             without_thumbnails?: boolean;
@@ -1411,17 +1410,17 @@ export interface components {
         CompareCollectionsResponse: {
             /**
              * Format: uint32
-             * @description Images that this page has looked for.
+             * @description The number of images that were checked for this page.
              */
             checked_count: number;
-            /** @description Only those images of the page that have copies or other shots, ordered by id. */
+            /** @description The checked images that have duplicates or similar shots, ordered by ID. */
             images: components["schemas"]["DuplicatesOfImage"][];
             /** @description Empty after the last page. */
             next_page_token: string;
             /**
              * Format: uint32
-             * @description How many of them could not be compared fully, so that their duplicates may be missing. The cause can be in either
-             *     collection: see SearchDuplicatesResponse.incomplete.
+             * @description The number of checked images for which some comparisons were skipped, so that duplicates may be missing. The cause
+             *     can be in either collection: see SearchDuplicatesResponse.incomplete.
              */
             skipped_count: number;
         };
@@ -1447,21 +1446,21 @@ export interface components {
             };
             /** @description See SearchResponse.mistyped_attributes. */
             mistyped_attributes?: string[];
-            /** @description Attributes that the filter needs and that no image has: they are probably misspelled. Only set if no image satisfies it. */
+            /** @description Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter. */
             unknown_attributes?: string[];
         };
-        /** @description Which shard groups answered a query. */
+        /** @description Which shard groups contributed to a result. */
         Coverage: {
-            /** @description One entry for each group that did not answer. */
+            /** @description One entry for each group that failed. */
             failures: components["schemas"]["GroupFailure"][];
             /**
              * Format: uint32
-             * @description Number of shard groups that answered.
+             * @description The number of shard groups that responded successfully.
              */
             successful_groups: number;
             /**
              * Format: uint32
-             * @description Number of shard groups asked.
+             * @description The number of shard groups that were queried.
              */
             total_groups: number;
         };
@@ -1470,101 +1469,102 @@ export interface components {
             /** Format: date-time */
             create_time?: string;
             /**
-             * @description Name of the field that searches use unless they name others.
+             * @description The field that a search uses if it names none.
              * @default
              */
             default_field?: string;
             /**
-             * @description Changes with every image that is added, changed or deleted: if it is the same as before, so are all images. Only
-             *     returned by GetCollection, and empty while a shard group has no leader.
+             * @description A digest of all images, which changes whenever one is added, updated or deleted. Only returned by GetCollection,
+             *     and empty while a shard group has no leader.
              * @default
              */
             digest?: string;
             /**
-             * @description Name of the field of embeddings that name none: the first VECTOR that the collection was created with, whichever is the
-             *     default, so that those of two models never mix. Empty once that is dropped.
+             * @description The field for client-supplied embeddings that come without a field name. It is always the collection's first VECTOR
+             *     field, even if the default field changes, so that the embeddings of two models never mix. Empty if it was dropped.
              * @default
              */
             embedding_field?: string;
             /**
-             * @description Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-             *     without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
-             *     At most 256 bytes. Empty: no image expires.
+             * @description The name of a timestamp attribute that sets each image's expiry time (TTL). Expired images are no longer returned,
+             *     and are deleted soon after. Images without the attribute do not expire. A write that sets it to any other type is
+             *     rejected. At most 256 bytes. If empty, no image expires.
              * @default
              */
             expiry_attribute?: string;
             /**
-             * @description Its schema: 1 to 16 fields, the oldest first. At most 8 of them have embeddings.
+             * @description The schema: 1 to 16 fields, ordered by creation time. At most 8 of them have embeddings.
              * @default []
              */
             fields?: components["schemas"]["Field"][];
             /**
              * Format: uint64
-             * @description Number of images in all shard groups. Only present if one collection is read.
+             * @description The number of images. Not returned by ListCollections.
              */
             image_count?: number;
             /**
-             * @description Images keep where their pictures were taken: see Image.file_attributes.
+             * @description A URL template for links to the original images: "<https://…/{id}",> where {id} is replaced by the image's ID.
+             *     Optional.
+             * @default
+             */
+            image_url?: string;
+            /**
+             * @description Stores the GPS coordinates from the image files: see Image.file_attributes.
              * @default false
              */
             keep_gps?: boolean;
             /**
              * Format: uint64
-             * @description Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
+             * @description The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
              *     image_count.
              */
             memory_bytes?: number;
             /**
-             * @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
+             * @description 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit.
              * @default
              */
             name?: string;
             /**
-             * @description URL of the original pictures, for people: "<https://…/{id}",> where {id} stands for the image's id. May be empty.
-             * @default
-             */
-            image_url?: string;
-            /**
-             * @description Unspecified: the shard nodes' setting.
+             * @description Default: the shard nodes' setting.
              * @default unspecified
              */
             quantization?: components["schemas"]["Quantization"];
             /**
-             * @description The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
-             *     present if one collection is read.
+             * @description The measured recall of each field's index, by field name. Omits fields that have not been measured yet. Not
+             *     returned by ListCollections.
              */
             recalls?: {
                 [key: string]: number;
             };
             /**
              * Format: double
-             * @description The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
-             *     search, and chooses the least effort that reaches this. Absent: 0.97.
+             * @description The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
+             *     cheapest search parameters that reach the target. Default: 0.97.
              */
             target_recall?: number;
             /**
-             * @description The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
-             *     the limits of the whole cluster apply.
+             * @description The tenant that is charged for the collection's resources. Empty if the collection was created without credentials,
+             *     in which case only the cluster-wide limits apply.
              * @default
              */
             tenant?: string;
-            /** @description Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches. */
+            /** @description Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches. */
             text_attributes?: string[];
             /**
              * Format: uint64
-             * @description Size of all thumbnails; each replica stores as much. Present with image_count.
+             * @description The size of all thumbnails, without replication. Returned together with image_count.
              */
             thumbnail_bytes?: number;
             /**
              * Format: uint64
-             * @description Never reused, not even after the collection is deleted.
+             * @description A unique ID that is never reused, even after the collection is deleted.
              * @default 0
              */
             uid?: number;
-            /** @description That of the default field. */
+            /** @description The vector space of the default field. */
             vector_space?: components["schemas"]["VectorSpace"];
             /**
-             * @description Its images have no thumbnails.
+             * @description The collection stores no thumbnails.
              * @default false
              */
             without_thumbnails?: boolean;
@@ -1573,32 +1573,33 @@ export interface components {
         CreateSubscriptionResponse: {
             /** Format: date-time */
             create_time?: string;
-            /** @description Name of the field that is compared; empty for a filter alone. */
+            /** @description The field that is searched. Empty if the subscription only has a filter. */
             field: string;
-            /** @description As it was given. Absent: all images. */
+            /** @description The filter, as it was sent. Absent: all images. */
             filter?: components["schemas"]["Filter"];
+            /** @description The ID of the query image, if the query is a stored image. */
             image_id: string;
             /**
              * Format: float
              * @description Images with this score or a higher one match.
              */
             min_score: number;
-            /** @description As the name of a collection. Unique within its collection. */
+            /** @description Follows the rules for collection names. Unique within its collection. */
             name: string;
             /**
              * Format: double
              * @description Events are kept for this long, and deleted soon after.
              */
             retention?: number;
-            /** @description The words or the id that it looks for; both are empty for a picture, an embedding, or a filter alone. */
+            /** @description The query text, if the query is text. */
             text: string;
         };
         DecideDuplicatesResponse: {
             session_token?: string;
         };
         /**
-         * @description What somebody has decided about an image.
-         *     - "unspecified": Nothing.
+         * @description A user's decision about a duplicate.
+         *     - "unspecified": No decision.
          * @enum {string}
          */
         Decision: "kept" | "hidden" | "unspecified";
@@ -1607,7 +1608,7 @@ export interface components {
         DeleteImagesResponse: {
             /**
              * Format: uint64
-             * @description Collection.uid of the collection that the call was about.
+             * @description The Collection.uid that the request resolved to.
              */
             collection_uid: number;
             /**
@@ -1620,12 +1621,12 @@ export interface components {
         DeleteMatchingImagesResponse: {
             /**
              * Format: uint64
-             * @description Collection.uid of the collection that the call was about.
+             * @description The Collection.uid that the request resolved to.
              */
             collection_uid: number;
-            /** @description Its done_count is the number of deleted images. Unless it is done, follow it with GetJob. */
+            /** @description Its done_count is the number of deleted images. Poll GetJob until it is done. */
             job?: components["schemas"]["Job"];
-            /** @description For each field in the filter, the number of images that lacked it when the request arrived. The job may pass them over. */
+            /** @description For each field in the filter, the number of images that lacked it when the request arrived. The job may miss them. */
             missing_counts?: {
                 [key: string]: number;
             };
@@ -1635,24 +1636,13 @@ export interface components {
         DeleteModelResponse: Record<string, never>;
         DeleteSubscriptionResponse: Record<string, never>;
         /**
-         * @description In what two pictures differ once they are aligned.
-         *     - "grey": One of them is grey.
+         * @description How two images differ after alignment.
+         *     - "grayscale": One of them is grayscale.
          *     - "sharpness": One is blurred, or more compressed.
          *     - "overlay": One has a caption or a watermark.
          * @enum {string}
          */
-        Difference: "unspecified" | "turned" | "mirrored" | "brightness" | "colors" | "content" | "grey" | "sharpness" | "overlay";
-        /**
-         * @description Why a copy is not spare.
-         *     - "edited": One of the two is cropped, turned or otherwise changed, or has been through an editor.
-         *     - "has_more": See DuplicateImage.extras.
-         *     - "even": Either file may be the original: they are different encodings of one size, or neither is clearly downscaled from the other.
-         *     - "fine_detail": It is a page of text or a medical picture, whose small differences thumbnails do not show.
-         *     - "same_file": It is a link, or one of several names of one file.
-         *     - "last_copy": The files of the better copies are missing or damaged, or their images are hidden.
-         * @enum {string}
-         */
-        ReviewReason: "unspecified" | "edited" | "has_more" | "even" | "fine_detail" | "same_file" | "last_copy";
+        Difference: "unspecified" | "rotated" | "mirrored" | "brightness" | "colors" | "content" | "grayscale" | "sharpness" | "overlay";
         DrainNodeResponse: {
             node_id: string;
         };
@@ -1661,109 +1651,110 @@ export interface components {
             /** Format: date-time */
             create_time?: string;
             /**
-             * @description Name of the field that searches use unless they name others.
+             * @description The field that a search uses if it names none.
              * @default
              */
             default_field?: string;
             /**
-             * @description Changes with every image that is added, changed or deleted: if it is the same as before, so are all images. Only
-             *     returned by GetCollection, and empty while a shard group has no leader.
+             * @description A digest of all images, which changes whenever one is added, updated or deleted. Only returned by GetCollection,
+             *     and empty while a shard group has no leader.
              * @default
              */
             digest?: string;
             /**
-             * @description Name of the field of embeddings that name none: the first VECTOR that the collection was created with, whichever is the
-             *     default, so that those of two models never mix. Empty once that is dropped.
+             * @description The field for client-supplied embeddings that come without a field name. It is always the collection's first VECTOR
+             *     field, even if the default field changes, so that the embeddings of two models never mix. Empty if it was dropped.
              * @default
              */
             embedding_field?: string;
             /**
-             * @description Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-             *     without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
-             *     At most 256 bytes. Empty: no image expires.
+             * @description The name of a timestamp attribute that sets each image's expiry time (TTL). Expired images are no longer returned,
+             *     and are deleted soon after. Images without the attribute do not expire. A write that sets it to any other type is
+             *     rejected. At most 256 bytes. If empty, no image expires.
              * @default
              */
             expiry_attribute?: string;
             /**
-             * @description Its schema: 1 to 16 fields, the oldest first. At most 8 of them have embeddings.
+             * @description The schema: 1 to 16 fields, ordered by creation time. At most 8 of them have embeddings.
              * @default []
              */
             fields?: components["schemas"]["Field"][];
             /**
              * Format: uint64
-             * @description Number of images in all shard groups. Only present if one collection is read.
+             * @description The number of images. Not returned by ListCollections.
              */
             image_count?: number;
             /**
-             * @description Images keep where their pictures were taken: see Image.file_attributes.
+             * @description A URL template for links to the original images: "<https://…/{id}",> where {id} is replaced by the image's ID.
+             *     Optional.
+             * @default
+             */
+            image_url?: string;
+            /**
+             * @description Stores the GPS coordinates from the image files: see Image.file_attributes.
              * @default false
              */
             keep_gps?: boolean;
             /**
              * Format: uint64
-             * @description Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
+             * @description The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
              *     image_count.
              */
             memory_bytes?: number;
             /**
-             * @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
+             * @description 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit.
              * @default
              */
             name?: string;
             /**
-             * @description URL of the original pictures, for people: "<https://…/{id}",> where {id} stands for the image's id. May be empty.
-             * @default
-             */
-            image_url?: string;
-            /**
-             * @description Unspecified: the shard nodes' setting.
+             * @description Default: the shard nodes' setting.
              * @default unspecified
              */
             quantization?: components["schemas"]["Quantization"];
             /**
-             * @description The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
-             *     present if one collection is read.
+             * @description The measured recall of each field's index, by field name. Omits fields that have not been measured yet. Not
+             *     returned by ListCollections.
              */
             recalls?: {
                 [key: string]: number;
             };
             /**
              * Format: double
-             * @description The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
-             *     search, and chooses the least effort that reaches this. Absent: 0.97.
+             * @description The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
+             *     cheapest search parameters that reach the target. Default: 0.97.
              */
             target_recall?: number;
             /**
-             * @description The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
-             *     the limits of the whole cluster apply.
+             * @description The tenant that is charged for the collection's resources. Empty if the collection was created without credentials,
+             *     in which case only the cluster-wide limits apply.
              * @default
              */
             tenant?: string;
-            /** @description Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches. */
+            /** @description Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches. */
             text_attributes?: string[];
             /**
              * Format: uint64
-             * @description Size of all thumbnails; each replica stores as much. Present with image_count.
+             * @description The size of all thumbnails, without replication. Returned together with image_count.
              */
             thumbnail_bytes?: number;
             /**
              * Format: uint64
-             * @description Never reused, not even after the collection is deleted.
+             * @description A unique ID that is never reused, even after the collection is deleted.
              * @default 0
              */
             uid?: number;
-            /** @description That of the default field. */
+            /** @description The vector space of the default field. */
             vector_space?: components["schemas"]["VectorSpace"];
             /**
-             * @description Its images have no thumbnails.
+             * @description The collection stores no thumbnails.
              * @default false
              */
             without_thumbnails?: boolean;
         };
-        /** @description A stored image that shows what another picture shows. */
+        /** @description A stored image that is a duplicate or a similar shot of a query image. */
         Duplicate: {
             id: string;
-            /** @description How the stored image relates to that picture. */
+            /** @description How the stored image relates to the query image. */
             relation?: components["schemas"]["Relation"];
             /**
              * Format: float
@@ -1771,49 +1762,52 @@ export interface components {
              */
             score: number;
         };
-        /** @description Images that are copies or other shots of one of them, the representative. An image is in one group at most. */
+        /** @description A representative image with its duplicates and similar shots. An image belongs to at most one group. */
         DuplicateGroup: {
-            /** @description The id of the representative. */
+            /** @description The ID of the representative. */
             group_id: string;
-            /** @description 2 to 1000. The representative comes first, then the others by kind and id. */
+            /** @description 2 to 1000. The representative comes first, then the others by kind and ID. */
             images: components["schemas"]["DuplicateImage"][];
         };
-        /** @description An image of a group. */
+        /** @description A member of a duplicate group. */
         DuplicateImage: {
             decision: components["schemas"]["Decision"];
-            /** @description With LOOK: why it is not spare. */
-            doubt: components["schemas"]["ReviewReason"];
-            /** @description With DOUBT_HAS_MORE: what the kept image lacks, such as pixels, pages, taken, keywords, name, lifetime, or an attribute's name. */
+            /**
+             * @description For REVIEW_REASON_EXTRA_DATA: what this image has and the preferred copy lacks. Each entry is the name of an
+             *     attribute, or a keyword such as "pixels", "pages", "name" (words in the file name) or "lifetime" (a later expiry).
+             */
             extras: string[];
-            /** @description Those of width, height, bytes, format, page, pages, taken, camera, folder and missing that its file knows. */
+            /** @description A subset of Image.file_attributes: width, height, bytes, format, page, pages, taken, camera, folder and missing. */
             file_attributes: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
             id: string;
             /**
-             * @description Another image of the group, but not the representative, that has the same bytes. The kind of the relation is then IDENTICAL,
-             *     and only its transform concerns the representative.
+             * @description The ID of a byte-identical member other than the representative. If it is set, the field `relation` describes the
+             *     relation to that member. The exception is relation.transform, which is still relative to the representative.
              */
             identical_to: string;
-            /** @description False if it is spare, or if somebody has hidden it. */
+            /** @description False if the image is redundant, or if a user has hidden it. */
             keep: boolean;
-            /** @description The image that the verdict compares it with, which stays. Empty with KEEP. */
-            kept_id: string;
-            /** @description Why the image kept_id is preferred, if the evidence says so. */
-            reason: components["schemas"]["KeepReason"];
-            /** @description How it relates to the representative. Absent for the representative. */
-            relation?: components["schemas"]["Relation"];
-            /** @description If it is hidden: the image that stands in for it. */
+            /** @description For a hidden image: the copy that searches return in its place. */
             kept_copy_id: string;
+            /** @description The copy that Omma recommends keeping instead of this image. Empty if the verdict is KEEP. */
+            preferred_id: string;
+            /** @description Why the preferred copy (see preferred_id) is better than this image, if known. */
+            reason: components["schemas"]["KeepReason"];
+            /** @description How the image relates to the representative. Absent for the representative. */
+            relation?: components["schemas"]["Relation"];
+            /** @description Why the image needs review. Only set if the verdict is REVIEW. */
+            review_reason: components["schemas"]["ReviewReason"];
             verdict: components["schemas"]["Verdict"];
         };
         /**
-         * @description What two pictures are to each other.
-         *     - "identical": The same bytes; without pictures, the same embedding.
-         *     - "same_image": Recompressed, resized, turned, mirrored, grey, or with a caption.
+         * @description The relationship between two images.
+         *     - "identical": The files are byte-identical. For images without files, the embeddings are identical.
+         *     - "same_image": One is a recompressed, resized, rotated, mirrored, grayscale or captioned copy of the other.
          *     - "part_of": One is a crop of the other, or was pasted into it.
-         *     - "similar_shot": No copy: the same scene a moment later or a step aside, or the same layout with other content.
-         *     - "raw_pair": No copy: a camera's raw file, and a picture that was made of it. They are never in one group.
+         *     - "similar_shot": Not a duplicate: the same scene at a slightly different time or angle, or the same layout with different content.
+         *     - "raw_pair": Not a duplicate: a camera raw file and an image that was developed from it. They are never grouped together.
          * @enum {string}
          */
         DuplicateKind: "unspecified" | "identical" | "same_image" | "part_of" | "similar_shot" | "raw_pair";
@@ -1827,15 +1821,15 @@ export interface components {
             image_count: number;
             kind: components["schemas"]["DuplicateKind"];
         };
-        /** @description Whose copies to find: one of the two. */
+        /** @description The image whose duplicates to find. Set either `image` or `image_id`. */
         DuplicateQuery: {
+            /** @default  */
+            image?: string;
             /**
-             * @description A stored image, which is not among the copies.
+             * @description The ID of a stored image. The image itself is excluded from the results.
              * @default
              */
             image_id?: string;
-            /** @default  */
-            image?: string;
         };
         DuplicatesOfImage: {
             /** @description See SearchDuplicatesResponse.duplicates. */
@@ -1844,10 +1838,10 @@ export interface components {
             /** @description See SearchDuplicatesResponse.incomplete. */
             incomplete?: boolean;
         };
-        /** @description Either a picture or a text. */
+        /** @description Either an image file or a string. */
         EmbedInput: {
             /**
-             * @description See NewImage.picture.
+             * @description See NewImage.content.
              * @default
              */
             image?: string;
@@ -1864,19 +1858,22 @@ export interface components {
             results: components["schemas"]["EmbedResult"][];
         };
         EmbedResult: {
-            /** @description Of unit length. Absent if error is set, or if a text names nothing that the model knows. The built-in model leaves colors out. */
+            /**
+             * @description A unit-length embedding. Absent if error is set, or if the model knows no word of the text. The built-in model
+             *     ignores color words.
+             */
             embedding?: number[];
             error?: components["schemas"]["Failure"];
             /** @description See SearchResponse.unknown_words. */
             unknown_words: string[];
         };
-        /** @description A node that only runs models. It has no data and no vote. */
+        /** @description A node that only runs models. It stores no data, and is not a member of any Raft group. */
         EncoderNodeStatus: {
             /** @description The cluster's models on this node, ordered by name. */
             models: components["schemas"]["ModelStatus"][];
-            /** @description As its operator has named it. */
+            /** @description The name that the operator assigned. */
             name: string;
-            /** @description It gets a new one with each start. */
+            /** @description Changes each time the node starts. */
             node_id: string;
             version: string;
         };
@@ -1892,48 +1889,50 @@ export interface components {
             /** @description Version of the inference runtime. */
             runtime: string;
             /**
-             * @description "omma-text-…", a digest of the model's text tower; empty if it has none. The text tower is no part of the vector
-             *     space: collections stay valid when it changes.
+             * @description "omma-text-…", a digest of the model's text encoder. Empty if it has none. The text encoder is not part of the
+             *     vector space, so collections stay valid when it changes.
              */
             text_encoder: string;
             vector_space?: components["schemas"]["VectorSpace"];
         };
-        /** @description The answer to a request that has failed. */
+        /** @description The response body of a failed request. */
         Error: {
             error: components["schemas"]["Failure"];
         };
-        /** @description How well a method did on what it had not learned from. */
+        /** @description The retrieval quality of a method on held-out data. */
         Evaluation: {
-            /** @description On other images of the classes that it has learned from. Absent if there are too few. */
+            /** @description The quality on held-out images of the training classes. Absent if there are too few. */
             known_classes?: components["schemas"]["Quality"];
             method: components["schemas"]["LearningMethod"];
-            /** @description On classes that it has never seen. Absent if there are too few. */
+            /** @description The quality on held-out classes. Absent if there are too few. */
             new_classes?: components["schemas"]["Quality"];
         };
         /** @description An image that has matched a subscription. It may have been changed or deleted since. */
         Event: {
-            /** @description With include_attributes: those that the image has when the event is read, or that it is deleted or has expired by then. */
+            /** @description With include_attributes: the image's current attributes. */
             attributes?: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
+            /** @description See Hit.box. */
             box?: components["schemas"]["BoundingBox"];
-            /** @description For reading on after this event. */
+            /** @description Resumes reading after this event. */
             cursor: string;
+            /** @description With include_attributes: the image has since been deleted or has expired. */
             image_deleted?: boolean;
             image_id: string;
             /**
              * Format: float
-             * @description See Hit.relevance. Absent for a filter alone.
+             * @description See Hit.relevance. Absent if the subscription only has a filter.
              */
             relevance?: number;
             /**
              * Format: float
-             * @description See Hit.score and Hit.box. For a filter alone, the score is 1.
+             * @description See Hit.score. It is 1 if the subscription only has a filter.
              */
             score: number;
             /**
              * Format: date-time
-             * @description When it was stored or updated, by the clock of a server.
+             * @description When the image was written, according to the server's clock.
              */
             time?: string;
         };
@@ -1942,30 +1941,30 @@ export interface components {
             /** @description The name of a gRPC code, such as `NOT_FOUND`. */
             code: string;
             fields: components["schemas"]["FieldFailure"][];
-            /** @description What has happened and what to do, for people. */
+            /** @description A human-readable description of what happened and what to do. */
             message: string;
             /** @description A stable name for programs, such as `IMAGE_NOT_FOUND`. May be empty. */
             reason: string;
         };
         /**
-         * @description One kind of value that a collection keeps of each image. Its kind decides its index, and its source who computes it.
+         * @description A value that a collection stores for each image. Its kind determines how it is indexed, and its source how it is
+         *     computed.
          *
-         *     Each collection also has built-in fields, whose names begin with "omma.": the attributes, what the file knows, the
-         *     thumbnail, the colors, and the duplicates. They are not listed, and cannot be added or dropped.
+         *     Each collection also has built-in fields, whose names begin with "omma.": the attributes, file metadata, thumbnail,
+         *     colors and duplicate information. They are not listed, and cannot be added or dropped.
          */
         Field: {
             /**
-             * @description Output only, of the kind ATTRIBUTES: the names by which filters, counts and orders know its values.
+             * @description Output only. For the kind ATTRIBUTES: the attribute names under which the values can be filtered, counted and
+             *     sorted.
              * @default []
              */
             attributes?: string[];
             /**
-             * @description Writes do not wait for its values: a job follows them. The source must need no more than the thumbnail.
+             * @description Computes the values in a job, so that writes do not wait for them. The source must not require the original file.
              * @default false
              */
             background?: boolean;
-            /** @description For text that a model reads: pictures in whose thumbnail it sees none are not read. That is much quicker, and misses small text. */
-            gated?: boolean;
             /**
              * Format: uint32
              * @description Output only. Never reused within the collection.
@@ -1978,53 +1977,56 @@ export interface components {
              */
             image_count?: number;
             /**
-             * @description Name of the field that this one belongs to: a ready VECTOR that is no projection. Empty in a request for regions: the
-             *     field with their model, or else the default field. For tags, a map, outliers and labels: the default field, or its input.
+             * @description The field that this one is derived from: a ready VECTOR field that is not a projection. The default is the
+             *     collection's default field, with two exceptions:
+             *     - For "regions" with a model, it is the field of that model.
+             *     - For "tags", "map", "outlier" and "mislabeled", a default field that is a projection is replaced by its input.
              * @default
              */
             input?: string;
             /**
-             * @description Output only: it follows from the source.
+             * @description Output only. Determined by the source.
              * @default unspecified
              */
             kind?: components["schemas"]["FieldKind"];
-            /**
-             * @description For "mislabeled": the attribute with the labels, as strings, numbers or bools. Of a list, the first string counts.
-             * @default
-             */
-            label_attribute?: string;
+            /** @description The settings of the source "map". */
+            map?: components["schemas"]["MapSettings"];
+            /** @description The settings of the source "mislabeled". */
+            mislabeled?: components["schemas"]["MislabeledSettings"];
             /**
              * @description One of the cluster's models: see ModelService.
              * @default
              */
             model?: string;
             /**
-             * @description As the name of a collection. Empty in a request: that of its model, for regions followed by "-regions"; for supplied
-             *     embeddings "default"; else that of its source. A projection needs one.
+             * @description Follows the rules for collection names. A projection must be named explicitly. Other fields have a default: the
+             *     model's name, "MODEL-regions" for regions, "default" for client-supplied embeddings, or else the name of the source.
              * @default
              */
             name?: string;
+            /** @description The settings of the source "ocr". */
+            ocr?: components["schemas"]["OcrSettings"];
+            /** @description The settings of the source "projection". This and the following settings are only allowed with the matching source. */
+            projection?: components["schemas"]["ProjectionSettings"];
             /**
-             * @description Its weights are only in requests, and in the answer to GetFieldWeights. Tags and a map have one, too, which the server makes if a
-             *     request has none.
-             */
-            projection?: components["schemas"]["Projection"];
-            /**
-             * @description Who computes the values. Empty in a request: it follows from model, projection or vector_space.
-             *       - "supplied": callers send embeddings of the vector_space.
-             *       - "model": the model embeds the picture.
-             *       - "regions": the model of the input embeds parts of the picture. Searches by the input also compare these, and the best
-             *         one counts. They cannot be named in a query, and are dropped with their input.
-             *       - "projection": it maps the embeddings of the input. Queries are those of the input, also embeddings, and pass through it.
-             *       - "ocr": the model reads the text in the picture. That needs the picture itself: see Image.needs_content. A collection
-             *         has at most one such field.
-             *       - "tags": the one of the words that fits the input's embedding best, or none.
-             *       - "map": a place on a map of the collection, where alike images lie together: NAME.x and NAME.y from 0 to 1, and
-             *         NAME.cluster. The call lays out a sample of the images, which may take a minute; all others are put beside these.
-             *       - "outlier": how far an image is from its nearest neighbors, from 0 to 2.
-             *       - "mislabeled": NAME.label is the label that its neighbors suggest, and NAME.score how much they contradict its own, from
-             *         0 to 1. This field and the previous one are as of the time when they were computed, and always in the background.
-             *       - Another source of the shard nodes, which needs no further settings. The error for an unknown one lists them.
+             * @description How the values are computed. If empty, it is inferred from model, projection or vector_space.
+             *     - "supplied": clients send embeddings in the given vector_space.
+             *     - "model": the model embeds the image.
+             *     - "regions": the input field's model embeds regions of the image. A search on the input field also compares the
+             *        regions, and uses the best score. A query cannot name this field, and it is dropped together with its input.
+             *     - "projection": a linear projection of the input field. Queries are embedded as for the input, and then projected.
+             *     - "ocr": the model recognizes the text in the image. This requires the original file: see Image.needs_content. A
+             *        collection has at most one such field.
+             *     - "tags": the tag that best matches the input embedding, if any.
+             *     - "map": the image's position on a map of the collection (NAME.x and NAME.y, from 0 to 1), and its cluster
+             *        (NAME.cluster). AddField lays out a sample, which may take a minute. Other images are placed next to the most
+             *        similar sampled images.
+             *     - "outlier": the distance to the image's nearest neighbors, from 0 to 2.
+             *     - "mislabeled": NAME.label is the label that the nearest neighbors suggest, and NAME.score is how strongly they
+             *        contradict the image's label, from 0 to 1.
+             *     - Other sources, such as "sharpness", need no settings. The error for an unknown source lists them.
+             *
+             *     "outlier" and "mislabeled" are always computed in the background, and are not updated when the neighbors change.
              * @default
              */
             source?: string;
@@ -2033,43 +2035,42 @@ export interface components {
              * @default unspecified
              */
             state?: components["schemas"]["FieldState"];
+            /** @description The settings of the source "tags". */
+            tags?: components["schemas"]["TagSettings"];
             /**
-             * @description Of embeddings. With a model, absent in a request means that it sees all of each picture: the id is then the model's,
-             *     followed by "-whole". The model's own vector space means that pictures are prepared as by its publisher, who may crop them.
+             * @description The vector space of the embeddings. Each model has two. The default one has an ID that ends in "-whole", and embeds
+             *     images without cropping them. The other one, Model.vector_space, uses the model's original preprocessing, which may
+             *     center-crop images.
              */
             vector_space?: components["schemas"]["VectorSpace"];
-            /**
-             * @description Up to 256 of at most 64 bytes. For tags: the tags. For a map: the names of its clusters; in a request without a projection, the
-             *     words to choose them from. Empty there: everyday words.
-             * @default []
-             */
-            words?: string[];
         };
-        /** @description A field of the request that is wrong. */
+        /** @description An invalid field of the request. */
         FieldFailure: {
             description: string;
             /** @description Its path, such as `images[2].id`. */
             field: string;
         };
         /**
-         * @description What the values of a field are, and how they can be searched.
-         *     - "vector": An embedding of the whole image; in a "-whole" vector space, a long picture has further ones along its length.
-         *     - "multi_vector": Several embeddings, each of a part of the image.
-         *     - "number": A float. Filters, counts and orders know it by the field's name, like an attribute.
-         *     - "keywords": The same with a list of strings.
-         *     - "attributes": Attributes with names of their own.
+         * @description The type of a field's values, which determines how they can be searched.
+         *     - "vector": An embedding of the whole image. In a "-whole" vector space, a very wide or tall image also has embeddings of
+         *     several crops.
+         *     - "multi_vector": One embedding for each of several regions of the image.
+         *     - "number": A float, which can be filtered, counted and sorted like an attribute with the field's name.
+         *     - "keywords": A list of strings, which can be filtered and counted like an attribute with the field's name.
+         *     - "attributes": Several attributes: see Field.attributes.
          *     - "bytes": Bytes without an index.
-         *     - "text": Lines of text with their places. Filters know them as one string, by the field's name, and searches look for their words there.
+         *     - "text": Lines of text with bounding boxes. Keyword search covers them, and filters see them as one string with the field's
+         *     name.
          * @enum {string}
          */
         FieldKind: "unspecified" | "vector" | "multi_vector" | "number" | "keywords" | "attributes" | "bytes" | "text";
         /**
-         * @description Whether the images from before a field was added have got its values.
-         *     - "backfilling": Not yet. Only searches that name the field use it.
+         * @description Whether a field has been computed for the images that existed when it was added.
+         *     - "backfilling": The backfill is incomplete. Only searches that name the field use it.
          * @enum {string}
          */
         FieldState: "unspecified" | "ready" | "backfilling";
-        /** @description A text, or an object with one of text, ids, all_of, any_of and not. Parameters are for each $name of its text. */
+        /** @description A filter expression, or an object with one of text, ids, all_of, any_of and not. parameters holds the value of each $name in text. */
         Filter: string | components["schemas"]["FilterObject"];
         FilterObject: {
             all_of?: components["schemas"]["Filter"][];
@@ -2081,29 +2082,29 @@ export interface components {
             };
             text?: string;
         };
-        /** @description Long work on the images of a collection. */
+        /** @description A long-running operation on the images of a collection. */
         FindDuplicatesResponse: {
             /** @description While the job is queued: the job at the head of its queue. Otherwise 0. */
             blocking_job_id: string;
-            /** @description The collection's own name. */
+            /** @description The name of the collection, not an alias. */
             collection: string;
             /** Format: date-time */
             create_time?: string;
             /**
              * Format: uint64
-             * @description Images that the job has dealt with. May be too low if a shard node has failed meanwhile.
+             * @description The number of processed images. It may be too low after a failover.
              */
             done_count: number;
             /**
              * Format: date-time
-             * @description Absent until the job is done or cancelled.
+             * @description Absent until the job is done or canceled.
              */
             end_time?: string;
             /** @description Name of the field that the job backfills; empty for other kinds. */
             field: string;
             /**
              * Format: double
-             * @description Recent rate; 0 unless the job is running.
+             * @description The recent throughput, or 0 if the job is not running.
              */
             images_per_second: number;
             /**
@@ -2113,21 +2114,21 @@ export interface components {
             job_id: number;
             kind: components["schemas"]["JobKind"];
             /**
-             * @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
-             *     While it is queued: that the job it waits for is paused or has failed.
+             * @description For a failed job, the cause. For a running job, the latest error that it is retrying, other than overload. For a
+             *     queued job, a note if the job ahead of it is paused or has failed.
              */
             last_error: string;
             /**
              * Format: uint64
-             * @description Approximate number of images that it has yet to deal with.
+             * @description The approximate number of images that remain to be processed.
              */
             remaining_count: number;
-            /** @description Covers all that the job has done so far. */
+            /** @description A read with this token sees all of the job's writes so far. */
             session_token?: string;
             /**
              * Format: uint64
-             * @description Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
-             *     Those of an update are only counted.
+             * @description The number of images that could not be fully processed. For duplicate detection, it includes the images that earlier
+             *     jobs skipped. ListSkippedImages lists them, except for jobs of the kind UPDATE_MATCHING.
              */
             skipped_count: number;
             state: components["schemas"]["JobState"];
@@ -2137,11 +2138,11 @@ export interface components {
              */
             time_left?: number;
         };
-        /** @description Another name of a collection. */
+        /** @description An alternative name for a collection. */
         GetAliasResponse: {
-            /** @description The collection's own name. */
+            /** @description The name of the collection, not an alias. */
             collection: string;
-            /** @description As the name of a collection. No collection has it. */
+            /** @description Follows the rules for collection names, and differs from all of them. */
             name: string;
         };
         /** @description A named set of images. */
@@ -2149,182 +2150,187 @@ export interface components {
             /** Format: date-time */
             create_time?: string;
             /**
-             * @description Name of the field that searches use unless they name others.
+             * @description The field that a search uses if it names none.
              * @default
              */
             default_field?: string;
             /**
-             * @description Changes with every image that is added, changed or deleted: if it is the same as before, so are all images. Only
-             *     returned by GetCollection, and empty while a shard group has no leader.
+             * @description A digest of all images, which changes whenever one is added, updated or deleted. Only returned by GetCollection,
+             *     and empty while a shard group has no leader.
              * @default
              */
             digest?: string;
             /**
-             * @description Name of the field of embeddings that name none: the first VECTOR that the collection was created with, whichever is the
-             *     default, so that those of two models never mix. Empty once that is dropped.
+             * @description The field for client-supplied embeddings that come without a field name. It is always the collection's first VECTOR
+             *     field, even if the default field changes, so that the embeddings of two models never mix. Empty if it was dropped.
              * @default
              */
             embedding_field?: string;
             /**
-             * @description Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-             *     without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
-             *     At most 256 bytes. Empty: no image expires.
+             * @description The name of a timestamp attribute that sets each image's expiry time (TTL). Expired images are no longer returned,
+             *     and are deleted soon after. Images without the attribute do not expire. A write that sets it to any other type is
+             *     rejected. At most 256 bytes. If empty, no image expires.
              * @default
              */
             expiry_attribute?: string;
             /**
-             * @description Its schema: 1 to 16 fields, the oldest first. At most 8 of them have embeddings.
+             * @description The schema: 1 to 16 fields, ordered by creation time. At most 8 of them have embeddings.
              * @default []
              */
             fields?: components["schemas"]["Field"][];
             /**
              * Format: uint64
-             * @description Number of images in all shard groups. Only present if one collection is read.
+             * @description The number of images. Not returned by ListCollections.
              */
             image_count?: number;
             /**
-             * @description Images keep where their pictures were taken: see Image.file_attributes.
+             * @description A URL template for links to the original images: "<https://…/{id}",> where {id} is replaced by the image's ID.
+             *     Optional.
+             * @default
+             */
+            image_url?: string;
+            /**
+             * @description Stores the GPS coordinates from the image files: see Image.file_attributes.
              * @default false
              */
             keep_gps?: boolean;
             /**
              * Format: uint64
-             * @description Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
+             * @description The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
              *     image_count.
              */
             memory_bytes?: number;
             /**
-             * @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
+             * @description 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit.
              * @default
              */
             name?: string;
             /**
-             * @description URL of the original pictures, for people: "<https://…/{id}",> where {id} stands for the image's id. May be empty.
-             * @default
-             */
-            image_url?: string;
-            /**
-             * @description Unspecified: the shard nodes' setting.
+             * @description Default: the shard nodes' setting.
              * @default unspecified
              */
             quantization?: components["schemas"]["Quantization"];
             /**
-             * @description The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
-             *     present if one collection is read.
+             * @description The measured recall of each field's index, by field name. Omits fields that have not been measured yet. Not
+             *     returned by ListCollections.
              */
             recalls?: {
                 [key: string]: number;
             };
             /**
              * Format: double
-             * @description The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
-             *     search, and chooses the least effort that reaches this. Absent: 0.97.
+             * @description The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
+             *     cheapest search parameters that reach the target. Default: 0.97.
              */
             target_recall?: number;
             /**
-             * @description The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
-             *     the limits of the whole cluster apply.
+             * @description The tenant that is charged for the collection's resources. Empty if the collection was created without credentials,
+             *     in which case only the cluster-wide limits apply.
              * @default
              */
             tenant?: string;
-            /** @description Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches. */
+            /** @description Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches. */
             text_attributes?: string[];
             /**
              * Format: uint64
-             * @description Size of all thumbnails; each replica stores as much. Present with image_count.
+             * @description The size of all thumbnails, without replication. Returned together with image_count.
              */
             thumbnail_bytes?: number;
             /**
              * Format: uint64
-             * @description Never reused, not even after the collection is deleted.
+             * @description A unique ID that is never reused, even after the collection is deleted.
              * @default 0
              */
             uid?: number;
-            /** @description That of the default field. */
+            /** @description The vector space of the default field. */
             vector_space?: components["schemas"]["VectorSpace"];
             /**
-             * @description Its images have no thumbnails.
+             * @description The collection stores no thumbnails.
              * @default false
              */
             without_thumbnails?: boolean;
         };
-        /** @description A stored image. Omma does not keep the bytes of the picture. */
+        GetFieldWeightsResponse: {
+            weights?: components["schemas"]["Weights"];
+        };
+        /** @description A stored image. Omma does not keep the original file. */
         GetImageResponse: {
             attributes: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
-            /**
-             * @description What the image passes on if it is renamed, for NewImage.rename_token. Opaque. Only returned on request, and empty if there
-             *     is nothing.
-             */
-            rename_token?: string;
-            /** @description BLAKE3-256 of the picture's bytes; empty if the image was stored as an embedding. */
+            /** @description The BLAKE3-256 digest of the image file. Empty if the image was stored as an embedding. */
             content_digest: string;
             /**
              * Format: date-time
-             * @description When an image with this id was first stored, by the clock of a server. Changes of the image do not change it.
+             * @description When this ID was first stored, according to the server's clock. Later writes do not change it.
              */
             create_time?: string;
-            /** @description Those of its fields of the kind VECTOR, by their names. Only returned on request. */
+            /** @description The embeddings of the VECTOR fields, by field name. Only returned on request. */
             embeddings?: {
                 [key: string]: number[];
             };
-            /** @description Changes with the attributes, and with the picture or embedding that was put. For NewImage.if_match. */
+            /** @description Changes whenever the attributes, the content or a client-supplied embedding change. See NewImage.if_match. */
             etag: string;
             /**
-             * @description The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names, and those of Field.attributes. Its colors are
-             *     among them, as omma.colors.
+             * @description The computed values. NUMBER, KEYWORDS and TEXT fields appear under their field names, and ATTRIBUTES fields under
+             *     the names in Field.attributes. The dominant colors appear as omma.colors.
              */
             fields?: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
             /**
-             * @description What its file knows, as far as it does: taken, taken_source, year, camera, exposure, software, width, height, format, bytes,
-             *     quality, traits, title, caption, keywords, rating, has_place, page and pages; of PDF and SVG page_text; of DICOM modality, body_part
-             *     and series; place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if
-             *     the sender has named them. Filters, counts and orders use each one that attributes does not have.
+             * @description File metadata, where available. It can be filtered, counted and sorted like `attributes`, which take precedence if
+             *     a name occurs in both.
+             *     - All formats: taken, taken_source, year, camera, exposure, software, width, height, format, bytes, quality,
+             *        traits, title, caption, keywords, rating, has_place, page and pages.
+             *     - PDF and SVG: page_text.
+             *     - DICOM: modality, body_part and series.
+             *     - With Collection.keep_gps: place.latitude and place.longitude.
+             *     - If the client sent them: folder, boxes, link, missing and file_digest.
              */
             file_attributes: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
             /** @description Chosen by the caller: 1 to 256 bytes of UTF-8 without control characters. Compared byte by byte. */
             id: string;
-            /** @description The lines of its fields of the kind TEXT, in the order of reading. */
+            /** @description The lines of the TEXT fields, in reading order. */
             lines?: components["schemas"]["TextLine"][];
-            /**
-             * @description The image lacks a field that is computed from its picture, and that needs more than its thumbnail, if it has one: put its
-             *     picture again.
-             */
+            /** @description The image lacks a value, such as OCR text, that can only be computed from the original file. Upsert the file again. */
             needs_content?: boolean;
             /**
-             * @description A small JPEG of the picture, with a shorter side of at most 512 pixels, mostly 256. Only returned on request. Empty
-             *     if the image was stored as an embedding, or its collection keeps none.
+             * @description To rename the image, upsert it under the new ID with this opaque value as NewImage.rename_token. Only returned on
+             *     request, and empty if the image has no values to carry over.
+             */
+            rename_token?: string;
+            /**
+             * @description A JPEG whose shorter side is usually 256 pixels, and at most 512. Only returned on request. Empty if the image was
+             *     stored as an embedding, or if the collection stores no thumbnails.
              */
             thumbnail?: string;
         };
-        /** @description Long work on the images of a collection. */
+        /** @description A long-running operation on the images of a collection. */
         GetJobResponse: {
             /** @description While the job is queued: the job at the head of its queue. Otherwise 0. */
             blocking_job_id: string;
-            /** @description The collection's own name. */
+            /** @description The name of the collection, not an alias. */
             collection: string;
             /** Format: date-time */
             create_time?: string;
             /**
              * Format: uint64
-             * @description Images that the job has dealt with. May be too low if a shard node has failed meanwhile.
+             * @description The number of processed images. It may be too low after a failover.
              */
             done_count: number;
             /**
              * Format: date-time
-             * @description Absent until the job is done or cancelled.
+             * @description Absent until the job is done or canceled.
              */
             end_time?: string;
             /** @description Name of the field that the job backfills; empty for other kinds. */
             field: string;
             /**
              * Format: double
-             * @description Recent rate; 0 unless the job is running.
+             * @description The recent throughput, or 0 if the job is not running.
              */
             images_per_second: number;
             /**
@@ -2334,21 +2340,21 @@ export interface components {
             job_id: number;
             kind: components["schemas"]["JobKind"];
             /**
-             * @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
-             *     While it is queued: that the job it waits for is paused or has failed.
+             * @description For a failed job, the cause. For a running job, the latest error that it is retrying, other than overload. For a
+             *     queued job, a note if the job ahead of it is paused or has failed.
              */
             last_error: string;
             /**
              * Format: uint64
-             * @description Approximate number of images that it has yet to deal with.
+             * @description The approximate number of images that remain to be processed.
              */
             remaining_count: number;
-            /** @description Covers all that the job has done so far. */
+            /** @description A read with this token sees all of the job's writes so far. */
             session_token?: string;
             /**
              * Format: uint64
-             * @description Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
-             *     Those of an update are only counted.
+             * @description The number of images that could not be fully processed. For duplicate detection, it includes the images that earlier
+             *     jobs skipped. ListSkippedImages lists them, except for jobs of the kind UPDATE_MATCHING.
              */
             skipped_count: number;
             state: components["schemas"]["JobState"];
@@ -2357,9 +2363,6 @@ export interface components {
              * @description Absent if there is no estimate.
              */
             time_left?: number;
-        };
-        GetFieldWeightsResponse: {
-            projection?: components["schemas"]["Projection"];
         };
         /** @description A snapshot of one shard group at one applied index. */
         GroupBackup: {
@@ -2372,7 +2375,7 @@ export interface components {
             /** Format: uint64 */
             image_count: number;
         };
-        /** @description Why a shard group is missing from an answer. */
+        /** @description Why a shard group is missing from a result. */
         GroupFailure: {
             /**
              * Format: int32
@@ -2384,7 +2387,6 @@ export interface components {
             message: string;
         };
         GroupStatus: {
-            agreement: components["schemas"]["Agreement"];
             /** Format: uint32 */
             group_id: number;
             /** @description 0 while there is no leader. */
@@ -2395,6 +2397,7 @@ export interface components {
              * @description Slots that the group owns; 0 for the metadata group.
              */
             slot_count: number;
+            sync_state: components["schemas"]["SyncState"];
             /** Format: uint64 */
             term: number;
         };
@@ -2403,7 +2406,7 @@ export interface components {
             attributes: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
-            /** @description The part of the image that has the score: a region, or a view of a long picture. Absent: the whole image. */
+            /** @description The region or crop that produced the score. Absent if it was the whole image. */
             box?: components["schemas"]["BoundingBox"];
             fields?: {
                 [key: string]: components["schemas"]["AttributeValue"];
@@ -2414,90 +2417,94 @@ export interface components {
             };
             id: string;
             /**
-             * @description Where its texts have words of the query, if that has raised its score. A search looks at the id, at the attributes folder,
-             *     title, caption, keywords and page_text, at those of Collection.text_attributes, and at fields of the kind TEXT.
+             * @description The keyword matches that raised the score. Keyword search covers the ID, the attributes folder, title, caption,
+             *     keywords and page_text, Collection.text_attributes, and TEXT fields.
              */
             matches?: components["schemas"]["TextMatch"][];
             /**
              * Format: float
-             * @description The score on a scale that is the same for all models and queries: 0 to 1. Images that match have 0.5 or more, unrelated
-             *     ones about 0.05, and verified ones 1. An embedding as a target counts as a picture's. Absent if the model is not
-             *     calibrated, or the collection has a vector space of its own.
+             * @description The score on a calibrated scale that is comparable across models and queries: 0 to 1. Matching images have at least
+             *     0.5, unrelated ones about 0.05, and verified ones 1. A query by embedding is calibrated like a query by image.
+             *     Absent if the model is not calibrated, or if clients supply the embeddings.
              */
             relevance?: number;
             /**
              * Format: float
-             * @description Cosine similarity to the query: -1 to 1. What is a good score depends on the model and on the kind of query. Where several
-             *     scores are fused, a region counts a little less than its cosine, and so does an image without the colors that the words
-             *     name. If they name nothing but colors, it is 1. Matches raise it, also above 1.
+             * @description The cosine similarity to the query: -1 to 1. Its scale depends on the model and on the type of query. When scores
+             *     are fused, regions are slightly discounted, and so are images that lack the colors which the query names. A query
+             *     that names only colors scores 1. Keyword matches add a bonus, so the score can exceed 1.
              */
             score: number;
-            /** @description The plain cosine by each field that has scored the image, also by regions. Empty if the search has used only one field. */
+            /**
+             * @description The cosine similarity in each searched field before fusion, by field name. Region embeddings count as a separate
+             *     field. Empty if only one field was searched.
+             */
             scores?: {
                 [key: string]: number;
             };
-            /** @description For a recommendation: the id of the liked image that it is for. */
+            /** @description For a recommendation: the ID of the liked image that it is based on. */
             seed_id?: string;
             /** @description See Image.thumbnail. Only returned on request. Also empty if the image was deleted during the search. */
             thumbnail?: string;
             /**
-             * @description Geometric verification has found the query's own picture in the thumbnail, and box is exactly where. Such hits come first,
-             *     whatever their scores. If the query is one picture, up to 24 images are looked at: the best ones if it has a box, and
-             *     else those whose regions rival the best hit.
+             * @description Geometric verification found the query image in this hit's thumbnail, at `box`. Verified hits come first, regardless
+             *     of score. Verification only runs for a query with a single image, on up to 24 candidates. If the query has a box,
+             *     these are the top hits. Otherwise they are the hits with a region that scores almost as well as the best hit.
              */
             verified?: boolean;
         };
-        /** @description A stored image. Omma does not keep the bytes of the picture. */
+        /** @description A stored image. Omma does not keep the original file. */
         Image: {
             attributes: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
-            /**
-             * @description What the image passes on if it is renamed, for NewImage.rename_token. Opaque. Only returned on request, and empty if there
-             *     is nothing.
-             */
-            rename_token?: string;
-            /** @description BLAKE3-256 of the picture's bytes; empty if the image was stored as an embedding. */
+            /** @description The BLAKE3-256 digest of the image file. Empty if the image was stored as an embedding. */
             content_digest: string;
             /**
              * Format: date-time
-             * @description When an image with this id was first stored, by the clock of a server. Changes of the image do not change it.
+             * @description When this ID was first stored, according to the server's clock. Later writes do not change it.
              */
             create_time?: string;
-            /** @description Those of its fields of the kind VECTOR, by their names. Only returned on request. */
+            /** @description The embeddings of the VECTOR fields, by field name. Only returned on request. */
             embeddings?: {
                 [key: string]: number[];
             };
-            /** @description Changes with the attributes, and with the picture or embedding that was put. For NewImage.if_match. */
+            /** @description Changes whenever the attributes, the content or a client-supplied embedding change. See NewImage.if_match. */
             etag: string;
             /**
-             * @description The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names, and those of Field.attributes. Its colors are
-             *     among them, as omma.colors.
+             * @description The computed values. NUMBER, KEYWORDS and TEXT fields appear under their field names, and ATTRIBUTES fields under
+             *     the names in Field.attributes. The dominant colors appear as omma.colors.
              */
             fields?: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
             /**
-             * @description What its file knows, as far as it does: taken, taken_source, year, camera, exposure, software, width, height, format, bytes,
-             *     quality, traits, title, caption, keywords, rating, has_place, page and pages; of PDF and SVG page_text; of DICOM modality, body_part
-             *     and series; place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if
-             *     the sender has named them. Filters, counts and orders use each one that attributes does not have.
+             * @description File metadata, where available. It can be filtered, counted and sorted like `attributes`, which take precedence if
+             *     a name occurs in both.
+             *     - All formats: taken, taken_source, year, camera, exposure, software, width, height, format, bytes, quality,
+             *        traits, title, caption, keywords, rating, has_place, page and pages.
+             *     - PDF and SVG: page_text.
+             *     - DICOM: modality, body_part and series.
+             *     - With Collection.keep_gps: place.latitude and place.longitude.
+             *     - If the client sent them: folder, boxes, link, missing and file_digest.
              */
             file_attributes: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
             /** @description Chosen by the caller: 1 to 256 bytes of UTF-8 without control characters. Compared byte by byte. */
             id: string;
-            /** @description The lines of its fields of the kind TEXT, in the order of reading. */
+            /** @description The lines of the TEXT fields, in reading order. */
             lines?: components["schemas"]["TextLine"][];
-            /**
-             * @description The image lacks a field that is computed from its picture, and that needs more than its thumbnail, if it has one: put its
-             *     picture again.
-             */
+            /** @description The image lacks a value, such as OCR text, that can only be computed from the original file. Upsert the file again. */
             needs_content?: boolean;
             /**
-             * @description A small JPEG of the picture, with a shorter side of at most 512 pixels, mostly 256. Only returned on request. Empty
-             *     if the image was stored as an embedding, or its collection keeps none.
+             * @description To rename the image, upsert it under the new ID with this opaque value as NewImage.rename_token. Only returned on
+             *     request, and empty if the image has no values to carry over.
+             */
+            rename_token?: string;
+            /**
+             * @description A JPEG whose shorter side is usually 256 pixels, and at most 512. Only returned on request. Empty if the image was
+             *     stored as an embedding, or if the collection stores no thumbnails.
              */
             thumbnail?: string;
         };
@@ -2508,43 +2515,43 @@ export interface components {
              */
             ids?: string[];
         };
-        /** @description The answer to one line. Without `line`, the whole stream has failed. */
+        /** @description The result for one input line. If `line` is absent, the whole stream has failed. */
         IngestResult: {
-            /** @description The stored copies, if the line has asked for them and there are some. */
+            /** @description The image's existing duplicates, if the line set `find_duplicates`. */
             duplicates?: components["schemas"]["Duplicate"][];
             effect?: components["schemas"]["WriteEffect"];
             error?: components["schemas"]["Failure"];
             id?: string;
             /**
              * Format: uint64
-             * @description The number of the line, from 1.
+             * @description The line number, starting at 1.
              */
             line?: number;
             session_token?: string;
         };
-        /** @description Long work on the images of a collection. */
+        /** @description A long-running operation on the images of a collection. */
         Job: {
             /** @description While the job is queued: the job at the head of its queue. Otherwise 0. */
             blocking_job_id: string;
-            /** @description The collection's own name. */
+            /** @description The name of the collection, not an alias. */
             collection: string;
             /** Format: date-time */
             create_time?: string;
             /**
              * Format: uint64
-             * @description Images that the job has dealt with. May be too low if a shard node has failed meanwhile.
+             * @description The number of processed images. It may be too low after a failover.
              */
             done_count: number;
             /**
              * Format: date-time
-             * @description Absent until the job is done or cancelled.
+             * @description Absent until the job is done or canceled.
              */
             end_time?: string;
             /** @description Name of the field that the job backfills; empty for other kinds. */
             field: string;
             /**
              * Format: double
-             * @description Recent rate; 0 unless the job is running.
+             * @description The recent throughput, or 0 if the job is not running.
              */
             images_per_second: number;
             /**
@@ -2554,21 +2561,21 @@ export interface components {
             job_id: number;
             kind: components["schemas"]["JobKind"];
             /**
-             * @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
-             *     While it is queued: that the job it waits for is paused or has failed.
+             * @description For a failed job, the cause. For a running job, the latest error that it is retrying, other than overload. For a
+             *     queued job, a note if the job ahead of it is paused or has failed.
              */
             last_error: string;
             /**
              * Format: uint64
-             * @description Approximate number of images that it has yet to deal with.
+             * @description The approximate number of images that remain to be processed.
              */
             remaining_count: number;
-            /** @description Covers all that the job has done so far. */
+            /** @description A read with this token sees all of the job's writes so far. */
             session_token?: string;
             /**
              * Format: uint64
-             * @description Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
-             *     Those of an update are only counted.
+             * @description The number of images that could not be fully processed. For duplicate detection, it includes the images that earlier
+             *     jobs skipped. ListSkippedImages lists them, except for jobs of the kind UPDATE_MATCHING.
              */
             skipped_count: number;
             state: components["schemas"]["JobState"];
@@ -2582,18 +2589,18 @@ export interface components {
          * @description What a job does.
          *     - "delete_matching": Deletes the images that satisfy a filter.
          *     - "backfill": Computes a field for the images that lack it.
-         *     - "find_duplicates": Looks for the copies of each image. When none remains, it forms the groups.
+         *     - "find_duplicates": Searches for the duplicates of each image, and then forms the groups.
          *     - "update_matching": Sets and removes attributes of the images that satisfy a filter.
          * @enum {string}
          */
         JobKind: "unspecified" | "delete_matching" | "backfill" | "find_duplicates" | "update_matching";
         /**
-         * @description Where a job stands.
-         *     - "waiting": The job has done all that it can for now, and goes on by itself: it waits for the pictures of skipped images, or
-         *     follows the writes for a field in the background.
-         *     - "cancelled": By CancelJob, or because its collection or its field is gone.
-         *     - "failed": It has made no progress for too long, and last_error says why. Like a paused job it has not ended: ResumeJob goes on
-         *     with it, and the call that started it replaces it, unless other updates or deletions are queued behind it.
+         * @description The state of a job.
+         *     - "waiting": The job is idle, and continues automatically. Either it waits for clients to upload the files of skipped images
+         *     again, or it computes a background field (see Field.background) and waits for new images.
+         *     - "cancelled": The job was stopped by CancelJob, or because its collection or field was deleted.
+         *     - "failed": The job made no progress for too long, and last_error gives the reason. ResumeJob continues it. Alternatively,
+         *     repeating the original request replaces it with a new job, unless other updates or deletions are queued behind it.
          *     - "queued": The job starts automatically when the earlier jobs in its queue are done or canceled. Each collection has one queue for
          *     updates and deletions by filter, and one for finding duplicates.
          * @enum {string}
@@ -2601,17 +2608,17 @@ export interface components {
         JobState: "unspecified" | "running" | "paused" | "done" | "waiting" | "cancelled" | "failed" | "queued";
         /**
          * @description Why one image is preferred to another.
-         *     - "decided": Somebody has decided so.
+         *     - "decided": A user chose it.
          *     - "not_edited": See Relation.is_edited.
-         *     - "more_pixels": The other one is a downscaled copy.
-         *     - "first_id": They are equally good, and its id is shorter or comes first.
-         *     - "not_upscaled": The other one has more pixels, but seems to be upscaled.
-         *     - "not_missing": The other one's file is missing.
-         *     - "more_metadata": It has metadata, or words in its file name, that the other one lacks.
+         *     - "more_pixels": The other image is a downscaled copy.
+         *     - "first_id": Both are equally good, and the preferred image's ID is shorter or sorts first.
+         *     - "not_upscaled": The other image has more pixels, but seems to be upscaled.
+         *     - "not_missing": The other image's file is missing.
+         *     - "more_metadata": The preferred image has metadata, or words in its file name, that the other image lacks.
          * @enum {string}
          */
         KeepReason: "unspecified" | "not_cropped" | "not_damaged" | "decided" | "not_edited" | "more_pixels" | "first_id" | "not_upscaled" | "not_missing" | "more_metadata";
-        /** @description The number of requests that took at most some time. */
+        /** @description A cumulative histogram bucket: the number of requests that took at most `up_to_ms` milliseconds. */
         LatencyBucket: {
             /** Format: uint64 */
             count: number;
@@ -2621,44 +2628,47 @@ export interface components {
         LearnProjectionResponse: {
             /** Format: uint32 */
             class_count: number;
-            /** @description The first one is that of the input as it is. */
+            /** @description One entry for each method. The first is the baseline without a projection. */
             evaluations: components["schemas"]["Evaluation"][];
             /** @description Name of the field that was added; empty if none was. */
             field: string;
             /**
              * Format: uint32
-             * @description What it has learned from: at most 20,000 images.
+             * @description The number of training images: at most 20,000.
              */
             image_count: number;
             /** @description Name of the field that was learned from. */
             input: string;
             /**
              * Format: uint64
-             * @description The job that backfills it.
+             * @description The job that backfills the new field.
              */
             job_id: number;
             /** @description The best method, or NONE if none is better than the input. */
             method: components["schemas"]["LearningMethod"];
-            /** Format: uint32 */
+            /**
+             * Format: uint32
+             * @description The number of labels that were ignored because their class has only one image.
+             */
             single_count: number;
             /**
              * Format: uint32
-             * @description Labels that were left out: of images that do not exist or lack the input, and of classes with one image.
+             * @description The number of labels that were ignored because the image does not exist or has no input embedding.
              */
             unknown_count: number;
-            /** @description Up to 10 of the former. */
+            /** @description Up to 10 of the IDs that unknown_count counts. */
             unknown_ids: string[];
         };
         /**
          * @description How a projection is fitted.
-         *     - "none": The embeddings as they are.
+         *     - "none": No projection.
          *     - "whitening": Shrinks the directions in which images of the same class differ.
-         *     - "lda": Linear discriminant analysis: then keeps only the directions in which the classes differ.
+         *     - "lda": Linear discriminant analysis: whitens, and then keeps only the directions in which the classes differ.
          * @enum {string}
          */
         LearningMethod: "unspecified" | "none" | "whitening" | "lda";
         ListAliasesResponse: {
-            /** @description Those whose collections the caller may see: 1000 at most. */
+            /** @description The aliases of the collections that the caller may access: at most 1000. */
             aliases: components["schemas"]["Alias"][];
         };
         ListCollectionsResponse: {
@@ -2667,18 +2677,18 @@ export interface components {
             next_page_token: string;
         };
         ListDuplicatesResponse: {
-            /** @description Only on the first page: the images of all groups by their kinds, without the representatives. */
+            /** @description The number of duplicates of each kind in all groups, excluding representatives. Only set on the first page. */
             counts: components["schemas"]["DuplicateKindCount"][];
             groups: components["schemas"]["DuplicateGroup"][];
             /** @description Empty after the last page. */
             next_page_token: string;
         };
         ListEventsResponse: {
-            /** @description For reading on after them. */
+            /** @description Resumes reading after these events. */
             cursor: string;
-            /** @description Nearly in the order of their times. Empty if there are no more for now. */
+            /** @description In approximate chronological order. Empty if the reader has caught up. */
             events: components["schemas"]["Event"][];
-            /** @description Some events after the request's cursor are not kept any more. */
+            /** @description Some events after the request's cursor have already expired. */
             missed: boolean;
         };
         ListImagesResponse: {
@@ -2691,14 +2701,14 @@ export interface components {
             mistyped_attributes?: string[];
             /** @description Empty after the last page. */
             next_page_token: string;
-            /** @description Attributes that the filter needs and that no image has: they are probably misspelled. Only set if no image satisfies it. */
+            /** @description Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter. */
             unknown_attributes?: string[];
         };
         ListJobsResponse: {
             jobs: components["schemas"]["Job"][];
         };
         ListModelsResponse: {
-            /** @description Name of the model that the shard nodes were started with. Collections get it unless they name another one. */
+            /** @description The model that the shard nodes were started with. New collections use it by default. */
             default_model: string;
             /** @description 32 at most. */
             models: components["schemas"]["Model"][];
@@ -2713,12 +2723,12 @@ export interface components {
             /** @description Slots that are moving between groups. Only on the first page. */
             slot_moves: components["schemas"]["SlotMove"][];
         };
-        /** @description Which page of which images to list. */
+        /** @description Selects, sorts and paginates the images to list. */
         ListQuery: {
-            /** @description Absent: all images. */
+            /** @description Lists only images that match this filter. */
             filter?: components["schemas"]["Filter"];
             /**
-             * @description Only images whose id begins with this.
+             * @description Lists only images whose ID starts with this prefix.
              * @default
              */
             id_prefix?: string;
@@ -2726,18 +2736,18 @@ export interface components {
             include_embeddings?: boolean;
             /** @default false */
             include_thumbnail?: boolean;
-            /** @description Orders by the time when images were first stored, or by a hash of the id, so that the first images are a random sample. */
+            /** @description Sorts by creation time, or by a hash of the ID (`shuffled`), which makes the first page a random sample. */
             order?: components["schemas"]["Order"];
-            /** @description Orders by an attribute, a number or a time; with `-` before its name, from the greatest. */
+            /** @description Sorts by a number or timestamp attribute. Prefix its name with `-` for descending order. */
             order_by?: string;
             /**
              * Format: int32
-             * @description Most images per page: 1 to 1000; 0 means 100. A page may have fewer, even if more pages follow.
+             * @description The maximum number of images per page: 1 to 1000, default 100. A shorter page is not necessarily the last one.
              * @default 0
              */
             page_size?: number;
             /**
-             * @description The `next_page_token` of the previous page, which had the same filter, prefix and order.
+             * @description The `next_page_token` of the previous page. The filter, prefix and order must stay the same.
              * @default
              */
             page_token?: string;
@@ -2748,31 +2758,54 @@ export interface components {
             next_page_token: string;
         };
         ListSubscriptionsResponse: {
-            /** @description Empty after the last page. A page has as many as fit into 4 MiB, which mostly are all. */
+            /** @description Empty after the last page. A page holds up to 4 MiB, which is usually enough for all subscriptions. */
             next_page_token: string;
             subscriptions: components["schemas"]["Subscription"][];
         };
         LoadModelResponse: {
             /**
              * Format: uint32
-             * @description Shard nodes that have loaded it.
+             * @description The number of shard nodes that have loaded the model.
              */
             loaded_count: number;
-            /** @description Absent until all shard nodes that answer have loaded it, and these are a majority. */
+            /** @description Set once all reachable shard nodes have loaded the model, provided that they are a majority. */
             model?: components["schemas"]["Model"];
             /**
              * Format: uint32
-             * @description Shard nodes that answered.
+             * @description The number of reachable shard nodes.
              */
             node_count: number;
         };
-        /** @description A model that turns pictures, and perhaps words, into embeddings; or one that reads the text in pictures. */
+        /** @description A two-dimensional map of the collection, on which similar images are close together. */
+        MapSettings: {
+            /**
+             * @description The names of the map's clusters: up to 256 distinct strings of at most 64 bytes. In a request without a layout,
+             *     these are the candidates from which the server chooses, and the default is a list of everyday words.
+             * @default []
+             */
+            cluster_names?: string[];
+            /**
+             * @description A projection of shape \[1 + 64, input dimensions\], whose first row is the center, followed by the sampled images as
+             *     a matrix of shape \[images, 67\]: 64 projected values, x, y, and an index into cluster_names. If AddField omits it,
+             *     the server computes it with UMAP.
+             */
+            layout?: components["schemas"]["Weights"];
+        };
+        /** @description Detection of wrong labels, by comparison with the labels of the nearest neighbors. */
+        MislabeledSettings: {
+            /**
+             * @description The attribute that holds the labels, as strings, numbers or booleans. For a list, the first string is used.
+             * @default
+             */
+            label_attribute?: string;
+        };
+        /** @description An embedding model for images and optionally text, or an OCR model. */
         Model: {
-            /** @description Ordered by path. Empty for a built-in model, and for the one that the shard nodes were started with. */
+            /** @description Ordered by path. Empty for built-in models, and for the cluster's default model. */
             files: components["schemas"]["ModelFile"][];
-            /** @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit. */
+            /** @description 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit. */
             name: string;
-            /** @description For a model that reads text, only an id that begins with "omma-text-". */
+            /** @description For an OCR model, only the ID is set, and it begins with "omma-text-". */
             vector_space?: components["schemas"]["VectorSpace"];
         };
         /** @description One file of a model's folder. */
@@ -2783,7 +2816,7 @@ export interface components {
              */
             digest?: string;
             /**
-             * @description Within the folder, with '/' between its parts: up to 256 bytes.
+             * @description The path relative to the model's folder, with '/' as the separator: up to 256 bytes.
              * @default
              */
             path?: string;
@@ -2796,24 +2829,24 @@ export interface components {
         };
         /** @description A model on one node. */
         ModelStatus: {
-            /** @description What runs it: "cpu", or a GPU such as "cuda:0". Empty unless it is loaded. */
+            /** @description The device that runs the model: "cpu", or a GPU such as "cuda:0". Empty unless the model is loaded. */
             device: string;
+            /** @description Why the model is not loaded yet. */
+            error: string;
             /**
              * Format: uint64
-             * @description Pictures that this node has run through it since it was loaded, for requests and for jobs.
+             * @description The number of images that this node has embedded since it loaded the model, for requests and for jobs.
              */
             images_encoded: number;
-            /** @description The node can run it. Until then, other nodes do that for it. */
+            /**
+             * Format: double
+             * @description The highest sustained inference throughput on this node, excluding decoding.
+             */
+            images_per_second: number;
+            /** @description Whether the node can run the model. Until it can, it forwards its work to other nodes. */
             loaded: boolean;
             /** @description See Model.name. */
             name: string;
-            /**
-             * Format: double
-             * @description The highest rate that it has kept up on this node, without decoding.
-             */
-            images_per_second: number;
-            /** @description Why it is not loaded yet. */
-            problem: string;
         };
         /** @description A replica that is moving from one node to another. */
         Move: {
@@ -2842,7 +2875,7 @@ export interface components {
             total: number;
         };
         /**
-         * @description Phase of a replica's move.
+         * @description The phase of a replica move.
          *     - "waiting": The receiving node has not started yet.
          *     - "copying": The receiving node copies the images and follows the log.
          *     - "switching": The copy is complete and replaces the old replica.
@@ -2852,74 +2885,75 @@ export interface components {
         /**
          * @description Why a replica moves.
          *     - "drain": Its node is being drained.
-         *     - "away": Its node has been away for too long.
+         *     - "offline": Its node has been offline for too long.
          *     - "replaced": Its node lost its data and came back as a new node.
-         *     - "spread": Nodes or zones hold uneven numbers of replicas.
+         *     - "rebalance": Nodes or zones hold uneven numbers of replicas.
          * @enum {string}
          */
-        MoveReason: "unspecified" | "drain" | "away" | "replaced" | "spread";
-        /** @description An image to store: a picture, or embeddings that were computed elsewhere. */
+        MoveReason: "unspecified" | "drain" | "offline" | "replaced" | "rebalance";
+        /** @description An image to store, given as an image file or as precomputed embeddings. */
         NewImage: {
             /**
-             * @description They replace all previous ones.
+             * @description The image's attributes, which replace all existing ones.
              * @default {}
              */
             attributes?: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
-            /** @description Up to 16 things in the picture, which are its regions in place of a grid. */
+            /** @description Up to 16 bounding boxes of objects, which get their own embeddings. They replace the default grid of regions. */
             boxes?: components["schemas"]["Box"][];
+            /** @description The image file. */
+            content?: string;
             /**
-             * @description Renames an image: the `rename_token` that it had under its old id.
-             * @default
-             */
-            rename_token?: string;
-            /**
-             * @description Lets embeddings replace an image that was stored as a picture, which loses its thumbnail.
+             * @description Allows an embeddings-only upsert to overwrite an image that was uploaded as a file. This deletes its thumbnail.
              * @default false
              */
             drop_content?: boolean;
-            /** @description For the field that the collection was created with. */
+            /** @description An embedding for the field that the collection was created with. */
             embedding?: number[];
             /**
-             * @description By the names of their fields. Beside a picture, they can only be for supplied fields.
+             * @description Embeddings by field name. If `content` is set, only client-supplied fields are allowed.
              * @default {}
              */
             embeddings?: {
                 [key: string]: number[];
             };
             /**
-             * @description What the sender knows of the picture's file, such as `folder`. These win over what the server reads.
+             * @description File metadata from the client, such as `folder`. It overrides the metadata that the server extracts.
              * @default {}
              */
             file_attributes?: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
             /**
-             * @description Answers with the copies of the picture that are stored already. Also a parameter beside a picture or a form.
+             * @description Returns the image's existing duplicates. Also accepted as a query parameter or form field.
              * @default false
              */
             find_duplicates?: boolean;
             /**
-             * @description 1 to 256 bytes without control characters. Not needed if the path has it.
+             * @description The image ID: 1 to 256 bytes without control characters. Optional if the path contains it.
              * @default
              */
             id?: string;
             /**
-             * @description Stores the image only if there is none with this id.
+             * @description Stores the image only if no image with this ID exists.
              * @default false
              */
             if_absent?: boolean;
-            /** @description Stores the image only if the stored one has this etag. */
+            /** @description Stores the image only if the existing image has this ETag. */
             if_match?: string;
-            content?: string;
             /**
-             * @description Encodes the picture even if the same one is stored under this id.
+             * @description Recomputes the embeddings even if the same file is already stored under this ID.
              * @default false
              */
             reencode?: boolean;
             /**
-             * @description Changes only these supplied fields of the stored image, by their names.
+             * @description To rename an image, read its `rename_token` under the old ID, and pass the token here with the new ID.
+             * @default
+             */
+            rename_token?: string;
+            /**
+             * @description The names of the client-supplied fields to update. If set, the rest of the stored image is left unchanged.
              * @default []
              */
             update_mask?: string[];
@@ -2955,31 +2989,53 @@ export interface components {
             version: string;
             zone: string;
         };
+        /** @description Optical character recognition. */
+        OcrSettings: {
+            /**
+             * @description Skips images in whose thumbnail no text is detected. This is much faster, but misses small text.
+             * @default false
+             */
+            prefilter?: boolean;
+        };
         /** @enum {string} */
         Order: "newest" | "oldest" | "shuffled";
-        /** @description Long work on the images of a collection. */
+        /** @description The date and the negation that were detected in a text query. Text in quotation marks is not parsed. */
+        ParsedQuery: {
+            /** @description The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01". Empty without Query.parse_dates. */
+            date: string;
+            /** @description The resulting filter expression on the attribute `taken`. It also accepts images whose keywords contain the date. */
+            filter: string;
+            /**
+             * @description The words after "without", "no", "not" or "except". This is only a hint, and does not affect the search. Models
+             *     ignore negations, so a client should send these words as a separate target with a negative weight.
+             */
+            negated: string;
+            /** @description The query text without the date. If the query has nothing else, all images of that period are hits, with the score 1. */
+            text: string;
+        };
+        /** @description A long-running operation on the images of a collection. */
         PauseJobResponse: {
             /** @description While the job is queued: the job at the head of its queue. Otherwise 0. */
             blocking_job_id: string;
-            /** @description The collection's own name. */
+            /** @description The name of the collection, not an alias. */
             collection: string;
             /** Format: date-time */
             create_time?: string;
             /**
              * Format: uint64
-             * @description Images that the job has dealt with. May be too low if a shard node has failed meanwhile.
+             * @description The number of processed images. It may be too low after a failover.
              */
             done_count: number;
             /**
              * Format: date-time
-             * @description Absent until the job is done or cancelled.
+             * @description Absent until the job is done or canceled.
              */
             end_time?: string;
             /** @description Name of the field that the job backfills; empty for other kinds. */
             field: string;
             /**
              * Format: double
-             * @description Recent rate; 0 unless the job is running.
+             * @description The recent throughput, or 0 if the job is not running.
              */
             images_per_second: number;
             /**
@@ -2989,21 +3045,21 @@ export interface components {
             job_id: number;
             kind: components["schemas"]["JobKind"];
             /**
-             * @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
-             *     While it is queued: that the job it waits for is paused or has failed.
+             * @description For a failed job, the cause. For a running job, the latest error that it is retrying, other than overload. For a
+             *     queued job, a note if the job ahead of it is paused or has failed.
              */
             last_error: string;
             /**
              * Format: uint64
-             * @description Approximate number of images that it has yet to deal with.
+             * @description The approximate number of images that remain to be processed.
              */
             remaining_count: number;
-            /** @description Covers all that the job has done so far. */
+            /** @description A read with this token sees all of the job's writes so far. */
             session_token?: string;
             /**
              * Format: uint64
-             * @description Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
-             *     Those of an update are only counted.
+             * @description The number of images that could not be fully processed. For duplicate detection, it includes the images that earlier
+             *     jobs skipped. ListSkippedImages lists them, except for jobs of the kind UPDATE_MATCHING.
              */
             skipped_count: number;
             state: components["schemas"]["JobState"];
@@ -3015,114 +3071,59 @@ export interface components {
         };
         PauseMovesResponse: Record<string, never>;
         /**
-         * @description A unit of the calendar.
+         * @description A calendar interval.
          * @enum {string}
          */
         Period: "unspecified" | "day" | "month" | "year";
-        /** @description A linear map of embeddings: each one less a center, times a matrix, and scaled to unit length. */
-        Projection: {
-            /**
-             * @description Output only: BLAKE3-256 of the weights, and their size.
-             * @default
-             */
-            digest?: string;
+        /** @description A linear projection: subtracts a center from an embedding, multiplies by a matrix, and normalizes to unit length. */
+        ProjectionSettings: {
             /**
              * Format: float
+             * @description The lowest score of a matching image.
              * @default 0
              */
             match_threshold?: number;
             /**
-             * Format: uint64
-             * @default 0
-             */
-            size_bytes?: number;
-            /**
              * Format: float
-             * @description The usual score of unrelated images, and the lowest one of images that match. If they are equal, hits have no relevance.
+             * @description The typical score of unrelated images. If it equals match_threshold, the field is uncalibrated, and Hit.relevance
+             *     is absent.
              * @default 0
              */
             unrelated_score?: number;
             /**
-             * @description Packed little-endian floats: the center, then a row for each dimension of the result. The input has at most 2048
-             *     dimensions, and there are at most as many rows. Tags have a row for each word, whose product is the word's score. A map has 64
-             *     rows, and then for each image of its sample the 64 products, x, y, and the position of its cluster among the words.
+             * @description A matrix of shape \[1 + output dimensions, input dimensions\], whose first row is the center. The input has at most
+             *     2048 dimensions, and the output has no more than the input.
              */
-            weights?: string;
+            weights?: components["schemas"]["Weights"];
         };
-        /**
-         * @description Effect of a put or an update.
-         *     - "created": There was no image with this id.
-         *     - "replaced": The image with this id was replaced, or updated.
-         *     - "unchanged": The same picture and attributes were already stored.
-         * @enum {string}
-         */
-        WriteEffect: "unspecified" | "created" | "updated" | "unchanged";
-        /** @description The result for one image. */
-        UpsertImageResponse: {
-            /**
-             * @description The fields in which the replaced image had a value, and in which this one neither has one nor will get one: such as supplied
-             *     embeddings of another picture, or omma.thumbnail.
-             */
-            dropped_fields?: string[];
-            /** @description With find_duplicates: see SearchDuplicatesResponse.duplicates. Images that are stored at the same time do not find each other. */
-            duplicates?: components["schemas"]["Duplicate"][];
-            /** @description With find_duplicates: see SearchDuplicatesResponse.incomplete. */
-            duplicates_incomplete?: boolean;
-            effect?: components["schemas"]["WriteEffect"];
-            /** @description Absent or code 0 if the image is stored. */
-            error?: components["schemas"]["Failure"];
-            id: string;
-            session_token?: string;
-        };
-        UpsertImagesResponse: {
-            /** @description In the order of the request. */
-            results: components["schemas"]["WriteResult"][];
-            session_token?: string;
-        };
-        /** @description The result for one image. */
-        WriteResult: {
-            /**
-             * @description The fields in which the replaced image had a value, and in which this one neither has one nor will get one: such as supplied
-             *     embeddings of another picture, or omma.thumbnail.
-             */
-            dropped_fields?: string[];
-            /** @description With find_duplicates: see SearchDuplicatesResponse.duplicates. Images that are stored at the same time do not find each other. */
-            duplicates?: components["schemas"]["Duplicate"][];
-            /** @description With find_duplicates: see SearchDuplicatesResponse.incomplete. */
-            duplicates_incomplete?: boolean;
-            effect?: components["schemas"]["WriteEffect"];
-            /** @description Absent or code 0 if the image is stored. */
-            error?: components["schemas"]["Failure"];
-            id: string;
-        };
-        /** @description How well searches by an image find the others of its class: 0 to 1. */
+        /** @description How well a search by image retrieves other images of the same class. Both metrics range from 0 to 1. */
         Quality: {
             /** Format: float */
             mean_average_precision: number;
             /**
              * Format: float
-             * @description The share of searches whose first hit is right.
+             * @description The fraction of searches whose first hit has the query's class.
              */
             precision_at_1: number;
         };
         /**
-         * @description Precision of the vectors in the index. Hits are always ranked and scored by the original f32 embeddings, so a smaller
-         *     index costs some recall but no precision.
+         * @description The precision of the vectors in the index. Candidates are always rescored with the stored embeddings, so quantization
+         *     affects recall, but not scores.
          *     - "unspecified": The shard nodes' setting. Their default is I16.
          *     - "i16": 2 bytes per dimension, as scaled 16-bit integers.
-         *     - "i8": 1 byte per dimension: the least memory, but a search reads more embeddings. If hundreds of images are nearly
-         *     equally near to a query, like frames of a video, it finds fewer of the very best than I16.
+         *     - "i8": 1 byte per dimension. Uses less memory, but a search rescores more candidates. Recall is lower than with I16 if
+         *     hundreds of images have almost the same score, as the frames of a video do.
          * @enum {string}
          */
         Quantization: "unspecified" | "i16" | "i8";
         Queries: {
             queries: components["schemas"]["Query"][];
         };
-        /** @description What to search for: one of `picture`, `embedding`, `image_id`, `text` and `terms`. */
+        /** @description A search query. Set exactly one of `image`, `embedding`, `image_id`, `text` and `targets`. */
         Query: {
             /**
              * Format: float
-             * @description How thoroughly to look, as a multiple of what is usual: 0.1 to 100.
+             * @description Trades latency for recall, as a multiple of the default search depth: 0.1 to 100.
              */
             accuracy?: number;
             /**
@@ -3130,10 +3131,10 @@ export interface components {
              * @default []
              */
             attribute_names?: string[];
-            /** @description Only this part of the picture, or of the stored image, is the query. */
+            /** @description Searches with only this region of the query image. */
             box?: components["schemas"]["Box"];
             /**
-             * @description Only the best hit of each group of duplicates.
+             * @description Returns only the best hit of each duplicate group.
              * @default false
              */
             collapse_duplicates?: boolean;
@@ -3143,19 +3144,20 @@ export interface components {
              */
             diversity?: number;
             embedding?: number[];
-            /** @description The fields to compare: up to 8, which give one ranking. Empty: the collection's default field. */
+            /** @description Up to 8 fields to search, whose scores are fused into one ranking. Defaults to the collection's default field. */
             fields?: components["schemas"]["WeightedField"][];
-            /** @description Only finds images whose attributes satisfy it. */
+            /** @description Returns only images that match this filter. */
             filter?: components["schemas"]["Filter"];
-            /** @description An attribute. Each of its values gets at most `group_size` hits. */
+            /** @description The attribute to group by. Each of its values gets at most `group_size` hits. */
             group_by?: string;
             /**
              * Format: uint32
-             * @description 1 to 1000; 0 means 1.
+             * @description The maximum number of hits per group: 1 to 1000, default 1.
              * @default 0
              */
             group_size?: number;
-            /** @description The id of a stored image, which is not among the hits. */
+            image?: string;
+            /** @description The ID of a stored image to search with. The image itself is excluded from the hits. */
             image_id?: string;
             /**
              * @description Returns the attributes of the hits.
@@ -3163,7 +3165,7 @@ export interface components {
              */
             include_attributes?: boolean;
             /**
-             * @description Also finds duplicates that were hidden.
+             * @description Includes hidden duplicates.
              * @default false
              */
             include_hidden?: boolean;
@@ -3174,42 +3176,41 @@ export interface components {
             include_thumbnail?: boolean;
             /**
              * Format: uint32
-             * @description Number of hits: 1 to 1000; 0 means 10.
+             * @description The number of hits: 1 to 1000, default 10.
              * @default 0
              */
             k?: number;
             /**
-             * @description For measuring recall: searches as if the index had never had the image `image_id`.
-             * @default false
-             */
-            leave_one_out?: boolean;
-            /**
              * Format: float
-             * @description Leaves out hits with a lower relevance: 0 to 1. With 0.5, only images that really match remain.
+             * @description The minimum relevance of a hit: 0 to 1. Use 0.5 to get only good matches.
              */
             min_relevance?: number;
             /**
              * Format: float
-             * @description Leaves out hits with a lower score: -1 to 1.
+             * @description The minimum score of a hit: -1 to 1.
              */
             min_score?: number;
-            /** @description The `next_page_token` of the previous page of the same query. Not in a batch. */
+            /** @description The `next_page_token` of the previous page of the same query. Not supported in batch searches. */
             page_token?: string;
             /**
-             * @description Turns a date in the query text, such as "in March 2022", into a filter on `taken`.
+             * @description Turns a date in the query text, such as "in March 2022", into a filter on the capture time (`taken`).
              * @default false
              */
             parse_dates?: boolean;
-            image?: string;
-            /** @description Up to 16 targets, which are added up by their weights. */
+            /** @description Up to 16 targets, which are combined as a weighted sum. */
             targets?: components["schemas"]["WeightedTarget"][];
-            /** @description What the images show, what is written in them, or what they are called. */
+            /** @description A text query. It is matched against the images' content, the text recognized in them, and their names. */
             text?: string;
             /**
              * Format: float
-             * @description How much it counts that the texts of an image have the query's words: 0 to 100. Absent: 1.
+             * @description The weight of keyword matches in hybrid search: 0 to 100, default 1.
              */
             text_weight?: number;
+            /**
+             * @description Searches as if the image `image_id` had never been indexed. Used to measure recall.
+             * @default false
+             */
+            treat_as_unseen?: boolean;
             /**
              * @description Compares only whole images, even if the collection has regions.
              * @default false
@@ -3221,23 +3222,6 @@ export interface components {
             /** @description Empty after the last page. */
             next_page_token: string;
         };
-        /** @description The date and the negation that were found in the text of a query. Text in quotation marks is neither. */
-        Reading: {
-            /** @description The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01". Empty without Query.parse_dates. */
-            date: string;
-            /**
-             * @description The filter on the attribute taken that the date has become, in the filter language. Images that have the words of the date in
-             *     one of their texts also pass.
-             */
-            filter: string;
-            /**
-             * @description The words after "without", "no", "not" or "except". Models ignore negations, so pass these words as a term with a negative
-             *     weight instead. Reporting them does not change the search.
-             */
-            negated: string;
-            /** @description The query text without the date. If the query has nothing else, all images of that period are hits, with the score 1. */
-            text: string;
-        };
         /**
          * @description The values of `reason` in a `Failure`. Later versions may add more.
          * @enum {string}
@@ -3246,7 +3230,10 @@ export interface components {
         RecommendResponse: {
             /** @description Name of the field that was compared. */
             field: string;
-            /** @description The interests take turns, the larger ones more often. Scores are those for the hit's interest. */
+            /**
+             * @description The hits of all interests, interleaved in proportion to the interests' sizes. Each score is the similarity to the
+             *     interest that produced the hit.
+             */
             hits: components["schemas"]["Hit"][];
             /** @description See SearchResponse.missing_counts. */
             missing_counts?: {
@@ -3260,25 +3247,31 @@ export interface components {
             truncated: boolean;
             /** @description See SearchResponse.unknown_attributes. */
             unknown_attributes?: string[];
-            /** @description Likes and dislikes that were ignored: there is no such image, or it lacks the field. IMAGE_NOT_FOUND if no like is left. */
+            /**
+             * @description The examples that were ignored because they do not exist or lack the field. The request fails with IMAGE_NOT_FOUND
+             *     if no like remains.
+             */
             unknown_ids: string[];
         };
-        /** @description How an image relates to another picture. Places are fractions of a picture's width and height, from its top left corner. */
+        /** @description How an image relates to another image. Coordinates are fractions of the width and height, from the top left corner. */
         Relation: {
-            /** @description With PART_OF: where the part lies in the whole. */
+            /** @description For PART_OF: the position of the smaller image within the larger one. */
             box?: components["schemas"]["BoundingBox"];
             differences: components["schemas"]["Difference"][];
             /**
-             * @description The image shows that it was made of the other picture: it has a caption or a border, or has lost colors, highlights or
-             *     sharpness.
+             * @description This image appears to be derived from the other one: it has a caption or a border, or has lost colors, highlights
+             *     or sharpness.
              */
             is_edited: boolean;
-            /** @description With PART_OF: the image is the whole, and the other picture is the part. */
+            /** @description For PART_OF: true if this image contains the other one, and false if it is contained in the other one. */
             is_whole: boolean;
             kind: components["schemas"]["DuplicateKind"];
-            /** @description The same the other way round. */
+            /** @description The other image appears to be derived from this one. */
             other_is_edited: boolean;
-            /** @description Six numbers a to f, as in matrix() of CSS: the place (x, y) of the image is (ax + cy + e, bx + dy + f) in the other. */
+            /**
+             * @description An affine transform \[a, b, c, d, e, f\], as in CSS's matrix(). The point (x, y) in this image corresponds to
+             *     (ax + cy + e, bx + dy + f) in the other image.
+             */
             transform: number[];
         };
         RemoveNodeResponse: {
@@ -3286,7 +3279,7 @@ export interface components {
         };
         /**
          * @description Role of a replica in its group.
-         *     - "learner": Replicates without a vote.
+         *     - "learner": Replicates the log, but does not vote.
          * @enum {string}
          */
         ReplicaRole: "unspecified" | "leader" | "follower" | "candidate" | "learner";
@@ -3310,7 +3303,7 @@ export interface components {
             graph_count: number;
             /**
              * Format: uint64
-             * @description In all collections.
+             * @description The number of images in all collections.
              */
             image_count: number;
             /** Format: uint64 */
@@ -3319,7 +3312,7 @@ export interface components {
             reachable: boolean;
             /**
              * Format: uint64
-             * @description Images received so far of a snapshot that is being installed.
+             * @description The number of images received so far, while a snapshot is being installed.
              */
             received_count: number;
             role: components["schemas"]["ReplicaRole"];
@@ -3347,101 +3340,102 @@ export interface components {
             /** Format: date-time */
             create_time?: string;
             /**
-             * @description Name of the field that searches use unless they name others.
+             * @description The field that a search uses if it names none.
              * @default
              */
             default_field?: string;
             /**
-             * @description Changes with every image that is added, changed or deleted: if it is the same as before, so are all images. Only
-             *     returned by GetCollection, and empty while a shard group has no leader.
+             * @description A digest of all images, which changes whenever one is added, updated or deleted. Only returned by GetCollection,
+             *     and empty while a shard group has no leader.
              * @default
              */
             digest?: string;
             /**
-             * @description Name of the field of embeddings that name none: the first VECTOR that the collection was created with, whichever is the
-             *     default, so that those of two models never mix. Empty once that is dropped.
+             * @description The field for client-supplied embeddings that come without a field name. It is always the collection's first VECTOR
+             *     field, even if the default field changes, so that the embeddings of two models never mix. Empty if it was dropped.
              * @default
              */
             embedding_field?: string;
             /**
-             * @description Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-             *     without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
-             *     At most 256 bytes. Empty: no image expires.
+             * @description The name of a timestamp attribute that sets each image's expiry time (TTL). Expired images are no longer returned,
+             *     and are deleted soon after. Images without the attribute do not expire. A write that sets it to any other type is
+             *     rejected. At most 256 bytes. If empty, no image expires.
              * @default
              */
             expiry_attribute?: string;
             /**
-             * @description Its schema: 1 to 16 fields, the oldest first. At most 8 of them have embeddings.
+             * @description The schema: 1 to 16 fields, ordered by creation time. At most 8 of them have embeddings.
              * @default []
              */
             fields?: components["schemas"]["Field"][];
             /**
              * Format: uint64
-             * @description Number of images in all shard groups. Only present if one collection is read.
+             * @description The number of images. Not returned by ListCollections.
              */
             image_count?: number;
             /**
-             * @description Images keep where their pictures were taken: see Image.file_attributes.
+             * @description A URL template for links to the original images: "<https://…/{id}",> where {id} is replaced by the image's ID.
+             *     Optional.
+             * @default
+             */
+            image_url?: string;
+            /**
+             * @description Stores the GPS coordinates from the image files: see Image.file_attributes.
              * @default false
              */
             keep_gps?: boolean;
             /**
              * Format: uint64
-             * @description Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
+             * @description The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
              *     image_count.
              */
             memory_bytes?: number;
             /**
-             * @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
+             * @description 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit.
              * @default
              */
             name?: string;
             /**
-             * @description URL of the original pictures, for people: "<https://…/{id}",> where {id} stands for the image's id. May be empty.
-             * @default
-             */
-            image_url?: string;
-            /**
-             * @description Unspecified: the shard nodes' setting.
+             * @description Default: the shard nodes' setting.
              * @default unspecified
              */
             quantization?: components["schemas"]["Quantization"];
             /**
-             * @description The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
-             *     present if one collection is read.
+             * @description The measured recall of each field's index, by field name. Omits fields that have not been measured yet. Not
+             *     returned by ListCollections.
              */
             recalls?: {
                 [key: string]: number;
             };
             /**
              * Format: double
-             * @description The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
-             *     search, and chooses the least effort that reaches this. Absent: 0.97.
+             * @description The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
+             *     cheapest search parameters that reach the target. Default: 0.97.
              */
             target_recall?: number;
             /**
-             * @description The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
-             *     the limits of the whole cluster apply.
+             * @description The tenant that is charged for the collection's resources. Empty if the collection was created without credentials,
+             *     in which case only the cluster-wide limits apply.
              * @default
              */
             tenant?: string;
-            /** @description Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches. */
+            /** @description Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches. */
             text_attributes?: string[];
             /**
              * Format: uint64
-             * @description Size of all thumbnails; each replica stores as much. Present with image_count.
+             * @description The size of all thumbnails, without replication. Returned together with image_count.
              */
             thumbnail_bytes?: number;
             /**
              * Format: uint64
-             * @description Never reused, not even after the collection is deleted.
+             * @description A unique ID that is never reused, even after the collection is deleted.
              * @default 0
              */
             uid?: number;
-            /** @description That of the default field. */
+            /** @description The vector space of the default field. */
             vector_space?: components["schemas"]["VectorSpace"];
             /**
-             * @description Its images have no thumbnails.
+             * @description The collection stores no thumbnails.
              * @default false
              */
             without_thumbnails?: boolean;
@@ -3450,29 +3444,29 @@ export interface components {
             /** Format: uint32 */
             restored_count: number;
         };
-        /** @description Long work on the images of a collection. */
+        /** @description A long-running operation on the images of a collection. */
         ResumeJobResponse: {
             /** @description While the job is queued: the job at the head of its queue. Otherwise 0. */
             blocking_job_id: string;
-            /** @description The collection's own name. */
+            /** @description The name of the collection, not an alias. */
             collection: string;
             /** Format: date-time */
             create_time?: string;
             /**
              * Format: uint64
-             * @description Images that the job has dealt with. May be too low if a shard node has failed meanwhile.
+             * @description The number of processed images. It may be too low after a failover.
              */
             done_count: number;
             /**
              * Format: date-time
-             * @description Absent until the job is done or cancelled.
+             * @description Absent until the job is done or canceled.
              */
             end_time?: string;
             /** @description Name of the field that the job backfills; empty for other kinds. */
             field: string;
             /**
              * Format: double
-             * @description Recent rate; 0 unless the job is running.
+             * @description The recent throughput, or 0 if the job is not running.
              */
             images_per_second: number;
             /**
@@ -3482,21 +3476,21 @@ export interface components {
             job_id: number;
             kind: components["schemas"]["JobKind"];
             /**
-             * @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
-             *     While it is queued: that the job it waits for is paused or has failed.
+             * @description For a failed job, the cause. For a running job, the latest error that it is retrying, other than overload. For a
+             *     queued job, a note if the job ahead of it is paused or has failed.
              */
             last_error: string;
             /**
              * Format: uint64
-             * @description Approximate number of images that it has yet to deal with.
+             * @description The approximate number of images that remain to be processed.
              */
             remaining_count: number;
-            /** @description Covers all that the job has done so far. */
+            /** @description A read with this token sees all of the job's writes so far. */
             session_token?: string;
             /**
              * Format: uint64
-             * @description Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
-             *     Those of an update are only counted.
+             * @description The number of images that could not be fully processed. For duplicate detection, it includes the images that earlier
+             *     jobs skipped. ListSkippedImages lists them, except for jobs of the kind UPDATE_MATCHING.
              */
             skipped_count: number;
             state: components["schemas"]["JobState"];
@@ -3507,86 +3501,105 @@ export interface components {
             time_left?: number;
         };
         ResumeMovesResponse: Record<string, never>;
+        /**
+         * @description Why a duplicate needs review.
+         *     - "edited": One of the two copies is cropped, rotated or otherwise modified, or was saved by an image editor.
+         *     - "extra_data": The image has something that the preferred copy lacks: see DuplicateImage.extras.
+         *     - "ambiguous": Either file may be the original. They have the same dimensions but different encodings, or their dimensions differ
+         *     but the smaller one is not clearly downscaled from the larger one.
+         *     - "fine_detail": The image is a document page or a medical image, in which differences can be too small for thumbnails to show.
+         *     - "same_file": The file is a symbolic link or a hard link.
+         *     - "last_copy": The files of the better copies are missing or damaged, or their images are hidden.
+         * @enum {string}
+         */
+        ReviewReason: "unspecified" | "edited" | "extra_data" | "ambiguous" | "fine_detail" | "same_file" | "last_copy";
         SearchDuplicatesResponse: {
-            /** @description Up to 16, the closest first. Hidden images are among them. */
+            /** @description Up to 16 duplicates, the closest first. Hidden images are included. */
             duplicates: components["schemas"]["Duplicate"][];
             /**
-             * @description True if duplicates may be missing, because the image could not be compared with all similar images. This happens if it or
-             *     one of them has no thumbnail, if it has no embedding in the vector space of the collection, or if the collection's
-             *     embeddings are still being backfilled.
+             * @description True if duplicates may be missing from the result, for one of these reasons:
+             *     - The query image or a candidate has no thumbnail.
+             *     - The query image has no embedding in the collection's vector space.
+             *     - The collection's embeddings are still being backfilled.
              */
             incomplete?: boolean;
         };
         SearchResponse: {
             coverage?: components["schemas"]["Coverage"];
-            /** @description Names of the fields that were compared. */
+            /** @description The fields that were searched. */
             fields: string[];
-            /** @description Best first: the verified ones, then by score, then by id, unless the query has a diversity. */
+            /** @description Verified hits come first. The others are ordered by descending score and then by ID, unless Query.diversity is set. */
             hits: components["schemas"]["Hit"][];
             /**
              * @description For each field that the search compares, filters by or groups by, the number of images in the collection that have no value
              *     for it, for example because a job has not computed it yet. Fields that all images have are omitted. The hits may be
-             *     incomplete if this is not empty. The counts may be too high while slots move.
+             *     incomplete if this is not empty. The counts may be too high during resharding.
              */
             missing_counts?: {
                 [key: string]: number;
             };
             /**
-             * @description Attributes that have a value of the filter, but as a number instead of a string or the other way round, as with "price = '8'".
-             *     Only set if no image satisfies the filter.
+             * @description The attributes that the filter compares with a value of the wrong type: a string instead of a number, as in
+             *     "price = '8'", or vice versa. Only set if no image matches the filter.
              */
             mistyped_attributes?: string[];
             /**
-             * @description Empty if there are no more hits. A full page always has one, so the last page may be empty. It does not expire, any coordinator
-             *     takes it, and it grows by 8 characters for each hit, and for each value by which hits are grouped.
+             * @description Empty if there are no more hits. A full page always has a token, so the last page may be empty. The token does not
+             *     expire, and every coordinator accepts it. It grows by 8 characters for each hit, and for each group_by value.
              */
             next_page_token: string;
             /** @description Absent unless the query text has a negation, or a date that was parsed: see Query.parse_dates. */
-            reading?: components["schemas"]["Reading"];
+            parsed_query?: components["schemas"]["ParsedQuery"];
             timings?: components["schemas"]["SearchTimings"];
             /** @description The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest. */
             truncated: boolean;
-            /** @description Attributes that the filter needs and that no image has: they are probably misspelled. Only set if no image satisfies it. */
+            /** @description Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter. */
             unknown_attributes?: string[];
-            /** @description Words of the query that the model does not know, and that the texts of no hit match. */
+            /** @description The query words that are outside the model's vocabulary, and that match no hit as keywords. */
             unknown_words: string[];
         };
         /** @description Duration of each step, measured by the coordinator. */
         SearchTimings: {
             /**
              * Format: double
-             * @description Parts of encode: decoding and resizing, the wait for a batch, and the model.
+             * @description The part of encode that was spent on decoding and resizing.
              */
             decode?: number;
             /**
              * Format: double
-             * @description Encoding of a query's picture, including the network; zero for other queries.
+             * @description The time to embed the query image, including the network. Zero for other queries.
              */
             encode?: number;
-            /** Format: double */
+            /**
+             * Format: double
+             * @description The part of encode that was spent waiting for a batch.
+             */
             encode_queue?: number;
             /**
              * Format: double
              * @description Searches in all shard groups, which run in parallel.
              */
             fan_out?: number;
-            /** Format: double */
+            /**
+             * Format: double
+             * @description The part of encode that was spent in the model.
+             */
             inference?: number;
             /** Format: double */
             merge?: number;
             /**
              * Format: double
-             * @description Absent if no hit was looked at: see Hit.verified.
+             * @description The time for geometric verification, if it ran: see Hit.verified.
              */
             rerank?: number;
             /** Format: double */
             total?: number;
         };
-        /** @description Another name of a collection. */
+        /** @description An alternative name for a collection. */
         SetAliasResponse: {
-            /** @description The collection's own name. */
+            /** @description The name of the collection, not an alias. */
             collection: string;
-            /** @description As the name of a collection. No collection has it. */
+            /** @description Follows the rules for collection names, and differs from all of them. */
             name: string;
             /** @description The collection that had the alias before; empty if the alias is new. */
             previous_collection: string;
@@ -3594,14 +3607,14 @@ export interface components {
         SetGroupCountResponse: Record<string, never>;
         /**
          * @description Why a job has skipped an image.
-         *     - "no_thumbnail": Put its picture again. Until then, only identical images are found as its duplicates.
-         *     - "no_embedding": It lacks the field whose index names the candidates for duplicates.
-         *     - "unusable": The field cannot be computed from what is stored. For duplicates: its thumbnail and that of a candidate cannot be compared.
-         *     - "needs_content": The field needs more than a thumbnail: put its picture again.
+         *     - "no_thumbnail": The image has no thumbnail. Upsert its file again. Until then, only identical images are found as its duplicates.
+         *     - "no_embedding": The image has no embedding in the field that is searched for duplicate candidates.
+         *     - "unusable": The field cannot be computed from the stored data, or the thumbnail cannot be compared with a duplicate candidate.
+         *     - "needs_content": The field requires the original file. Upsert it again.
          * @enum {string}
          */
         SkipReason: "unspecified" | "no_thumbnail" | "no_embedding" | "unusable" | "needs_content";
-        /** @description An image that a job cannot deal with. */
+        /** @description An image that a job could not process. */
         SkippedImage: {
             id: string;
             reason: components["schemas"]["SkipReason"];
@@ -3635,10 +3648,10 @@ export interface components {
             total: number;
         };
         /**
-         * @description Phase of a move of slots.
+         * @description The phase of a slot move.
          *     - "waiting": The groups have not started yet.
          *     - "copying": Images are being copied. The old group serves the slots.
-         *     - "switching": Writes to the slots wait for a moment.
+         *     - "switching": Writes to the slots are briefly delayed.
          *     - "clearing": The new group serves the slots. The old one removes its copy.
          * @enum {string}
          */
@@ -3647,66 +3660,84 @@ export interface components {
         Subscription: {
             /** Format: date-time */
             create_time?: string;
-            /** @description Name of the field that is compared; empty for a filter alone. */
+            /** @description The field that is searched. Empty if the subscription only has a filter. */
             field: string;
-            /** @description As it was given. Absent: all images. */
+            /** @description The filter, as it was sent. Absent: all images. */
             filter?: components["schemas"]["Filter"];
+            /** @description The ID of the query image, if the query is a stored image. */
             image_id: string;
             /**
              * Format: float
              * @description Images with this score or a higher one match.
              */
             min_score: number;
-            /** @description As the name of a collection. Unique within its collection. */
+            /** @description Follows the rules for collection names. Unique within its collection. */
             name: string;
             /**
              * Format: double
              * @description Events are kept for this long, and deleted soon after.
              */
             retention?: number;
-            /** @description The words or the id that it looks for; both are empty for a picture, an embedding, or a filter alone. */
+            /** @description The query text, if the query is text. */
             text: string;
         };
-        /** @description One term of a query with several. */
-        WeightedTarget: {
-            box?: components["schemas"]["Box"];
-            embedding?: number[];
-            image_id?: string;
-            image?: string;
-            text?: string;
-            /**
-             * Format: float
-             * @description -100 to 100, but not 0. A negative weight avoids similar images. Absent: 1.
-             */
-            weight?: number;
-        };
         /**
-         * @description How well a word fits that of a query; the best comes first.
-         *     - "exact": They differ at most in case and accents. Words in quotation marks only match so.
-         *     - "prefix": It begins with the query's word, or is its singular.
-         *     - "typo": One letter is missing, added or wrong, or two are swapped.
+         * @description Whether the replicas of a group hold the same data.
+         *     - "in_sync": All reachable replicas have the same applied index and the same digest.
+         *     - "catching_up": The applied indexes differ, so the digests cannot be compared yet.
+         *     - "diverged": The applied indexes are equal, but the digests differ: at least one replica is damaged.
          * @enum {string}
          */
-        TextMatchKind: "unspecified" | "exact" | "prefix" | "typo";
-        /** @description A line of text in a picture. */
+        SyncState: "unspecified" | "in_sync" | "catching_up" | "diverged";
+        /** @description Zero-shot classification: each image gets the tag whose embedding is most similar to its own. */
+        TagSettings: {
+            /**
+             * @description A matrix of shape \[1 + names, input dimensions\]: a center that is subtracted from the image's embedding, then one
+             *     embedding for each name. If AddField omits it, the server embeds the names with the model of the input field.
+             */
+            embeddings?: components["schemas"]["Weights"];
+            /**
+             * Format: float
+             * @description An image gets no tag if its best score is lower than this: -1 to 1. If the server embeds the names, the default
+             *     depends on the model. Otherwise it is 0.
+             */
+            min_score?: number;
+            /**
+             * @description The candidate tags: up to 256 distinct strings of at most 64 bytes.
+             * @default []
+             */
+            names?: string[];
+        };
+        /** @description A line of text in an image. */
         TextLine: {
             box?: components["schemas"]["BoundingBox"];
             text: string;
         };
-        /** @description The words of a query in one text of an image. */
+        /** @description The keyword matches in one attribute or field. */
         TextMatch: {
-            /** @description Name of the attribute or field; "id" for the image's id. */
+            /** @description Name of the attribute or field; "id" for the image's ID. */
             attribute: string;
-            /** @description That of the word that fits least. */
-            fit: components["schemas"]["TextMatchKind"];
-            /** @description As they are written there, each up to the next space or slash: at most 8. */
+            /** @description The weakest kind of match among the words. */
+            kind: components["schemas"]["TextMatchKind"];
+            /**
+             * @description Up to 8 excerpts that contain a matching word, in their original spelling. An excerpt is delimited by spaces or
+             *     slashes: the query "0417" gives "IMG_0417.jpg".
+             */
             words: string[];
         };
+        /**
+         * @description How a word matches a query word, from strongest to weakest.
+         *     - "exact": The words differ at most in case and accents. Quoted words must match exactly.
+         *     - "prefix": The word begins with the query word, or is its singular.
+         *     - "typo": One letter is missing, added or wrong, or two are swapped.
+         * @enum {string}
+         */
+        TextMatchKind: "unspecified" | "exact" | "prefix" | "typo";
         UndrainNodeResponse: {
             node_id: string;
         };
         UpdateAttributesResponse: {
-            /** @description In the order of the request. Each has the effect REPLACED or UNCHANGED, or an error. */
+            /** @description In the order of the request. Each has the effect UPDATED or UNCHANGED, or an error. */
             results: components["schemas"]["WriteResult"][];
             session_token?: string;
         };
@@ -3715,101 +3746,102 @@ export interface components {
             /** Format: date-time */
             create_time?: string;
             /**
-             * @description Name of the field that searches use unless they name others.
+             * @description The field that a search uses if it names none.
              * @default
              */
             default_field?: string;
             /**
-             * @description Changes with every image that is added, changed or deleted: if it is the same as before, so are all images. Only
-             *     returned by GetCollection, and empty while a shard group has no leader.
+             * @description A digest of all images, which changes whenever one is added, updated or deleted. Only returned by GetCollection,
+             *     and empty while a shard group has no leader.
              * @default
              */
             digest?: string;
             /**
-             * @description Name of the field of embeddings that name none: the first VECTOR that the collection was created with, whichever is the
-             *     default, so that those of two models never mix. Empty once that is dropped.
+             * @description The field for client-supplied embeddings that come without a field name. It is always the collection's first VECTOR
+             *     field, even if the default field changes, so that the embeddings of two models never mix. Empty if it was dropped.
              * @default
              */
             embedding_field?: string;
             /**
-             * @description Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-             *     without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
-             *     At most 256 bytes. Empty: no image expires.
+             * @description The name of a timestamp attribute that sets each image's expiry time (TTL). Expired images are no longer returned,
+             *     and are deleted soon after. Images without the attribute do not expire. A write that sets it to any other type is
+             *     rejected. At most 256 bytes. If empty, no image expires.
              * @default
              */
             expiry_attribute?: string;
             /**
-             * @description Its schema: 1 to 16 fields, the oldest first. At most 8 of them have embeddings.
+             * @description The schema: 1 to 16 fields, ordered by creation time. At most 8 of them have embeddings.
              * @default []
              */
             fields?: components["schemas"]["Field"][];
             /**
              * Format: uint64
-             * @description Number of images in all shard groups. Only present if one collection is read.
+             * @description The number of images. Not returned by ListCollections.
              */
             image_count?: number;
             /**
-             * @description Images keep where their pictures were taken: see Image.file_attributes.
+             * @description A URL template for links to the original images: "<https://…/{id}",> where {id} is replaced by the image's ID.
+             *     Optional.
+             * @default
+             */
+            image_url?: string;
+            /**
+             * @description Stores the GPS coordinates from the image files: see Image.file_attributes.
              * @default false
              */
             keep_gps?: boolean;
             /**
              * Format: uint64
-             * @description Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
+             * @description The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
              *     image_count.
              */
             memory_bytes?: number;
             /**
-             * @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
+             * @description 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit.
              * @default
              */
             name?: string;
             /**
-             * @description URL of the original pictures, for people: "<https://…/{id}",> where {id} stands for the image's id. May be empty.
-             * @default
-             */
-            image_url?: string;
-            /**
-             * @description Unspecified: the shard nodes' setting.
+             * @description Default: the shard nodes' setting.
              * @default unspecified
              */
             quantization?: components["schemas"]["Quantization"];
             /**
-             * @description The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
-             *     present if one collection is read.
+             * @description The measured recall of each field's index, by field name. Omits fields that have not been measured yet. Not
+             *     returned by ListCollections.
              */
             recalls?: {
                 [key: string]: number;
             };
             /**
              * Format: double
-             * @description The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
-             *     search, and chooses the least effort that reaches this. Absent: 0.97.
+             * @description The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
+             *     cheapest search parameters that reach the target. Default: 0.97.
              */
             target_recall?: number;
             /**
-             * @description The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
-             *     the limits of the whole cluster apply.
+             * @description The tenant that is charged for the collection's resources. Empty if the collection was created without credentials,
+             *     in which case only the cluster-wide limits apply.
              * @default
              */
             tenant?: string;
-            /** @description Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches. */
+            /** @description Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches. */
             text_attributes?: string[];
             /**
              * Format: uint64
-             * @description Size of all thumbnails; each replica stores as much. Present with image_count.
+             * @description The size of all thumbnails, without replication. Returned together with image_count.
              */
             thumbnail_bytes?: number;
             /**
              * Format: uint64
-             * @description Never reused, not even after the collection is deleted.
+             * @description A unique ID that is never reused, even after the collection is deleted.
              * @default 0
              */
             uid?: number;
-            /** @description That of the default field. */
+            /** @description The vector space of the default field. */
             vector_space?: components["schemas"]["VectorSpace"];
             /**
-             * @description Its images have no thumbnails.
+             * @description The collection stores no thumbnails.
              * @default false
              */
             without_thumbnails?: boolean;
@@ -3817,15 +3849,15 @@ export interface components {
         UpdateMatchingImagesResponse: {
             /**
              * Format: uint64
-             * @description Collection.uid of the collection that the call was about.
+             * @description The Collection.uid that the request resolved to.
              */
             collection_uid: number;
             /**
-             * @description Its done_count is the number of images that it has changed, and its skipped_count of those whose attributes would have
-             *     exceeded a limit. Unless it is done, follow it with GetJob.
+             * @description Its done_count is the number of updated images. Its skipped_count is the number of images whose attributes would
+             *     have exceeded a limit. Poll GetJob until it is done.
              */
             job?: components["schemas"]["Job"];
-            /** @description For each field in the filter, the number of images that lacked it when the request arrived. The job may pass them over. */
+            /** @description For each field in the filter, the number of images that lacked it when the request arrived. The job may miss them. */
             missing_counts?: {
                 [key: string]: number;
             };
@@ -3835,16 +3867,39 @@ export interface components {
         UploadModelFileResponse: {
             /**
              * Format: uint64
-             * @description Where to go on. It is the file's size once the file is complete and has its digest. It may fall after a failure.
+             * @description The offset of the next chunk. It equals the file's size once the file is complete and its digest is verified. It
+             *     may decrease after a failure.
              */
             received_bytes: number;
+        };
+        /** @description The result for one image. */
+        UpsertImageResponse: {
+            /**
+             * @description The fields whose values this write removed, and which will not be recomputed. For example, upserting a different
+             *     file removes client-supplied embeddings, and drop_content removes omma.thumbnail.
+             */
+            dropped_fields?: string[];
+            /** @description With find_duplicates: see SearchDuplicatesResponse.duplicates. Duplicates among concurrent upserts are not detected. */
+            duplicates?: components["schemas"]["Duplicate"][];
+            /** @description With find_duplicates: see SearchDuplicatesResponse.incomplete. */
+            duplicates_incomplete?: boolean;
+            effect?: components["schemas"]["WriteEffect"];
+            /** @description Absent or code 0 if the image is stored. */
+            error?: components["schemas"]["Failure"];
+            id: string;
+            session_token?: string;
+        };
+        UpsertImagesResponse: {
+            /** @description In the order of the request. */
+            results: components["schemas"]["WriteResult"][];
+            session_token?: string;
         };
         ValueCount: {
             /** Format: uint64 */
             image_count: number;
             value?: components["schemas"]["AttributeValue"];
         };
-        /** @description What makes embeddings comparable: model, preprocessing and dimension. */
+        /** @description A model with its preprocessing and dimension. Only embeddings in the same vector space are comparable. */
         VectorSpace: {
             /**
              * Format: uint32
@@ -3860,21 +3915,74 @@ export interface components {
             id?: string;
         };
         /**
-         * @description What Omma says of an image's file.
-         *     - "keep": It is the best of its copies, it is no copy, or somebody has decided to keep it.
-         *     - "spare": Nothing is lost with it: the kept image has all that it has.
-         *     - "look": Look for yourself. It is a copy, but something may be lost with it.
+         * @description Omma's recommendation for an image file.
+         *     - "keep": The image is the best copy, or is not a duplicate, or a user has decided to keep it.
+         *     - "redundant": The preferred copy has all of this file's content and metadata.
+         *     - "review": The image is a duplicate, but deleting it might lose something. A user should review it.
          * @enum {string}
          */
-        Verdict: "unspecified" | "keep" | "spare" | "look";
-        /** @description A field in a query. */
+        Verdict: "unspecified" | "keep" | "redundant" | "review";
+        /** @description A field to search, with its weight in the ranking. */
         WeightedField: {
             name: string;
             /**
              * Format: float
-             * @description 0.001 to 100. Absent: 1.
+             * @description The weight: 0.001 to 100, default 1.
              */
             weight?: number;
+        };
+        /** @description One target of a multi-target query. Set exactly one of `image`, `embedding`, `image_id` and `text`. */
+        WeightedTarget: {
+            box?: components["schemas"]["Box"];
+            embedding?: number[];
+            image?: string;
+            image_id?: string;
+            text?: string;
+            /**
+             * Format: float
+             * @description The weight: -100 to 100 but not 0, default 1. A negative weight ranks similar images lower.
+             */
+            weight?: number;
+        };
+        /** @description The numeric parameters of a field. They are stored outside the schema, which identifies them by digest. */
+        Weights: {
+            /** @description Packed little-endian 32-bit floats, in row-major order. Empty in all responses except that of GetFieldWeights. */
+            data?: string;
+            /**
+             * @description Output only. The BLAKE3-256 digest of the data.
+             * @default
+             */
+            digest?: string;
+            /**
+             * Format: uint64
+             * @description Output only. The size of the data.
+             * @default 0
+             */
+            size_bytes?: number;
+        };
+        /**
+         * @description The effect of an upsert or an update.
+         *     - "created": There was no image with this ID.
+         *     - "updated": The image with this ID was replaced, or updated.
+         *     - "unchanged": The same content and attributes were already stored.
+         * @enum {string}
+         */
+        WriteEffect: "unspecified" | "created" | "updated" | "unchanged";
+        /** @description The result for one image. */
+        WriteResult: {
+            /**
+             * @description The fields whose values this write removed, and which will not be recomputed. For example, upserting a different
+             *     file removes client-supplied embeddings, and drop_content removes omma.thumbnail.
+             */
+            dropped_fields?: string[];
+            /** @description With find_duplicates: see SearchDuplicatesResponse.duplicates. Duplicates among concurrent upserts are not detected. */
+            duplicates?: components["schemas"]["Duplicate"][];
+            /** @description With find_duplicates: see SearchDuplicatesResponse.incomplete. */
+            duplicates_incomplete?: boolean;
+            effect?: components["schemas"]["WriteEffect"];
+            /** @description Absent or code 0 if the image is stored. */
+            error?: components["schemas"]["Failure"];
+            id: string;
         };
     };
     responses: never;
@@ -3894,7 +4002,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -3903,7 +4011,7 @@ export interface operations {
                     "application/json": components["schemas"]["ListAliasesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3925,7 +4033,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -3934,7 +4042,7 @@ export interface operations {
                     "application/json": components["schemas"]["GetAliasResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3960,7 +4068,7 @@ export interface operations {
             content: {
                 "application/json": {
                     /**
-                     * @description The collection's own name, not another alias.
+                     * @description The name of the collection, not an alias.
                      * @default
                      */
                     collection?: string;
@@ -3968,7 +4076,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -3977,7 +4085,7 @@ export interface operations {
                     "application/json": components["schemas"]["SetAliasResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4001,7 +4109,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4010,7 +4118,7 @@ export interface operations {
                     "application/json": components["schemas"]["DeleteAliasResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4030,7 +4138,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4039,7 +4147,7 @@ export interface operations {
                     "application/json": components["schemas"]["ClusterStatus"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4072,7 +4180,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4081,7 +4189,7 @@ export interface operations {
                     "application/json": components["schemas"]["SetGroupCountResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4104,7 +4212,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4113,7 +4221,7 @@ export interface operations {
                     "application/json": components["schemas"]["ListMovesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4135,7 +4243,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4144,7 +4252,7 @@ export interface operations {
                     "application/json": components["schemas"]["PauseMovesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4166,7 +4274,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4175,7 +4283,7 @@ export interface operations {
                     "application/json": components["schemas"]["ResumeMovesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4199,7 +4307,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4208,7 +4316,7 @@ export interface operations {
                     "application/json": components["schemas"]["RemoveNodeResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4232,7 +4340,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4241,7 +4349,7 @@ export interface operations {
                     "application/json": components["schemas"]["DrainNodeResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4265,7 +4373,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4274,7 +4382,7 @@ export interface operations {
                     "application/json": components["schemas"]["UndrainNodeResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4297,7 +4405,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4306,7 +4414,7 @@ export interface operations {
                     "application/json": components["schemas"]["ListCollectionsResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4328,7 +4436,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4337,7 +4445,7 @@ export interface operations {
                     "application/json": components["schemas"]["GetCollectionResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4368,21 +4476,21 @@ export interface operations {
                      */
                     expiry_attribute?: string;
                     /**
-                     * @description See Collection.fields. The first VECTOR is the default. Without one and without vector_space, the collection gets one of
-                     *     the cluster's default model.
+                     * @description See Collection.fields. The first VECTOR field is the default. If there is none and vector_space is absent, the
+                     *     collection gets a field for the cluster's default model.
                      * @default []
                      */
                     fields?: components["schemas"]["Field"][];
-                    /**
-                     * @description See Collection.keep_gps.
-                     * @default false
-                     */
-                    keep_gps?: boolean;
                     /**
                      * @description See Collection.image_url. At most 1024 bytes, beginning with http:// or <https://.>
                      * @default
                      */
                     image_url?: string;
+                    /**
+                     * @description See Collection.keep_gps.
+                     * @default false
+                     */
+                    keep_gps?: boolean;
                     /**
                      * @description Cannot be changed later.
                      * @default unspecified
@@ -4394,8 +4502,9 @@ export interface operations {
                      */
                     target_recall?: number;
                     /**
-                     * @description See Collection.tenant; a name like that of a collection. Only an admin of all collections may choose it. The default is the
-                     *     tenant of the credentials, or else the first collection that they name, or else this one's name.
+                     * @description See Collection.tenant. Follows the rules for collection names. Only an admin of all collections may set it. The
+                     *     default is the tenant of the caller's credentials. If they have no tenant, it is the name of the first collection
+                     *     that they grant access to. If they list no collections either, it is the new collection's name.
                      * @default
                      */
                     tenant?: string;
@@ -4404,10 +4513,10 @@ export interface operations {
                      * @default []
                      */
                     text_attributes?: string[];
-                    /** @description Short for one entry of fields with this vector space. */
+                    /** @description Shorthand for one entry in fields with this vector space. */
                     vector_space?: components["schemas"]["VectorSpace"];
                     /**
-                     * @description By default a thumbnail of each picture is kept, of about 14 KB.
+                     * @description Stores no thumbnails. By default, each image has a thumbnail of about 14 KB.
                      * @default false
                      */
                     without_thumbnails?: boolean;
@@ -4415,7 +4524,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4424,7 +4533,7 @@ export interface operations {
                     "application/json": components["schemas"]["CreateCollectionResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4448,7 +4557,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4457,7 +4566,7 @@ export interface operations {
                     "application/json": components["schemas"]["DeleteCollectionResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4483,33 +4592,34 @@ export interface operations {
             content: {
                 "application/json": {
                     /**
-                     * @description Empties Collection.text_attributes first.
+                     * @description Clears Collection.text_attributes before text_attributes is applied.
                      * @default false
                      */
                     clear_text_attributes?: boolean;
-                    /** @description See Collection.default_field. The field may still be backfilling: searches then miss images. Absent: unchanged. */
+                    /** @description See Collection.default_field. If the field is still backfilling, searches miss some images. Absent: unchanged. */
                     default_field?: string;
                     /**
                      * @description See Collection.expiry_attribute. Empty: images no longer expire. Absent: unchanged. Rejected if a stored image
                      *     has a value in this attribute that is not a timestamp.
                      */
                     expiry_attribute?: string;
-                    /**
-                     * @description Turns Collection.keep_gps on, for good. Stored images get their places when they are put with NewImage.reencode.
-                     * @default false
-                     */
-                    keep_gps?: boolean;
                     /** @description See CreateCollectionRequest.image_url. Absent: unchanged. */
                     image_url?: string;
                     /**
+                     * @description Permanently enables Collection.keep_gps. Existing images get their coordinates when they are upserted with
+                     *     NewImage.reencode.
+                     * @default false
+                     */
+                    keep_gps?: boolean;
+                    /**
                      * Format: double
-                     * @description See Collection.target_recall. The indexes follow within seconds for each million images. Absent: unchanged.
+                     * @description See Collection.target_recall. Recalibration takes a few seconds per million images. Absent: unchanged.
                      */
                     target_recall?: number;
-                    /** @description Hands the collection to another tenant, which only an admin of all collections may do. Absent: unchanged. */
+                    /** @description Transfers the collection to another tenant. Only an admin of all collections may do this. Absent: unchanged. */
                     tenant?: string;
                     /**
-                     * @description Replaces Collection.text_attributes; that holds for all images at once. Empty: unchanged.
+                     * @description Replaces Collection.text_attributes, with immediate effect on all images. Empty: unchanged.
                      * @default []
                      */
                     text_attributes?: string[];
@@ -4517,7 +4627,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4526,7 +4636,7 @@ export interface operations {
                     "application/json": components["schemas"]["UpdateCollectionResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4551,7 +4661,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4560,7 +4670,7 @@ export interface operations {
                     "application/json": components["schemas"]["ReadBackupResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4584,7 +4694,7 @@ export interface operations {
             content: {
                 "application/json": {
                     /**
-                     * @description Only these shard groups; empty: all.
+                     * @description The shard groups to back up. Default: all.
                      * @default []
                      */
                     group_ids?: number[];
@@ -4592,7 +4702,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4601,7 +4711,7 @@ export interface operations {
                     "application/json": components["schemas"]["BeginBackupResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4627,7 +4737,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4636,7 +4746,7 @@ export interface operations {
                     "application/json": components["schemas"]["CompareCollectionsResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4666,7 +4776,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4675,7 +4785,7 @@ export interface operations {
                     "application/json": components["schemas"]["CountImagesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4711,12 +4821,12 @@ export interface operations {
                     filter?: components["schemas"]["Filter"];
                     /**
                      * Format: uint32
-                     * @description Most values per attribute, most frequent first: 1 to 1000; 0 means 100.
+                     * @description The maximum number of values per attribute, most frequent first: 1 to 1000; 0 means 100.
                      * @default 0
                      */
                     max_values?: number;
                     /**
-                     * @description Counts each time as the beginning of its day, month or year in UTC. Unspecified: as it is.
+                     * @description Truncates timestamps to the day, month or year in UTC, which gives a date histogram. Default: no truncation.
                      * @default unspecified
                      */
                     period?: components["schemas"]["Period"];
@@ -4724,7 +4834,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4733,7 +4843,7 @@ export interface operations {
                     "application/json": components["schemas"]["CountImagesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4770,7 +4880,7 @@ export interface operations {
                      */
                     ids?: string[];
                     /**
-                     * @description For some of the ids, the Image.etag that the image must still have. Otherwise it stays, and is not counted.
+                     * @description Optional expected values of Image.etag, by ID. An image with a different etag is neither deleted nor counted.
                      * @default {}
                      */
                     if_match?: {
@@ -4780,7 +4890,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4789,7 +4899,7 @@ export interface operations {
                     "application/json": components["schemas"]["DeleteImagesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4815,8 +4925,8 @@ export interface operations {
             content: {
                 "application/json": {
                     /**
-                     * @description Also delete if the filter negates a condition on an attribute that no image has. Otherwise this is an error:
-                     *     "color != 'red'" holds for all images if the attribute's name is misspelled.
+                     * @description Allows the filter to negate a condition on an attribute that no image has. By default this is an error, because
+                     *     "color != 'red'" would match every image if the attribute's name were misspelled.
                      * @default false
                      */
                     allow_unknown_attributes?: boolean;
@@ -4826,13 +4936,13 @@ export interface operations {
                      * @default 0
                      */
                     collection_uid?: number;
-                    /** @description Required. Images that change during the call and no longer satisfy the filter are kept. */
+                    /** @description Required. An image is kept if it changes during the job and no longer matches. */
                     filter?: components["schemas"]["Filter"];
                 };
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4841,7 +4951,7 @@ export interface operations {
                     "application/json": components["schemas"]["DeleteMatchingImagesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4868,7 +4978,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4877,7 +4987,7 @@ export interface operations {
                     "application/json": components["schemas"]["ListDuplicatesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4901,7 +5011,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4910,7 +5020,7 @@ export interface operations {
                     "application/json": components["schemas"]["FindDuplicatesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4936,26 +5046,29 @@ export interface operations {
             content: {
                 "application/json": {
                     /**
-                     * @description Leave these out of searches; they are still listed and counted. They must be in groups, and another image of each group
-                     *     must be left to stand in for them. An image is only hidden while that one can be found. A search by folder, keywords,
-                     *     rating, title or caption finds a hidden image if that one does not satisfy the filter.
+                     * @description The images to exclude from searches. They are still listed and counted. They must belong to groups, and each group
+                     *     must retain a visible image as the kept copy. A search only hides an image if it can find the kept copy, so a
+                     *     filter that excludes the kept copy reveals the hidden image.
                      * @default []
                      */
                     hide?: string[];
                     /**
-                     * @description Keep these rather than what Omma proposes. They must be in groups.
+                     * @description The images to keep, overriding Omma's verdict. They must belong to groups.
                      * @default []
                      */
                     keep?: string[];
-                    /** @description The images of each list are never in one group again. All but a representative leave their groups at once, and none is hidden. */
+                    /**
+                     * @description Sets of images that must never be grouped together again. Each image is unhidden, and immediately leaves its group,
+                     *     unless it is the group's representative.
+                     */
                     not_duplicates?: components["schemas"]["ImageIds"][];
                     /**
-                     * @description Forget all decisions about these. Those that had left a group come back with the next job.
+                     * @description Clears all decisions about these images. Images that had left a group rejoin it during the next job.
                      * @default []
                      */
                     reset?: string[];
                     /**
-                     * @description Only forget that these are kept or hidden.
+                     * @description Clears only the decisions to keep or hide these images.
                      * @default []
                      */
                     unhide?: string[];
@@ -4963,7 +5076,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -4972,7 +5085,7 @@ export interface operations {
                     "application/json": components["schemas"]["DecideDuplicatesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4996,7 +5109,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5005,7 +5118,7 @@ export interface operations {
                     "application/json": components["schemas"]["SearchDuplicatesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5038,7 +5151,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5047,7 +5160,7 @@ export interface operations {
                     "application/json": components["schemas"]["SearchDuplicatesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5071,7 +5184,7 @@ export interface operations {
             content: {
                 "application/json": {
                     /**
-                     * @description The field whose embeddings these are to be compared with. Empty: that of the model which a search for all of the inputs would use.
+                     * @description The field whose vector space to use. The default is chosen as for Query.fields.
                      * @default
                      */
                     field?: string;
@@ -5081,7 +5194,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5090,7 +5203,7 @@ export interface operations {
                     "application/json": components["schemas"]["EmbedResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5120,7 +5233,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5129,7 +5242,7 @@ export interface operations {
                     "application/json": components["schemas"]["AddFieldResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5154,7 +5267,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5163,7 +5276,7 @@ export interface operations {
                     "application/json": components["schemas"]["DropFieldResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5186,7 +5299,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5195,7 +5308,7 @@ export interface operations {
                     "application/json": components["schemas"]["GetFieldWeightsResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5228,16 +5341,16 @@ export interface operations {
                      */
                     ids?: string[];
                     /** @default false */
-                    include_rename_token?: boolean;
-                    /** @default false */
                     include_embeddings?: boolean;
+                    /** @default false */
+                    include_rename_token?: boolean;
                     /** @default false */
                     include_thumbnail?: boolean;
                 };
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5246,7 +5359,7 @@ export interface operations {
                     "application/json": components["schemas"]["BatchGetImagesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5280,7 +5393,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5289,7 +5402,7 @@ export interface operations {
                     "application/json": components["schemas"]["ListImagesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5315,12 +5428,12 @@ export interface operations {
             content: {
                 "application/json": components["schemas"]["NewImages"];
                 "multipart/form-data": {
-                    image?: string[];
+                    content?: string[];
                 };
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5329,7 +5442,7 @@ export interface operations {
                     "application/json": components["schemas"]["UpsertImagesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5358,7 +5471,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5367,7 +5480,7 @@ export interface operations {
                     "application/json": components["schemas"]["GetImageResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5398,12 +5511,12 @@ export interface operations {
                 "application/octet-stream": string;
                 "multipart/form-data": {
                     /** Format: binary */
-                    image?: string;
+                    content?: string;
                 };
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5412,7 +5525,7 @@ export interface operations {
                     "application/json": components["schemas"]["UpsertImageResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5438,7 +5551,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5447,7 +5560,7 @@ export interface operations {
                     "application/json": components["schemas"]["DeleteImagesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5477,7 +5590,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5486,7 +5599,7 @@ export interface operations {
                     "application/json": components["schemas"]["UpsertImageResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5514,7 +5627,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5523,7 +5636,7 @@ export interface operations {
                     "image/jpeg": string;
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5550,7 +5663,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5559,7 +5672,7 @@ export interface operations {
                     "image/jpeg": string;
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5589,7 +5702,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5598,7 +5711,7 @@ export interface operations {
                     "application/x-ndjson": components["schemas"]["IngestResult"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5624,27 +5737,29 @@ export interface operations {
             content: {
                 "application/json": {
                     /**
-                     * @description The collection will never have images of other classes than the labels name. A projection may then be worse for these.
+                     * @description Declares that the labels cover every class that the collection will ever contain. A projection is then accepted
+                     *     even if it performs worse on unseen classes.
                      * @default false
                      */
                     all_classes?: boolean;
                     /**
-                     * @description Only try the methods, and add nothing.
+                     * @description Evaluates the methods without adding a field.
                      * @default false
                      */
                     dry_run?: boolean;
                     /**
-                     * @description The field to learn from. Empty: the default field, or the input of that.
+                     * @description The field to learn from. Default: the collection's default field. If the default field is itself a projection, its
+                     *     input field is used instead.
                      * @default
                      */
                     input?: string;
                     /**
-                     * @description The attribute that has the labels, as strings, integers or bools.
+                     * @description The attribute that holds the labels, as strings, integers or booleans.
                      * @default
                      */
                     label_attribute?: string;
                     /**
-                     * @description The label of each image, by its id: up to 50,000 of at most 256 bytes. Either this or label_attribute.
+                     * @description Labels by image ID: up to 50,000 of at most 256 bytes. Set either this or label_attribute.
                      * @default {}
                      */
                     labels?: {
@@ -5659,7 +5774,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5668,7 +5783,7 @@ export interface operations {
                     "application/json": components["schemas"]["LearnProjectionResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5698,7 +5813,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5707,7 +5822,7 @@ export interface operations {
                     "application/json": components["schemas"]["ListImagesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5745,7 +5860,7 @@ export interface operations {
                      */
                     collapse_duplicates?: boolean;
                     /**
-                     * @description Each one steers the interest that it resembles away from it.
+                     * @description The IDs of negative examples. Each is subtracted from the interest that is most similar to it.
                      * @default []
                      */
                     dislikes?: string[];
@@ -5771,7 +5886,8 @@ export interface operations {
                      */
                     k?: number;
                     /**
-                     * @description Ids of images: at least one, and up to 1000 together with dislikes. None of them is a hit.
+                     * @description The IDs of positive examples: at least one, and up to 1000 together with dislikes. Examples are excluded from the
+                     *     hits.
                      * @default []
                      */
                     likes?: string[];
@@ -5784,7 +5900,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5793,7 +5909,7 @@ export interface operations {
                     "application/json": components["schemas"]["RecommendResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5818,13 +5934,13 @@ export interface operations {
         requestBody?: {
             content: {
                 "application/json": {
-                    /** @description With the weights of its projections: see GetFieldWeights. The cluster must have the models of its fields. */
+                    /** @description Its fields must include their weights (see GetFieldWeights), and their models must be loaded in the cluster. */
                     metadata?: components["schemas"]["BackupMetadata"];
                 };
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5833,7 +5949,7 @@ export interface operations {
                     "application/json": components["schemas"]["RestoreCollectionResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5865,7 +5981,7 @@ export interface operations {
                      */
                     collection_uid?: number;
                     /**
-                     * @description 1 to 256 images with different ids.
+                     * @description 1 to 256 images with distinct IDs.
                      * @default []
                      */
                     images?: components["schemas"]["BackupImage"][];
@@ -5873,7 +5989,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5882,7 +5998,7 @@ export interface operations {
                     "application/json": components["schemas"]["RestoreImagesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5912,13 +6028,13 @@ export interface operations {
                 include_hidden?: boolean;
                 include_thumbnail?: boolean;
                 k?: number;
-                leave_one_out?: boolean;
                 min_relevance?: number;
                 min_score?: number;
                 page_token?: string;
                 parse_dates?: boolean;
                 text?: string;
                 text_weight?: number;
+                treat_as_unseen?: boolean;
                 without_regions?: boolean;
             };
             header?: {
@@ -5931,7 +6047,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -5940,7 +6056,7 @@ export interface operations {
                     "application/json": components["schemas"]["SearchResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5970,13 +6086,13 @@ export interface operations {
                 include_hidden?: boolean;
                 include_thumbnail?: boolean;
                 k?: number;
-                leave_one_out?: boolean;
                 min_relevance?: number;
                 min_score?: number;
                 page_token?: string;
                 parse_dates?: boolean;
                 text?: string;
                 text_weight?: number;
+                treat_as_unseen?: boolean;
                 without_regions?: boolean;
             };
             header?: {
@@ -5998,7 +6114,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6007,7 +6123,7 @@ export interface operations {
                     "application/json": components["schemas"]["SearchResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6038,7 +6154,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6047,7 +6163,7 @@ export interface operations {
                     "application/json": components["schemas"]["BatchSearchResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6071,7 +6187,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6080,7 +6196,7 @@ export interface operations {
                     "application/json": components["schemas"]["ListSubscriptionsResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6110,29 +6226,30 @@ export interface operations {
                     box?: components["schemas"]["BoundingBox"];
                     embedding?: number[];
                     /**
-                     * @description The field to compare; not one in the background. Empty: as for a search.
+                     * @description The field to search, which must not be a background field. The default is the same as for a search.
                      * @default
                      */
                     field?: string;
                     /** @description Up to 4 KiB. */
                     filter?: components["schemas"]["Filter"];
+                    /**
+                     * @description The query: set one of image, text, image_id and embedding, or none to match by filter only. See Query. Color words
+                     *     in the text become a filter.
+                     * @default
+                     */
+                    image?: string;
                     /** @default  */
                     image_id?: string;
                     /** Format: float */
                     min_relevance?: number;
                     /**
                      * Format: float
-                     * @description See Query.min_score and Query.min_relevance. Without both, the least relevance is 0.5: images that really match.
+                     * @description See Query.min_score and Query.min_relevance. If neither is set, min_relevance is 0.5.
                      */
                     min_score?: number;
                     /**
-                     * @description What to look for: one of these four, or none if the filter alone decides. See Query. Colors among the words are a condition.
-                     * @default
-                     */
-                    image?: string;
-                    /**
                      * Format: double
-                     * @description 1 second to 90 days. Absent: 7 days.
+                     * @description 1 second to 90 days. Default: 7 days.
                      */
                     retention?: number;
                     /** @default  */
@@ -6141,7 +6258,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6150,7 +6267,7 @@ export interface operations {
                     "application/json": components["schemas"]["CreateSubscriptionResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6175,7 +6292,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6184,7 +6301,7 @@ export interface operations {
                     "application/json": components["schemas"]["DeleteSubscriptionResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6213,7 +6330,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6222,7 +6339,7 @@ export interface operations {
                     "application/json": components["schemas"]["ListEventsResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6249,7 +6366,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6258,7 +6375,7 @@ export interface operations {
                     "text/event-stream": components["schemas"]["Event"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6289,13 +6406,13 @@ export interface operations {
                      * @default 0
                      */
                     collection_uid?: number;
-                    /** @description 1 to 1000 updates with different ids. Their conditions may have 256 KiB in total. */
+                    /** @description 1 to 1000 updates with different IDs. Their conditions may have 256 KiB in total. */
                     updates?: components["schemas"]["AttributeUpdate"][];
                 };
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6304,7 +6421,7 @@ export interface operations {
                     "application/json": components["schemas"]["UpdateAttributesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6363,7 +6480,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6372,7 +6489,7 @@ export interface operations {
                     "application/json": components["schemas"]["UpdateMatchingImagesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6394,7 +6511,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6403,7 +6520,7 @@ export interface operations {
                     "application/json": components["schemas"]["ListJobsResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6425,7 +6542,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6434,7 +6551,7 @@ export interface operations {
                     "application/json": components["schemas"]["GetJobResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6458,7 +6575,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6467,7 +6584,7 @@ export interface operations {
                     "application/json": components["schemas"]["CancelJobResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6491,7 +6608,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6500,7 +6617,7 @@ export interface operations {
                     "application/json": components["schemas"]["PauseJobResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6524,7 +6641,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6533,7 +6650,7 @@ export interface operations {
                     "application/json": components["schemas"]["ResumeJobResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6558,7 +6675,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6567,7 +6684,7 @@ export interface operations {
                     "application/json": components["schemas"]["ListSkippedImagesResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6600,13 +6717,13 @@ export interface operations {
                     digest?: string;
                     /**
                      * Format: uint64
-                     * @description Position of the data in the file. They are ignored unless this is the latest received_bytes.
+                     * @description The position of the chunk in the file. The chunk is ignored unless this equals the latest received_bytes.
                      * @default 0
                      */
                     offset?: number;
                     /**
                      * Format: uint64
-                     * @description Of the whole file.
+                     * @description The size of the whole file.
                      * @default 0
                      */
                     size_bytes?: number;
@@ -6614,7 +6731,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6623,7 +6740,7 @@ export interface operations {
                     "application/json": components["schemas"]["UploadModelFileResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6643,7 +6760,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6652,7 +6769,7 @@ export interface operations {
                     "application/json": components["schemas"]["ListModelsResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6684,7 +6801,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6693,7 +6810,7 @@ export interface operations {
                     "application/json": components["schemas"]["LoadModelResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6717,7 +6834,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done. */
+            /** @description Success. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6726,7 +6843,7 @@ export interface operations {
                     "application/json": components["schemas"]["DeleteModelResponse"];
                 };
             };
-            /** @description Why not. */
+            /** @description Error. */
             default: {
                 headers: {
                     [name: string]: unknown;
