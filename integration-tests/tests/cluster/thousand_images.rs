@@ -36,8 +36,7 @@ const SCROLL_SCRIPT: &str = "(async () => {
 })()";
 
 /// A script that returns the elapsed milliseconds once 25 images have loaded, which is more than fit in the window.
-const LOAD_TIME_SCRIPT: &str =
-    "[...document.querySelectorAll('.show img')].filter((image) => image.complete).length >= 25 && performance.now()";
+const LOAD_TIME_SCRIPT: &str = "[...document.querySelectorAll('.tile-button img')].filter((image) => image.complete).length >= 25 && performance.now()";
 
 /// A script that lists the web UI's first API requests. Each takes a browser about ten milliseconds.
 const REQUESTS_SCRIPT: &str = "performance.getEntriesByType('resource').map(({ name }) => new URL(name).pathname)

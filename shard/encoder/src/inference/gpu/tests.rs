@@ -96,7 +96,7 @@ fn a_gpu_passes_only_with_the_embeddings_of_the_cpu() {
                 None,
                 Some(|embeddings| embeddings.iter_mut().skip(BATCH - 1).for_each(|last| last.reverse())),
             )),
-            "not those",
+            "differ from the CPU",
         ),
         (
             Some(fake(None, Some(|embeddings| embeddings.truncate(1)))),
