@@ -99,7 +99,7 @@ async fn a_watched_folder_replaces_no_other_cameras_images() {
     std::fs::write(other.join("IMG_1.jpg"), "zzzz").unwrap();
     let stderr = tokio::task::block_in_place(|| lines.next()).unwrap();
     assert!(
-        stderr.contains("another folder") && stderr.contains("--replace"),
+        stderr.contains("different images with the same IDs") && stderr.contains("--replace"),
         "{stderr}"
     );
     // Watching continues with other files.

@@ -179,7 +179,7 @@ async fn renamed_copies_of_an_image_keep_their_own_attributes() {
         report["failed"][0]["reason"]
             .as_str()
             .unwrap()
-            .contains("c.jpg or d.jpg"),
+            .contains("matches both c.jpg and d.jpg"),
         "{report}"
     );
     fixture.write_table("id,price\ne.jpg,10\nf.jpg,99\n");
