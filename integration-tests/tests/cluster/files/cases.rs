@@ -146,10 +146,10 @@ async fn dates_captions_and_videos_are_indexed() -> Result<()> {
     )?;
     ensure!(home.ids("archive = '00000.tar' and exists(caption)").await?.len() == 2);
 
-    if index(&home, "hdr-video-washed-out", "videos")? {
-        check_scores(&home, ("hdr-video-washed-out", "cup.jpg", &[("hdr10.mp4#t=0.0", 0.94)]))?;
+    if index(&home, "hdr-film-washed-out", "films")? {
+        check_scores(&home, ("hdr-film-washed-out", "cup.jpg", &[("hdr10.mp4#t=0.0", 0.94)]))?;
         home.expect_success(
-            "count -c hdr-video-washed-out --by omma.colors --where video='hdr10.mp4'",
+            "count -c hdr-film-washed-out --by omma.colors --where video='hdr10.mp4'",
             "red",
         )?;
         let report = home.json("index cases/takeout-live-photos-twice/pictures -c live")?;
