@@ -60,13 +60,14 @@ impl Cli {
 
 /// Hides client flags from the help of server commands.
 fn hide_client_flags(command: clap::Command) -> clap::Command {
-    let hidden = CLIENT_FLAGS.map(|id| {
+    // A subcommand's own argument overrides the global argument with the same ID, so redefine each flag as hidden.
+    let hidden_flags = CLIENT_FLAGS.map(|id| {
         clap::Arg::new(id)
             .long(if id == "api_key" { "api-key" } else { id })
             .hide(true)
     });
     if SERVER_COMMANDS.contains(&command.get_name()) {
-        command.args(hidden)
+        command.args(hidden_flags)
     } else {
         command
     }
@@ -220,6 +221,8 @@ pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
 /// Returns the completion script. It is buffered because the generator panics if it writes to a closed pipe.
 fn completions(shell: Shell) -> String {
     let mut script = Vec::new();
+    // `Cli` forwards the flags of these two commands unparsed. Substitute their real definitions, so that the shell
+    // can complete those flags, too.
     let mut command = Cli::command()
         .mut_subcommand("shard", |_| {
             hide_client_flags(processes::ShardCommand::command().name("shard"))
@@ -335,7 +338,7 @@ mod tests {
 
     #[test]
     fn a_search_needs_a_query() {
-        for ok in [
+        for valid_args in [
             &["omma", "search", "a.jpg"][..],
             &["omma", "search", "--id", "a"],
             &[
@@ -371,9 +374,9 @@ mod tests {
             ],
             &["omma", "search", "--model", "a,b:0.5", "--model", "c", "a.jpg"],
         ] {
-            assert!(Cli::try_parse_from(ok).is_ok(), "{ok:?}");
+            assert!(Cli::try_parse_from(valid_args).is_ok(), "{valid_args:?}");
         }
-        for bad in [
+        for invalid_args in [
             &["omma", "search"][..],
             &["omma", "search", "--negative-text", "snow"],
             &["omma", "search", "a.jpg", "-k", "0"],
@@ -383,7 +386,7 @@ mod tests {
             &["omma", "search", "a.jpg", "--min-score", "1.5"],
             &["omma", "search", "a.jpg", "--consistency", "strong"],
         ] {
-            assert!(Cli::try_parse_from(bad).is_err(), "{bad:?}");
+            assert!(Cli::try_parse_from(invalid_args).is_err(), "{invalid_args:?}");
         }
     }
 

@@ -37,7 +37,7 @@ pub(crate) enum CliError {
     /// Any other error, with a complete message.
     #[error("{0}")]
     Failed(String),
-    /// Some images or files failed. The value is their number; their errors have already been printed.
+    /// Some images or files failed. Holds the number of failures, whose errors have already been printed.
     #[error("{0} failed")]
     Incomplete(usize),
     /// SIGINT or SIGTERM.
@@ -71,12 +71,14 @@ impl CliError {
         }
     }
 
+    /// Returns the exit code, as documented in [`EXIT_CODES`].
     fn exit_code(&self) -> u8 {
         match self {
             Self::Usage(_) => 2,
             Self::Client(error) if is_unavailable(error) => 3,
             Self::Store(error) if error.is_unavailable() => 3,
             Self::Unavailable(_) => 3,
+            // The client library has rejected an argument without asking the server, which is a usage error.
             Self::Client(error) if error.origin() == Origin::Client && error.code() == Code::InvalidArgument => 2,
             Self::Interrupted => 130,
             // Not an error: `omma list | head` closes the pipe early.
@@ -95,6 +97,7 @@ impl From<SyncError> for CliError {
             SyncError::Failed(message) => Self::Failed(message),
             SyncError::Incomplete(failure_count) => Self::Incomplete(failure_count),
             SyncError::Interrupted => Self::Interrupted,
+            // The observer is the CLI's own callback for sync progress, so its error is normally a boxed `CliError`.
             SyncError::Observer(error) => match error.downcast::<Self>() {
                 Ok(cli_error) => *cli_error,
                 Err(other) => Self::Failed(other.to_string()),

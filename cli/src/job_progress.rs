@@ -1,7 +1,8 @@
 //! Waits for background jobs, and formats their progress and outcome.
 //!
 //! A backfill job computes a field, such as a model's embeddings, for the images that lack it. A backfill that has no
-//! work for now is in the `Waiting` state, and continues when more images are written.
+//! work for now is in the `Waiting` state, and continues when more images are written. Backfills work from the
+//! stored thumbnails, because the cluster does not keep original files.
 
 use std::time::Duration;
 
@@ -51,7 +52,9 @@ async fn wait_until_idle(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<
             last_log_time = Instant::now();
             print_note(format!("Job {job_id}: {}", progress_line(job)));
         }
-        if let Some(text) = stall_reason(job).filter(|text| last_stall_reason.as_ref() != Some(text)) {
+        if let Some(text) = stall_reason(job)
+            && last_stall_reason.as_ref() != Some(&text)
+        {
             bar.suspend(|| print_note(&text));
             last_stall_reason = Some(text);
         }
@@ -59,6 +62,7 @@ async fn wait_until_idle(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<
 
     loop {
         let job = omma.wait_for_job(job_id, &mut show_progress).await?;
+        // A job in the `Waiting` state may not have noticed the latest writes yet. Give it some time to process them.
         let should_stop = job.state() != JobState::Waiting
             || waiting_since.get_or_insert_with(Instant::now).elapsed() >= CATCH_UP_TIMEOUT
             || is_up_to_date(&job, &omma.get_collection(&job.collection).await?);
@@ -73,10 +77,12 @@ async fn wait_until_idle(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<
 /// job's field are those that the job has skipped.
 fn is_up_to_date(job: &Job, collection: &Collection) -> bool {
     Schema::from(collection).field_by_name(&job.field).is_none_or(|field| {
+        // A field that is derived from another field can only be computed for the images that have that input.
         let eligible_count = field
             .computed_from()
             .map_or(collection.image_count(), |input| input.image_count());
         let missing_count = eligible_count.saturating_sub(field.image_count());
+        // If no image lacks the field, also wait until the cluster has marked the field as ready.
         missing_count == job.skipped_count && (missing_count > 0 || field.state() == FieldState::Ready)
     })
 }
@@ -117,7 +123,9 @@ fn progress_line(job: &Job) -> String {
 
     let total = format_count(job.done_count + job.remaining_count, "image", "images");
     let mut parts = vec![format!("{} of {total}", format_thousands(job.done_count))];
-    parts.extend(format_throughput(job));
+    if let Some(throughput) = format_throughput(job) {
+        parts.push(throughput);
+    }
     if let Some(time) = format_time_left(job) {
         parts.push(format!("{time} left"));
     }
@@ -134,27 +142,31 @@ pub(crate) fn format_throughput(job: &Job) -> Option<String> {
 
 /// Formats the estimated remaining time, rounded to a single unit.
 pub(crate) fn format_time_left(job: &Job) -> Option<String> {
-    Some(
-        match duration_from_proto(Some(job.time_left.as_ref()?)).as_secs().max(1) {
-            seconds @ ..100 => format!("{seconds} s"),
-            seconds @ ..6000 => format!("{} min", (seconds + 30) / 60),
-            seconds => format!("{:.1} h", seconds as f64 / 3600.0),
-        },
-    )
+    let seconds = duration_from_proto(Some(job.time_left.as_ref()?)).as_secs().max(1);
+    let text = if seconds < 100 {
+        format!("{seconds} s")
+    } else if seconds < 100 * 60 {
+        let rounded_minutes = (seconds + 30) / 60;
+        format!("{rounded_minutes} min")
+    } else {
+        format!("{:.1} h", seconds as f64 / 3600.0)
+    };
+    Some(text)
 }
 
 /// Describes the result of a job that is no longer running. Returns an error if it was cancelled or failed.
 pub(crate) async fn describe_job_result(omma: &Omma, job: &Job) -> Result<String, CliError> {
-    let done = format_count(job.done_count, "image", "images");
+    let processed_images = format_count(job.done_count, "image", "images");
     match (job.state(), job.kind()) {
         (JobState::Cancelled, _) => Err(CliError::Failed(format!(
-            "job {} was cancelled after {done}",
+            "job {} was cancelled after {processed_images}",
             job.job_id
         ))),
         (JobState::Failed, _) => Err(CliError::Failed(format!("job {}", describe_failure(job)))),
         (_, JobKind::Backfill) => {
-            // Search for an arbitrary word, because the response names the field that text queries use. The search
-            // fails if no model has a text encoder, or if the API key has no permission to search.
+            // The summary tells the user which field text queries use. To find that out, search for an arbitrary word,
+            // and read the field's name from the response. Errors are ignored: the search fails if no model has a text
+            // encoder, or if the API key has no permission to search.
             let response = omma
                 .search(&job.collection, query::text("dog", 1), &SearchOptions::default())
                 .await;
@@ -166,9 +178,9 @@ pub(crate) async fn describe_job_result(omma: &Omma, job: &Job) -> Result<String
             ))
         }
         (_, JobKind::FindDuplicates) => Ok(match job.skipped_count {
-            0 => format!("Scanned {done} (new or changed)."),
+            0 => format!("Scanned {processed_images} (new or changed)."),
             skipped => format!(
-                "Scanned {done} (new or changed). {} could not be compared, so copies may be missing. Run \
+                "Scanned {processed_images} (new or changed). {} could not be compared, so copies may be missing. Run \
                  `omma jobs skipped {}` for details. Without a thumbnail, only identical files are found.",
                 format_count(skipped, "image", "images"),
                 job.job_id
@@ -177,11 +189,11 @@ pub(crate) async fn describe_job_result(omma: &Omma, job: &Job) -> Result<String
         (_, JobKind::UpdateMatching) if job.skipped_count > 0 => {
             let skipped = format_count(job.skipped_count, "image", "images");
             Err(CliError::Failed(format!(
-                "updated {done}, but not {skipped} whose attributes would exceed a limit"
+                "updated {processed_images}, but not {skipped} whose attributes would exceed a limit"
             )))
         }
-        (_, JobKind::UpdateMatching) => Ok(format!("Updated {done}.")),
-        _ => Ok(format!("Deleted {done}.")),
+        (_, JobKind::UpdateMatching) => Ok(format!("Updated {processed_images}.")),
+        _ => Ok(format!("Deleted {processed_images}.")),
     }
 }
 
@@ -236,6 +248,8 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
         .user_fields()
         .filter(|other| other.name != *field_name && other.is_vector() && other.has_model())
         .collect();
+    // Regions are parts of an image that have their own embeddings, and each model needs its own field for them. Tell
+    // the user if another model has such a field, but the new default model does not.
     if default_field == field_name
         && field.base_field().regions_field().is_none()
         && schema.user_fields().any(FieldView::is_regions)
@@ -245,6 +259,7 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
         ));
     }
 
+    // The last line says how to use the new field. The default field is the one that searches use unless they name one.
     lines.push(match other_models.as_slice() {
         _ if field.is_ocr_text() => {
             format!("The recognized text is now searchable, and available to filters as {field_name}.")
@@ -263,10 +278,10 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
             format!("It is the default now. It has no text encoder, so text queries still use {other}.")
         }
         _ if field.projection.is_some() => "It is the default now.".into(),
-        [old] if !field.background => format!(
+        [old_model] if !field.background => format!(
             "It is the default now. Run `omma collection drop-model {collection_name} {}` to free the old model's \
              space.",
-            old.name
+            old_model.name
         ),
         _ => "It is the default now.".into(),
     });

@@ -39,7 +39,8 @@ fn main() -> ExitCode {
     };
     let outcome = runtime.block_on(command_line::run(cli));
 
-    // Do not let an abandoned blocking read keep the process alive.
+    // Dropping the runtime would wait for its blocking tasks. Shut it down without waiting, so that a blocking read
+    // whose result is no longer needed cannot keep the process alive.
     runtime.shutdown_background();
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

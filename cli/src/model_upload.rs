@@ -1,4 +1,7 @@
 //! Uploads a model to the cluster if the cluster does not have it yet.
+//!
+//! Built-in models are part of the server, and need no upload. Recommended models are the Hugging Face models that
+//! `omma model list` shows under a short name, such as siglip2.
 
 use std::path::{Path, PathBuf};
 
@@ -28,11 +31,14 @@ pub(crate) async fn ensure_model(omma: &Omma, spec: &str, fallback_name: Option<
         return upload_folder(omma, &cluster_models, &name_from_folder(&folder), folder, fallback_name).await;
     }
 
-    // Look for a cluster model with this name. An arbitrary repository never matches here, because two owners can use
-    // the same model name. `upload_folder` recognizes such a model by its files instead.
+    // Look for a cluster model with this name. Only the repository of a recommended model is mapped to a short name.
+    // Any other `OWNER/NAME` is not shortened to `NAME`, because two owners can publish different models under one
+    // name. If the cluster already has such a model, `upload_folder` recognizes it by its files.
     let name = models::recommended(spec).map_or(spec, |model| model.name);
     if let Some(model) = cluster_models.iter().find(|model| model.name == name) {
-        if let Some(folder) = cached_folder(name).filter(|_| !model.files.is_empty())
+        // If the local cache has the same model, use it to restore any files that the cluster has lost.
+        if !model.files.is_empty()
+            && let Some(folder) = cached_folder(name)
             && let Ok(local_model) = read_folder(folder).await
             && local_model.files() == model.files
         {
@@ -42,9 +48,10 @@ pub(crate) async fn ensure_model(omma: &Omma, spec: &str, fallback_name: Option<
     }
 
     if is_built_in(spec) {
-        return load_on_nodes(omma, spec, &[]).await;
+        return register_and_load(omma, spec, &[]).await;
     }
-    if spec.starts_with(['.', '/']) || path.parent().is_some_and(Path::is_dir) {
+    let looks_like_local_path = spec.starts_with(['.', '/']) || path.parent().is_some_and(Path::is_dir);
+    if looks_like_local_path {
         return Err(CliError::Usage(format!("there is no folder {spec}")));
     }
 
@@ -61,7 +68,7 @@ pub(crate) async fn ensure_model(omma: &Omma, spec: &str, fallback_name: Option<
 /// Uploads the model `name` if it is built in or in the local cache. Returns `None` otherwise.
 pub(crate) async fn upload_if_cached(omma: &Omma, name: &str, fallback_name: &str) -> Result<Option<Model>, CliError> {
     if is_built_in(name) {
-        return load_on_nodes(omma, name, &[]).await.map(Some);
+        return register_and_load(omma, name, &[]).await.map(Some);
     }
     let Some(folder) = cached_folder(name) else {
         return Ok(None);
@@ -87,6 +94,7 @@ fn cached_folder(name: &str) -> Option<PathBuf> {
             .map(|entry| entry.path())
     };
     let cache = omma_common::cache::folder()?.join("models");
+    // Models are two levels down, in `models/OWNER/NAME`.
     list_folder(cache)
         .flat_map(list_folder)
         .find(|folder| name_from_folder(folder) == name && is_complete(folder))
@@ -129,8 +137,12 @@ async fn upload_folder(
     }
 
     let find_by_name = |name: &str| cluster_models.iter().find(|model| model.name == name);
-    let name = fallback_name.filter(|_| find_by_name(name).is_some()).unwrap_or(name);
-    // The model that the nodes were started with has no file list to compare with. If the name belongs to that model,
+    let name = match fallback_name {
+        Some(fallback_name) if find_by_name(name).is_some() => fallback_name,
+        _ => name,
+    };
+    // No cluster model has the same files, so a model with this name must be a different one. The exception is the
+    // model that the nodes were started with, for which the cluster lists no files. If the name belongs to that model,
     // continue, and let the cluster report any conflict.
     if find_by_name(name).is_some_and(|model| !model.files.is_empty()) {
         let message = format!("the cluster already has a different model named {name}: choose another name with --as");
@@ -146,7 +158,7 @@ async fn upload_folder(
     let result = omma.upload_model(&local_model, |bytes| bar.set_position(bytes)).await;
     bar.finish_and_clear();
     result?;
-    load_on_nodes(omma, name, local_model.files()).await
+    register_and_load(omma, name, local_model.files()).await
 }
 
 async fn read_folder(folder: PathBuf) -> Result<ModelFolder, CliError> {
@@ -159,14 +171,14 @@ async fn read_folder(folder: PathBuf) -> Result<ModelFolder, CliError> {
 /// Uploads any files of a registered model that the cluster has lost. Permission errors are ignored, because using a
 /// model does not require permission to upload it.
 async fn reupload_lost_files(omma: &Omma, local_model: &ModelFolder) -> Result<(), CliError> {
-    match omma.upload_model(local_model, drop).await {
+    match omma.upload_model(local_model, |_uploaded_bytes| {}).await {
         Err(error) if error.reason() != Some(Reason::PermissionDenied) => Err(error.into()),
         _ => Ok(()),
     }
 }
 
 /// Registers a model, and waits until the nodes have loaded it. `files` is empty for a built-in model.
-async fn load_on_nodes(omma: &Omma, name: &str, files: &[ModelFile]) -> Result<Model, CliError> {
+async fn register_and_load(omma: &Omma, name: &str, files: &[ModelFile]) -> Result<Model, CliError> {
     let bar = progress::bar_with_template(0, "{spinner} {pos} of {len} nodes have loaded it ({elapsed})");
     let load_future = omma.load_model(name, files, |response| {
         bar.set_length(response.node_count.into());

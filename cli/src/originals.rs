@@ -1,4 +1,6 @@
 //! Locates the original files of indexed images, to display them in the web UI or to print their paths.
+//!
+//! The cluster only stores thumbnails. The original files stay in the folders from which they were indexed.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -56,7 +58,8 @@ pub(crate) async fn print_paths(omma: &Omma, collection: &str, ids: Vec<String>)
         originals::find_paths(&collection_info, &images)
     })
     .await??;
-    // Skip paths that contain a newline, because the consumer would read them as two paths.
+    // `None` means that the file is missing or has changed. Also skip paths that contain a newline, because a program
+    // that reads the output would see two paths.
     paths.retain(|path| {
         path.as_ref()
             .is_some_and(|path| !path.as_os_str().as_encoded_bytes().contains(&b'\n'))
@@ -70,7 +73,11 @@ pub(crate) async fn print_paths(omma: &Omma, collection: &str, ids: Vec<String>)
 
     let mut printed_paths = std::collections::HashSet::new();
     let mut out = std::io::stdout().lock();
-    for path in paths.iter().flatten().filter(|path| printed_paths.insert(*path)) {
+    for path in paths.iter().flatten() {
+        let is_new = printed_paths.insert(path);
+        if !is_new {
+            continue;
+        }
         out.write_all(&[path.as_os_str().as_encoded_bytes(), b"\n"].concat())
             .map_err(CliError::from_stdout_error)?;
     }

@@ -1,4 +1,7 @@
 //! Runs servers in this process, and builds the command lines for server child processes.
+//!
+//! A coordinator serves the public API, a shard node stores and searches images, and an encoder node only runs models.
+//! Each server can also have an admin port, which serves metrics and health probes.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, ErrorKind};

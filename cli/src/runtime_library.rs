@@ -31,7 +31,7 @@ pub(crate) async fn locate(explicit_path: Option<PathBuf>) -> Result<PathBuf, Cl
         return Ok(path);
     }
 
-    // On macOS, `current_exe` can return a symlink.
+    // On macOS, `current_exe` can return a symlink. Resolve it, because the library is installed near the real file.
     if let Ok(program) = std::env::current_exe().and_then(std::fs::canonicalize)
         && let Some(path) = find_in_release(&program).or_else(|| find_in_python_environment(&program))
     {
@@ -67,6 +67,7 @@ fn find_in_python_environment(program: &Path) -> Option<PathBuf> {
     };
     let python_folders = entries(&program.parent()?.parent()?.join("lib")).filter(|path| has_prefix(path, "python3"));
     let libraries = python_folders.flat_map(|python| entries(&python.join("site-packages/onnxruntime/capi")));
+    // The file name includes the version. If there are several, take the path that sorts last.
     libraries.filter(|path| has_prefix(path, "libonnxruntime.")).max()
 }
 

@@ -4,16 +4,50 @@ use unicode_width::UnicodeWidthStr;
 
 use crate::text::sanitize_for_terminal;
 
+const COLUMN_GAP: &str = "  ";
+/// Replaces line breaks within a cell, which would break up its row.
+const REPLACEMENT_CHARACTER: &str = "\u{fffd}";
+
+#[derive(Debug, Clone, Copy)]
+enum Alignment {
+    Left,
+    Right,
+}
+
+/// A column of a [`Table`]. Its heading is printed in uppercase.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Column {
+    heading: &'static str,
+    alignment: Alignment,
+}
+
+impl Column {
+    /// Creates a left-aligned column.
+    pub(crate) fn left(heading: &'static str) -> Self {
+        Self {
+            heading,
+            alignment: Alignment::Left,
+        }
+    }
+
+    /// Creates a right-aligned column, for numbers.
+    pub(crate) fn right(heading: &'static str) -> Self {
+        Self {
+            heading,
+            alignment: Alignment::Right,
+        }
+    }
+}
+
 /// A text table with a header row and two spaces between columns.
 #[derive(Debug)]
 pub(crate) struct Table {
-    columns: Vec<&'static str>,
+    columns: Vec<Column>,
     rows: Vec<Vec<String>>,
 }
 
 impl Table {
-    /// Creates a table with these column names. A name that starts with '>' makes its column right-aligned.
-    pub(crate) fn new(columns: &[&'static str]) -> Self {
+    pub(crate) fn new(columns: &[Column]) -> Self {
         Self {
             columns: columns.to_vec(),
             rows: Vec::new(),
@@ -24,7 +58,7 @@ impl Table {
     pub(crate) fn add_row(&mut self, cells: impl IntoIterator<Item = String>) {
         let mut row: Vec<String> = cells
             .into_iter()
-            .map(|cell| sanitize_for_terminal(&cell).replace('\n', "\u{fffd}"))
+            .map(|cell| sanitize_for_terminal(&cell).replace('\n', REPLACEMENT_CHARACTER))
             .collect();
         row.resize(self.columns.len(), String::new());
         self.rows.push(row);
@@ -35,7 +69,7 @@ impl Table {
         let headings: Vec<String> = self
             .columns
             .iter()
-            .map(|name| name.trim_start_matches('>').to_uppercase())
+            .map(|column| column.heading.to_uppercase())
             .collect();
         let widths: Vec<usize> = (0..self.columns.len())
             .map(|i| {
@@ -52,11 +86,10 @@ impl Table {
         for row in [&headings].into_iter().chain(&self.rows) {
             let mut line = String::new();
             for ((cell, &width), column) in row.iter().zip(&widths).zip(&self.columns) {
-                let pad = " ".repeat(width - cell.width());
-                if column.starts_with('>') {
-                    line.extend([pad.as_str(), cell, "  "]);
-                } else {
-                    line.extend([cell.as_str(), &pad, "  "]);
+                let padding = " ".repeat(width - cell.width());
+                match column.alignment {
+                    Alignment::Left => line.extend([cell.as_str(), &padding, COLUMN_GAP]),
+                    Alignment::Right => line.extend([padding.as_str(), cell, COLUMN_GAP]),
                 }
             }
             out.push_str(line.trim_end());
@@ -72,7 +105,7 @@ mod tests {
 
     #[test]
     fn columns_line_up_by_display_width() {
-        let mut table = Table::new(&["id", ">n"]);
+        let mut table = Table::new(&[Column::left("id"), Column::right("n")]);
         table.add_row(["猫".into(), "1".into()]);
         table.add_row(["e\u{301}".into(), "23".into()]);
         table.add_row(["long one".into()]);
@@ -84,13 +117,13 @@ mod tests {
 
     #[test]
     fn control_characters_do_not_reach_the_terminal() {
-        let mut table = Table::new(&["id"]);
+        let mut table = Table::new(&[Column::left("id")]);
         table.add_row(["a\u{1b}[2Jb\n".into()]);
         assert_eq!(table.render(), "ID\na\u{fffd}[2Jb\u{fffd}\n");
     }
 
     #[test]
     fn empty_table_renders_only_headings() {
-        assert_eq!(Table::new(&[">a", "b"]).render(), "A  B\n");
+        assert_eq!(Table::new(&[Column::right("a"), Column::left("b")]).render(), "A  B\n");
     }
 }

@@ -1,4 +1,6 @@
 //! Backups: reads a consistent snapshot of each shard group, and restores it.
+//!
+//! A *shard group* is a Raft group that holds one partition of the images.
 
 use omma_proto::v1::{
     BackupImage, BackupMetadata, BeginBackupRequest, BeginBackupResponse, Collection, ReadBackupRequest,
@@ -22,7 +24,8 @@ impl Omma {
         self.call("BeginBackup", request, send).await
     }
 
-    /// Reads a page of a snapshot. `page_token` is empty for the first page.
+    /// Reads a page of a snapshot. `backup_token` identifies the snapshot, and comes from [`Omma::begin_backup`].
+    /// `page_token` is empty for the first page.
     ///
     /// # Errors
     /// Fails with `BackupExpired` if the snapshot is no longer available.
@@ -46,7 +49,8 @@ impl Omma {
     /// Creates a collection with the settings, fields and subscriptions of a backup. If an interrupted restore has
     /// already created the collection, adds whatever it still lacks.
     ///
-    /// Fields that have a weight matrix must include it (see [`Omma::get_field_weights`]).
+    /// Some fields, such as learned projections, compute their values with a weight matrix. `metadata` must include
+    /// these matrices, which [`Omma::get_field_weights`] returns.
     ///
     /// # Errors
     /// Fails if a collection with this name has different settings, or if the cluster lacks a field's model.
@@ -63,7 +67,8 @@ impl Omma {
             .ok_or_else(|| ClientError::missing_in_response("collection"))
     }
 
-    /// Restores up to 256 images exactly as they were, overwriting images with the same IDs. Returns their number.
+    /// Restores up to 256 images exactly as they were, overwriting images with the same IDs. Returns the number of
+    /// restored images.
     ///
     /// # Errors
     /// Fails if `target` has been deleted, even if a new collection has the same name.

@@ -64,7 +64,8 @@ pub struct Omma {
     settings: Settings,
     session: Option<Session>,
     /// Whether any RPC has succeeded. Until then, a connection error more likely means a wrong endpoint than a restart.
-    has_succeeded: Arc<AtomicBool>,
+    /// Requests therefore only wait for a restart once this is set.
+    has_reached_server: Arc<AtomicBool>,
 }
 
 impl Omma {
@@ -94,7 +95,7 @@ impl Omma {
             address,
             settings,
             session: None,
-            has_succeeded: Arc::default(),
+            has_reached_server: Arc::default(),
         }
     }
 
@@ -231,19 +232,20 @@ impl Omma {
             waits_for_restart,
             ..
         } = self.settings;
-        let waits_for_restart = waits_for_restart && self.has_succeeded.load(Ordering::Relaxed);
+        let waits_for_restart = waits_for_restart && self.has_reached_server.load(Ordering::Relaxed);
         let retry_loop = async move {
             let deadline = Deadline::after(timeout);
             let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(2));
             let mut attempts = 0;
             let mut last_error = None;
+            // The latest response in which some images failed with a transient error.
             let mut partial_response = None;
             loop {
                 attempts += 1;
                 let attempt = send(deadline.wrap_request(message.clone()));
                 let error = match tokio::time::timeout_at(deadline.instant(), attempt).await {
                     Ok(Ok(response)) => {
-                        self.has_succeeded.store(true, Ordering::Relaxed);
+                        self.has_reached_server.store(true, Ordering::Relaxed);
                         let response = response.into_inner();
                         let Some(error) = first_retryable_error(results(&response)) else {
                             return Ok(response);
@@ -251,7 +253,10 @@ impl Omma {
                         partial_response = Some(response);
                         Some(error)
                     }
-                    Ok(Err(status)) => Some(ClientError::from(status)).filter(|error| !error.is_timeout()),
+                    Ok(Err(status)) => {
+                        let error = ClientError::from(status);
+                        if error.is_timeout() { None } else { Some(error) }
+                    }
                     Err(_) => None,
                 };
                 // `None` means that the deadline has passed.
@@ -281,6 +286,7 @@ impl Omma {
     }
 }
 
+/// Returns a new idempotency key, by which the server recognizes retries of the same write.
 pub(crate) fn new_request_id() -> String {
     Uuid::new_v4().to_string()
 }

@@ -1,7 +1,7 @@
 //! Cluster administration: status, node membership and rebalancing.
 //!
-//! Images are hashed into slots, and each slot belongs to one shard group. Rebalancing moves replicas between nodes,
-//! and resharding moves slots between groups.
+//! Image IDs are hashed into 4096 *slots*, as in Redis Cluster. Each slot belongs to one *shard group*, a Raft group
+//! with replicas on several nodes. Rebalancing moves replicas between nodes, and resharding moves slots between groups.
 
 use omma_proto::v1::{
     DrainNodeRequest, GetClusterStatusRequest, GetClusterStatusResponse, ListMovesRequest, Move, PauseMovesRequest,

@@ -1,4 +1,7 @@
 //! Creates, reads, updates and deletes collections.
+//!
+//! A *field* of a collection holds one value for each image, such as an embedding. A *vector space* identifies the
+//! model, preprocessing and dimension of a field's embeddings.
 
 use omma_proto::v1::{
     Collection, CreateCollectionRequest, DeleteCollectionRequest, Field, GetCollectionRequest, ListCollectionsRequest,
@@ -164,6 +167,7 @@ impl Omma {
             keep_gps,
             default_field,
             tenant,
+            // The server reads an empty list as "unchanged", so replacing the list includes clearing the old one.
             clear_text_attributes: text_attributes.is_some(),
             text_attributes: text_attributes.unwrap_or_default(),
             target_recall,

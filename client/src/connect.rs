@@ -1,4 +1,4 @@
-//! Connects to a coordinator.
+//! Connects to a coordinator, the stateless server that provides a cluster's public API.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -83,8 +83,8 @@ impl Builder {
     /// There are two exceptions, in which a request is retried until its timeout:
     ///
     /// - The server is overloaded. This applies unless `retries` is 0.
-    /// - A previously reachable server is down, and may be restarting. This only applies if this method is never
-    ///   called.
+    /// - A previously reachable server is down, and may be restarting. This is the default behavior, and calling
+    ///   `retries` with any value turns it off.
     pub fn retries(mut self, retries: u32) -> Self {
         self.settings.max_attempts = retries.saturating_add(1);
         self.settings.waits_for_restart = false;
@@ -247,8 +247,9 @@ mod tests {
             let attempts = std::cell::Cell::new(0);
             let connection_reset = || tonic::Status::from_error(Box::new(std::io::Error::other("reset")));
             let send = |_| {
-                let fails = attempts.replace(attempts.get() + 1) < failures;
-                std::future::ready(if fails {
+                let should_fail = attempts.get() < failures;
+                attempts.set(attempts.get() + 1);
+                std::future::ready(if should_fail {
                     Err(connection_reset())
                 } else {
                     Ok(tonic::Response::new(()))
@@ -256,15 +257,16 @@ mod tests {
             };
             omma.call("Test", (), send).await
         };
+        // Before the first success, the client gives up at the attempt limit, and suggests trying TLS.
         assert!(
-            call_with_failures(8)
+            call_with_failures(DEFAULT_MAX_ATTEMPTS)
                 .await
                 .unwrap_err()
                 .to_string()
                 .contains("https://")
         );
         call_with_failures(0).await.unwrap();
-        call_with_failures(8).await.unwrap();
+        call_with_failures(DEFAULT_MAX_ATTEMPTS).await.unwrap();
     }
 
     #[tokio::test]
@@ -287,7 +289,7 @@ mod tests {
         server.abort();
     }
 
-    /// Linux drops new connections while too many wait to be accepted.
+    /// Provokes a connect timeout by filling the listen backlog, after which Linux ignores new connection attempts.
     #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn connect_timeout_is_reported_as_unreachable() {

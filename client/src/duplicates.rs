@@ -1,4 +1,7 @@
 //! Finds duplicates within and across collections, and records decisions about them.
+//!
+//! A *copy* shows the same photo as another image, possibly resized or re-encoded. A *similar shot* is a different
+//! photo of the same scene, such as the next one in a burst.
 
 use bytes::Bytes;
 use omma_proto::v1::{
@@ -131,6 +134,7 @@ impl Omma {
         let request = CompareCollectionsRequest {
             collection: collection.to_owned(),
             reference: reference.to_owned(),
+            // 0 selects the server's default page size.
             page_size: 0,
             page_token,
         };

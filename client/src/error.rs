@@ -191,6 +191,7 @@ impl ClientError {
 impl fmt::Display for ClientError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0.message)?;
+        // Append the invalid fields that the message does not already mention.
         for field in self
             .0
             .fields
@@ -233,7 +234,11 @@ impl From<Status> for ClientError {
 /// Returns the underlying error if tonic created the status locally, after a connection failure or a timeout. Returns
 /// `None` for a status that the server sent.
 fn local_cause(status: &Status) -> Option<&(dyn std::error::Error + 'static)> {
-    std::error::Error::source(status).filter(|_| status.details().is_empty())
+    // Only a server attaches details, and only a locally created status has a source error.
+    if !status.details().is_empty() {
+        return None;
+    }
+    std::error::Error::source(status)
 }
 
 #[cfg(test)]
@@ -278,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_from_other_servers_have_no_reason() {
+    fn errors_from_non_omma_servers_have_no_reason() {
         let error = ClientError::from(Status::permission_denied("no"));
         assert_eq!((error.reason(), error.origin()), (None, Origin::Server));
         assert_eq!(error.to_string(), "no [PermissionDenied]");
@@ -312,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missed_deadline_includes_the_last_rejection() {
+    fn timeout_error_includes_the_error_of_the_previous_attempt() {
         let timeout_after = |error: ClientError| ClientError::deadline_exceeded("no response within 1s", Some(error));
         let refused = timeout_after(ClientError::transport(TransportFailure::Refused, "nobody listens"));
         assert_eq!(refused.code(), Code::DeadlineExceeded);
@@ -333,7 +338,7 @@ mod tests {
             "{overloaded}"
         );
 
-        let not_leader = timeout_after(ApiError::new(Reason::NotLeader, "another leads").to_status().into());
+        let not_leader = timeout_after(ApiError::new(Reason::NotLeader, "not the leader").to_status().into());
         assert!(
             not_leader
                 .advice()

@@ -1,4 +1,8 @@
 //! Adds, trains and drops the fields of a collection.
+//!
+//! A *field* holds one value for each image, and its `source` says how the value is computed. Three sources derive it
+//! from the image's embedding with a weight matrix: a *projection* yields a vector that is tuned to the user's labels,
+//! a *tag field* assigns tags from a list of names, and a *map field* places the image on a 2D map of the collection.
 
 use std::time::Duration;
 
@@ -36,7 +40,7 @@ impl Omma {
     }
 
     /// Trains a linear projection of an existing vector field on labeled images. The projection is added as a new field
-    /// if it ranks better than the existing field. The request ID is generated automatically.
+    /// if it gives better search results than the existing field. The request ID is generated automatically.
     ///
     /// # Errors
     /// Fails if the collection or the input field does not exist, or if there are too few labeled images.

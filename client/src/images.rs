@@ -21,7 +21,8 @@ pub fn image_from_content(id: impl Into<String>, content: impl Into<Bytes>) -> N
     }
 }
 
-/// Creates a [`NewImage`] from a precomputed embedding for the collection's `embedding_field`.
+/// Creates a [`NewImage`] from a precomputed embedding for the collection's first vector field
+/// (`Collection::embedding_field`).
 pub fn image_from_embedding(id: impl Into<String>, values: Vec<f32>) -> NewImage {
     NewImage {
         id: id.into(),
@@ -60,8 +61,8 @@ pub struct ReadOptions {
     pub include_embeddings: bool,
     /// Return each image's thumbnail.
     pub include_thumbnail: bool,
-    /// Return each image's rename token: an opaque value that copies client-supplied data to another ID when it is sent
-    /// with an upsert. Only applies to batch reads.
+    /// Return each image's rename token. To rename an image, send this opaque value with an upsert under the new ID,
+    /// which then inherits the old image's client-supplied data. Only applies to batch reads.
     pub include_rename_token: bool,
 }
 
@@ -74,9 +75,11 @@ pub struct UpsertOutcome {
     pub result: Result<WriteEffect, ClientError>,
     /// The existing copies of the image, if the request set `find_duplicates`.
     pub duplicates: Vec<Duplicate>,
-    /// Whether `duplicates` may be incomplete, for example because the collection has no thumbnails.
+    /// Whether `duplicates` may be incomplete, for example because the collection does not store the thumbnails that
+    /// are needed to verify duplicates.
     pub duplicates_incomplete: bool,
-    /// The fields whose values were dropped because the content changed, such as client-supplied embeddings.
+    /// The fields that lost their values because the upsert replaced the image file. For example, a client-supplied
+    /// embedding describes the old file, and the server cannot recompute it.
     pub dropped_fields: Vec<String>,
 }
 
@@ -169,6 +172,7 @@ impl Omma {
             if response.remaining_ids.is_empty() {
                 return Ok(images);
             }
+            // Request the images that did not fit into the response.
             request.ids = response.remaining_ids;
         }
     }
@@ -207,7 +211,7 @@ impl Omma {
             ids,
             if_match,
             request_id,
-            // 0 accepts whichever collection has this name.
+            // A nonzero UID would make the server check that the name still refers to that collection. 0 skips this.
             collection_uid: 0,
         };
         let send = |request| async move { self.image_service().delete_images(request).await };

@@ -54,7 +54,7 @@ impl Omma {
     }
 
     /// Polls a job while it is queued, running or paused, and calls `progress` after each poll. Returns the job once it
-    /// is done, cancelled, failed, or waiting for more work.
+    /// is done, cancelled, failed, or idle until more work arrives.
     ///
     /// There is no overall timeout. Dropping the future stops waiting, and leaves the job running.
     ///
@@ -111,7 +111,8 @@ impl Omma {
         self.job_from_response(self.call("CancelJob", request, send).await?.job)
     }
 
-    /// Unwraps the job in a response, and records its session token so that later reads see the job's writes so far.
+    /// Unwraps the job in a response, and records its session token. The token gives read-your-writes consistency:
+    /// later reads in this client's session see everything that the job has written so far.
     pub(crate) fn job_from_response(&self, job: Option<Job>) -> Result<Job, ClientError> {
         let job = job.ok_or_else(|| ClientError::missing_in_response("job"))?;
         self.record_session_token(job.session_token.as_ref());

@@ -16,8 +16,8 @@
 //!
 //! Every request has a timeout that includes its retries. It defaults to 30 s, and can be set with
 //! [`Builder::timeout`]. Requests are retried after connection failures and transient server errors. This is safe for
-//! writes, because each carries a request ID. To store many images, use [`Omma::ingest`], which streams them and
-//! reconnects automatically.
+//! writes, because each carries a request ID by which the server recognizes a retry. To store many images, use
+//! [`Omma::ingest`], which streams them and reconnects automatically.
 //!
 //! With the `trace` feature, each RPC creates a `tracing` span and propagates its W3C trace context, so Omma's spans
 //! appear in your program's OpenTelemetry traces.

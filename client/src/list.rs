@@ -129,8 +129,9 @@ impl Omma {
         self.job_from_response(self.delete_matching_images(collection, filter).await?.job)
     }
 
-    /// Starts a deletion like [`Omma::start_deletion`], but returns the whole response. Its `missing_counts` say how
-    /// many images have no value yet for each computed field in the filter.
+    /// Starts a deletion like [`Omma::start_deletion`], but returns the whole response. The filter may refer to fields
+    /// that the server computes in the background, such as tags. For each of them, the response's `missing_counts`
+    /// says how many images have no value yet.
     ///
     /// # Errors
     /// Fails with `InvalidArgument` if the filter is invalid. As a safeguard, that includes empty lists and clauses,

@@ -18,7 +18,8 @@ use crate::error::ClientError;
 /// The initial size of an upload chunk. It is reduced, down to about `MIN_CHUNK_BYTES`, if the server rejects it.
 const MAX_CHUNK_BYTES: u64 = 2 << 20;
 const MIN_CHUNK_BYTES: u64 = 4 << 10;
-/// An upload fails if the server's offset fails to advance more often than this.
+/// A chunk is *stalled* if the server reports no more received bytes after it than before. A file's upload fails after
+/// more than this many stalled chunks.
 const MAX_STALLED_CHUNKS: u32 = 8;
 /// The maximum time to wait for the shard nodes to fetch and load a model.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -138,7 +139,9 @@ impl Omma {
             source.read_exact(&mut data).await.map_err(read_error(path))?;
             match upload(offset, data).await {
                 Ok(received_bytes) => {
-                    stalled_chunks += u32::from(received_bytes <= offset);
+                    if received_bytes <= offset {
+                        stalled_chunks += 1;
+                    }
                     offset = received_bytes;
                 }
                 Err(error) if error.reason() == Some(Reason::MessageTooLarge) && chunk_bytes > MIN_CHUNK_BYTES => {
@@ -176,6 +179,7 @@ impl Omma {
             model: name.to_owned(),
             files: files.to_vec(),
         };
+        // Poll by repeating the request. The response contains the model once loading is complete.
         while start.elapsed() < LOAD_TIMEOUT {
             let send = |request| async move { omma.model_service().load_model(request).await };
             let response = omma.call("LoadModel", request.clone(), send).await?;

@@ -1,10 +1,12 @@
-//! Functions that build queries. In all of them, `k` is the number of hits, from 1 to 1000. 0 means 10.
+//! Functions that build queries. In all of them, `k` is the number of hits, from 1 to 1000. A `k` of 0 selects the
+//! default of 10. A query's *target* is what it searches for: an image, a text or an embedding.
 
 use bytes::Bytes;
 use omma_proto::v1::query::Target;
 use omma_proto::v1::{BoundingBox, Embedding, Filter, GroupBy, Query, WeightedField, WeightedTarget, weighted_target};
 
-/// The value of `Query::min_relevance` that keeps only good matches, regardless of the model.
+/// The value of `Query::min_relevance` that keeps only good matches. Relevance is a calibrated score, so the same
+/// threshold works for different models.
 pub const MIN_MATCH_RELEVANCE: f32 = 0.5;
 
 fn from_target(target: Target, k: u32) -> Query {
@@ -60,7 +62,7 @@ pub fn targets(targets: impl IntoIterator<Item = (weighted_target::Target, f32)>
     }
 }
 
-/// Restricts the query image to a region.
+/// Searches with only the part of the query image that lies inside the bounding box `region`.
 pub fn with_box(query: Query, region: BoundingBox) -> Query {
     Query {
         r#box: Some(region),
@@ -87,7 +89,8 @@ pub fn with_filter(query: Query, filter: Filter) -> Query {
     }
 }
 
-/// Searches these fields instead of the default one. There can be up to 8, each with a weight from 0.001 to 100.
+/// Searches the named fields, such as the embeddings of different models, instead of the collection's default field.
+/// There can be up to 8, each with a weight from 0.001 to 100.
 pub fn with_fields<N: Into<String>>(query: Query, fields: impl IntoIterator<Item = (N, f32)>) -> Query {
     let field = |(name, weight): (N, f32)| WeightedField {
         name: name.into(),

@@ -10,7 +10,7 @@ use crate::error::{ClientError, Origin};
 
 /// Returns the minimum delay before a retry, or `None` if the error is permanent.
 ///
-/// Connection errors are always retryable. Server errors are only retryable if they include a `RetryInfo`.
+/// Connection errors are always retryable. Server errors are only retryable if they include a `google.rpc.RetryInfo`.
 pub(crate) fn min_retry_delay(error: &ClientError) -> Option<Duration> {
     if error.origin() == Origin::Transport {
         return Some(Duration::ZERO);
@@ -31,7 +31,8 @@ pub(crate) fn first_retryable_error(results: &[WriteResult]) -> Option<ClientErr
 
 /// Returns the delay before the next attempt, which is at least `backoff`, or `None` to give up.
 ///
-/// If the server is overloaded, `max_attempts` is ignored unless it is 1, which disables retries.
+/// If the server is overloaded, the request is retried beyond `max_attempts` until `time_left` runs out. However, a
+/// `max_attempts` of 1 means that the user has disabled retries, and is always respected.
 pub(crate) fn next_retry_delay(
     error: &ClientError,
     attempts: u32,
@@ -66,7 +67,7 @@ mod tests {
     fn only_temporary_errors_are_retried() {
         for &reason in Reason::ALL {
             let error = error_with(reason);
-            let expected = error.retry_after().map(|hint| hint.max(BACKOFF));
+            let expected = error.retry_after().map(|server_delay| server_delay.max(BACKOFF));
             assert_eq!(
                 next_retry_delay(&error, 1, 3, BACKOFF, TIME_LEFT),
                 expected,
@@ -74,8 +75,8 @@ mod tests {
             );
             assert_eq!(next_retry_delay(&error, 1, 1, BACKOFF, TIME_LEFT), None, "{reason:?}");
         }
-        let without_hint = ClientError::from(Status::unavailable("from a proxy"));
-        assert_eq!(next_retry_delay(&without_hint, 1, 3, BACKOFF, TIME_LEFT), None);
+        let without_retry_info = ClientError::from(Status::unavailable("from a proxy"));
+        assert_eq!(next_retry_delay(&without_retry_info, 1, 3, BACKOFF, TIME_LEFT), None);
     }
 
     #[test]

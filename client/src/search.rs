@@ -1,4 +1,6 @@
 //! Search, recommendation and embedding RPCs.
+//!
+//! A search fans out to all *shard groups*, each of which is a Raft group that holds one partition of the images.
 
 use omma_common::error::Reason;
 use omma_common::limits::DEFAULT_K;
@@ -77,10 +79,12 @@ impl Omma {
             let k = remaining_hits(query.k, page.hits.len());
             let rest = self.call("Search", request(k, page.next_page_token), send).await?;
             page.hits.extend(rest.hits);
-            page.coverage = rest
-                .coverage
-                .filter(|coverage| !coverage.failures.is_empty())
-                .or(page.coverage);
+            // If shard groups failed during this follow-up request, the combined page must report that it is partial.
+            if let Some(coverage) = rest.coverage
+                && !coverage.failures.is_empty()
+            {
+                page.coverage = Some(coverage);
+            }
             page.next_page_token = rest.next_page_token;
             page.truncated = rest.truncated;
         }
@@ -113,8 +117,8 @@ impl Omma {
         Ok(page)
     }
 
-    /// Embeds up to 64 images or texts with the model of `field`. If `field` is empty, it is chosen as for a search.
-    /// Returns the name of the field, and one result per input, in order.
+    /// Embeds up to 64 images or texts with the model of `field`. If `field` is empty, the server picks the field
+    /// that a search would use. Returns the name of the field, and one result per input, in order.
     ///
     /// # Errors
     /// Fails if the collection or the field does not exist. Errors for individual inputs are reported in their results.
@@ -131,9 +135,11 @@ impl Omma {
         };
         let send = |request| async move { self.search_service().embed(request).await };
         let response = self.call("Embed", request, send).await?;
-        let outcome =
-            |result: EmbedResult| ClientError::from_item_status(result.error.as_ref()).map_or(Ok(result), Err);
-        Ok((response.field, response.results.into_iter().map(outcome).collect()))
+        let to_outcome = |result: EmbedResult| match ClientError::from_item_status(result.error.as_ref()) {
+            Some(error) => Err(error),
+            None => Ok(result),
+        };
+        Ok((response.field, response.results.into_iter().map(to_outcome).collect()))
     }
 
     /// Runs up to 64 queries, and returns their results in the same order. Queries whose hits do not fit in the

@@ -1,8 +1,12 @@
 //! Sessions, which provide read-your-writes consistency.
+//!
+//! A write returns a *session token*, which holds the write's log index in each Raft group that it changed. A read that
+//! carries the token waits until the replicas have applied those indexes. Merging tokens keeps the highest index for
+//! each group.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use omma_common::session::Session as Requirements;
+use omma_common::session::Session as RequiredLogIndexes;
 use omma_proto::v1::SessionToken;
 
 /// Tokens are normally merged into one. Tokens in a newer server's format cannot be merged, so up to this many are
@@ -27,7 +31,7 @@ impl Session {
         let Some(token) = token else { return };
         let mut tokens = self.lock();
         tokens.push(token.clone());
-        match Requirements::from_tokens(&tokens) {
+        match RequiredLogIndexes::from_tokens(&tokens) {
             Ok(merged) => *tokens = vec![merged.to_token()],
             // This client cannot merge the tokens of a newer server, so it keeps the latest ones.
             Err(_) if tokens.len() > MAX_UNMERGED_TOKENS => drop(tokens.remove(0)),
@@ -51,20 +55,20 @@ mod tests {
     use super::*;
 
     fn token(group: u32, index: u64) -> SessionToken {
-        let mut requirements = Requirements::default();
+        let mut requirements = RequiredLogIndexes::default();
         requirements.require(group, index);
         requirements.to_token()
     }
 
     #[test]
-    fn many_writes_make_one_token() {
+    fn tokens_of_many_writes_are_merged_into_one() {
         let session = Session::new();
         for (group, index) in [(1, 5), (2, 7), (1, 9), (1, 3)] {
             session.record(Some(&token(group, index)));
         }
         session.record(None);
         let tokens = session.clone().tokens();
-        let merged = Requirements::from_tokens(&tokens).unwrap();
+        let merged = RequiredLogIndexes::from_tokens(&tokens).unwrap();
         assert_eq!(
             (tokens.len(), merged.min_applied_index(1), merged.min_applied_index(2)),
             (1, 9, 7)
@@ -74,8 +78,10 @@ mod tests {
     #[test]
     fn tokens_of_another_format_are_kept_but_bounded() {
         let session = Session::new();
+        let unknown_format_version = 200;
         for n in 0..100u8 {
-            session.record(Some(&SessionToken { value: vec![200, n] }));
+            let value = vec![unknown_format_version, n];
+            session.record(Some(&SessionToken { value }));
         }
         let tokens = session.tokens();
         assert_eq!(

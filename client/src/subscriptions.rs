@@ -1,4 +1,5 @@
-//! Subscriptions, and their events.
+//! Manages subscriptions, and reads their events. A *subscription* is a stored query that new images are matched
+//! against, like a percolator query in Elasticsearch.
 
 use std::time::Duration;
 
@@ -86,6 +87,7 @@ impl Omma {
         request: ListEventsRequest,
     ) -> impl Stream<Item = Result<ListEventsResponse, ClientError>> + use<> {
         let omma = self.for_long_operation();
+        // Each request after the first is a long poll, which must end well before the request's own timeout.
         let wait = LONG_POLL_TIMEOUT.min(self.timeout() / 2).try_into().ok();
         stream::try_unfold((omma, request), move |(omma, request)| async move {
             let page = omma.list_events(request.clone()).await?;

@@ -40,7 +40,7 @@ impl Omma {
             collection,
             updates,
             request_id,
-            // 0 accepts whichever collection has this name.
+            // A nonzero UID would make the server check that the name still refers to that collection. 0 skips this.
             collection_uid: 0,
         };
         let send = |request| async move { self.image_service().update_attributes(request).await };
@@ -60,8 +60,9 @@ impl Omma {
         self.job_from_response(self.update_matching_images(request).await?.job)
     }
 
-    /// Starts an update like [`Omma::start_update`], but returns the whole response. Its `missing_counts` say how many
-    /// images have no value yet for each computed field in the filter.
+    /// Starts an update like [`Omma::start_update`], but returns the whole response. The filter may refer to fields
+    /// that the server computes in the background, such as tags. For each of them, the response's `missing_counts`
+    /// says how many images have no value yet.
     ///
     /// # Errors
     /// Fails with `InvalidArgument` if the update or its filter is invalid. As a safeguard, that includes empty lists

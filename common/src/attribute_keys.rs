@@ -15,6 +15,7 @@ pub fn value_key(value: &AttributeValue) -> Vec<u8> {
     }
 }
 
+/// Whether `x` is a whole number that fits into an `i64`.
 fn is_integer(x: f64) -> bool {
     const I64_LIMIT: f64 = (1u64 << 63) as f64;
     x.fract() == 0.0 && (-I64_LIMIT..I64_LIMIT).contains(&x)
@@ -31,7 +32,8 @@ pub fn string_digest(text: &str) -> StringDigest {
 }
 
 /// The sort key that breaks ties between facet values with equal counts. If a response cannot hold all of them, the
-/// values with the smallest keys are kept. Shard groups and coordinators must use the same order.
+/// values with the smallest keys are kept. Each shard truncates its own counts before the coordinator merges them, so
+/// all of them must use the same order to keep the same values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TieBreak {
     /// A bool.
@@ -42,7 +44,8 @@ pub enum TieBreak {
     Float(u64),
     /// Seconds and nanoseconds since 1970.
     Time(i64, i32),
-    /// A string's digest. Comparing the strings themselves would force a shard group to read records.
+    /// A string's digest. A shard's in-memory index identifies strings by their digests, so comparing the strings
+    /// themselves would require reading them from disk.
     String(StringDigest),
     /// An absent value, or a list. A list is never a facet value, because each of its strings is counted separately.
     Other,

@@ -32,7 +32,8 @@ pub fn from_array([left, top, width, height]: [f32; 4]) -> BoundingBox {
 /// Validates a box, and returns it unchanged.
 ///
 /// # Errors
-/// Fails if the box is too small or lies outside the image. The message is meant to follow the name of the box.
+/// Fails if the box is too small or lies outside the image. The message starts with "is", so that the caller can put
+/// the name of the flag or request field in front of it.
 pub fn check(bounds: BoundingBox) -> Result<BoundingBox, String> {
     let fits = |start: f32, side: f32| {
         (0.0..1.0).contains(&start) && side >= MIN_SIDE && start + side <= 1.0 + ROUNDING_TOLERANCE
@@ -60,6 +61,7 @@ pub fn to_text(bounds: BoundingBox) -> String {
 pub fn parse(text: &str) -> Result<BoundingBox, String> {
     const FORMAT_ERROR: &str = "must be LEFT,TOP,WIDTH,HEIGHT in fractions of the image, such as 0.1,0.2,0.5,0.4";
 
+    // A fifth piece is enough to detect that there are more than four numbers.
     let numbers: Option<Vec<f32>> = text.splitn(5, ',').map(|number| number.trim().parse().ok()).collect();
     let coordinates: [f32; 4] = numbers
         .and_then(|numbers| numbers.try_into().ok())
@@ -84,7 +86,7 @@ mod tests {
     #[test]
     fn only_boxes_in_the_image_pass() {
         assert_eq!(parse("0, 0, 1, 1"), Ok(WHOLE_IMAGE));
-        assert!(parse("0.334,0,0.667,1").is_ok(), "rounded");
+        assert!(parse("0.334,0,0.667,1").is_ok(), "rounding errors are tolerated");
         for bad in [
             "",
             "0,0,1",

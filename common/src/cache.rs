@@ -1,6 +1,6 @@
 //! Paths of the user's cache folder and of the files in it.
 //!
-//! This module only computes paths, and touches neither disk nor network. The `fetch` module fills the folder.
+//! This module only computes paths, and touches neither disk nor network. The `fetch` module downloads the files.
 
 use std::ffi::OsString;
 use std::path::PathBuf;

@@ -11,6 +11,9 @@ use crate::limits::DEFAULT_DEADLINE_SECONDS;
 /// The gRPC header that carries the caller's timeout.
 pub const TIMEOUT_HEADER: &str = "grpc-timeout";
 
+/// Longer timeouts are shortened to this value, one year, so that adding them to an `Instant` cannot overflow.
+const MAX_TIMEOUT: Duration = Duration::from_secs(366 * 24 * 3600);
+
 /// The time after which the caller no longer waits for a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Deadline(Instant);
@@ -18,7 +21,7 @@ pub struct Deadline(Instant);
 impl Deadline {
     /// Returns the deadline `timeout` from now. The timeout is capped at a year to avoid overflow.
     pub fn after(timeout: Duration) -> Self {
-        Self(Instant::now() + timeout.min(Duration::from_secs(366 * 24 * 3600)))
+        Self(Instant::now() + timeout.min(MAX_TIMEOUT))
     }
 
     /// Reads the caller's deadline from `grpc-timeout`. If the header is missing or invalid, the deadline is
@@ -31,8 +34,9 @@ impl Deadline {
         Self::after(requested.unwrap_or(Duration::from_secs(DEFAULT_DEADLINE_SECONDS)))
     }
 
-    /// Returns an earlier deadline for the items of a batch. It reserves a fifth of the remaining time, at most 3 s,
-    /// for storing the finished items and sending the response.
+    /// Returns an earlier deadline for processing the items of a batch request, so that one slow item does not fail
+    /// the whole batch. It leaves a fifth of the remaining time, at most 3 s, for storing the finished items and
+    /// sending the response.
     pub fn for_batch_items(self) -> Self {
         Self(self.0 - (self.remaining() / 5).min(Duration::from_secs(3)))
     }

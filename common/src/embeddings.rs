@@ -1,4 +1,4 @@
-//! The embeddings of one image in one field, and their stored form.
+//! The embeddings of one image in one field (a named vector of a collection), and their stored form.
 
 use bytes::Bytes;
 use omma_proto::v1::{BoundingBox, EmbeddingsValue, PartEmbedding};
@@ -9,6 +9,7 @@ use crate::vector::{self, InvalidVector};
 
 /// Embeddings with fewer dimensions are stored as floats, because quantizing them would barely shrink a record.
 const MIN_QUANTIZED_DIMENSION: usize = 256;
+/// Maps the components of a normalized embedding, which range from -1 to 1, to 16-bit integers.
 const QUANTIZATION_SCALE: f32 = i16::MAX as f32;
 
 /// The embeddings of one image. All are normalized, and have the same dimension.
@@ -16,7 +17,8 @@ const QUANTIZATION_SCALE: f32 = i16::MAX as f32;
 pub struct Embeddings {
     /// The embedding of the whole image, or empty if there are only parts.
     pub whole_image: Vec<f32>,
-    /// The embeddings of parts of the image: either regions, or crops along a very wide or tall image.
+    /// The embeddings of parts of the image: either regions that can be searched separately, such as objects, or crops
+    /// that together cover a very wide or tall image.
     pub parts: Vec<(BoundingBox, Vec<f32>)>,
 }
 
@@ -65,13 +67,13 @@ impl Embeddings {
                 vector::to_bytes(values)
             }
         };
-        let part = |(bounds, values): &(_, Vec<_>)| PartEmbedding {
+        let encode_part = |(bounds, values): &(_, Vec<_>)| PartEmbedding {
             r#box: Some(*bounds),
             values: pack(values),
         };
         EmbeddingsValue {
             whole: pack(&self.whole_image),
-            parts: self.parts.iter().map(part).collect(),
+            parts: self.parts.iter().map(encode_part).collect(),
             is_quantized,
         }
     }
@@ -89,23 +91,26 @@ impl Embeddings {
     /// # Errors
     /// Fails if the byte length of an embedding is not a multiple of its element size.
     pub fn from_message(value: &EmbeddingsValue) -> Result<Self, InvalidVector> {
-        let unpack = |bytes: &[u8]| match bytes.as_chunks() {
-            _ if !value.is_quantized => vector::from_bytes(bytes),
-            (chunks, []) => Ok(chunks
-                .iter()
-                .map(|chunk| f32::from(i16::from_le_bytes(*chunk)) / QUANTIZATION_SCALE)
-                .collect()),
-            _ => Err(InvalidVector("has an odd number of bytes".to_owned())),
+        let unpack = |bytes: &[u8]| {
+            if !value.is_quantized {
+                return vector::from_bytes(bytes);
+            }
+            let (components, remainder) = bytes.as_chunks::<2>();
+            if !remainder.is_empty() {
+                return Err(InvalidVector("has an odd number of bytes".to_owned()));
+            }
+            let dequantize = |component: &[u8; 2]| f32::from(i16::from_le_bytes(*component)) / QUANTIZATION_SCALE;
+            Ok(components.iter().map(dequantize).collect())
         };
-        let part = |part: &PartEmbedding| Ok((part.r#box.unwrap_or_default(), unpack(&part.values)?));
+        let decode_part = |part: &PartEmbedding| Ok((part.r#box.unwrap_or_default(), unpack(&part.values)?));
         Ok(Self {
             whole_image: unpack(&value.whole)?,
-            parts: value.parts.iter().map(part).collect::<Result<_, _>>()?,
+            parts: value.parts.iter().map(decode_part).collect::<Result<_, _>>()?,
         })
     }
 
-    /// Whether `value` holds 1 to [`MAX_REGIONS`] + 1 embeddings of `dimension`. The vectors themselves are not
-    /// decoded.
+    /// Whether `value` holds at least one embedding, at most [`MAX_REGIONS`] parts, and only embeddings of `dimension`.
+    /// The vectors themselves are not decoded.
     pub fn has_dimension(value: &Bytes, dimension: usize) -> bool {
         let Ok(EmbeddingsValue {
             whole,

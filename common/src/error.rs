@@ -3,6 +3,10 @@
 //! Each crate returns [`ApiError`], or converts its own errors to it in one place. This module converts it to a
 //! `tonic::Status` with `google.rpc.ErrorInfo` (reason, domain, metadata), `BadRequest` for invalid fields, and
 //! `RetryInfo` if a retry may help. The retryable codes are exactly `UNAVAILABLE`, `RESOURCE_EXHAUSTED` and `ABORTED`.
+//!
+//! In the table, a *group* is the Raft group of one shard, and owns the images whose IDs hash to its *slots*. A *field*
+//! of a collection stores one value per image, such as an embedding, and a *projection* is a field that transforms
+//! another field's embeddings. A *subscription* is a stored query that reports matching writes.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -49,6 +53,7 @@ macro_rules! reasons {
     };
 }
 
+// Each row has the form `Variant = "NAME", gRPC code, retry delay in milliseconds;`.
 // After a change, run `python3 scripts/manual/reasons.py` and `client/go/generate`.
 reasons! {
     /// A field of the request is invalid. The `BadRequest` detail says which.
@@ -240,7 +245,7 @@ impl ApiError {
     pub fn to_rpc_status(&self) -> omma_proto::RpcStatus {
         use prost::Message;
         let status = self.to_status();
-        // tonic carries the encoded google.rpc.Status, details included.
+        // Despite its name, `Status::details` returns a complete encoded `google.rpc.Status`.
         omma_proto::RpcStatus::decode(status.details()).unwrap_or_else(|_| omma_proto::RpcStatus {
             code: status.code() as i32,
             message: status.message().to_owned(),
@@ -258,18 +263,21 @@ impl ApiError {
             .map(|(key, value)| ((*key).to_owned(), truncate(value, MAX_DETAIL_BYTES).to_owned()))
             .collect();
         #[cfg(feature = "trace")]
-        metadata.extend(crate::telemetry::trace_id().map(|id| ("trace_id".to_owned(), id)));
+        if let Some(trace_id) = crate::telemetry::trace_id() {
+            metadata.insert("trace_id".to_owned(), trace_id);
+        }
         let mut details = ErrorDetails::with_error_info(self.reason.name(), DOMAIN, metadata);
 
-        let mut remaining = MAX_VIOLATIONS_BYTES;
+        let mut remaining_bytes = MAX_VIOLATIONS_BYTES;
         for (field, problem) in &self.fields {
             let field = truncate(field, MAX_DETAIL_BYTES);
             let problem = truncate(problem, MAX_DETAIL_BYTES);
-            let Some(rest) = remaining.checked_sub(field.len() + problem.len()) else {
+            let violation_bytes = field.len() + problem.len();
+            if violation_bytes > remaining_bytes {
                 break;
-            };
+            }
             details.add_bad_request_violation(field, problem);
-            remaining = rest;
+            remaining_bytes -= violation_bytes;
         }
 
         let mut trailers = MetadataMap::new();
@@ -332,6 +340,7 @@ mod tests {
         let mut error = ApiError::invalid_field(&long, &long).with_metadata("actual", &long);
         error.fields = vec![error.fields.remove(0); 16];
         let headers = error.to_status().into_http::<()>().headers().clone();
+        // HTTP/2 counts 32 bytes of overhead for each header.
         let bytes: usize = headers
             .iter()
             .map(|(name, value)| name.as_str().len() + value.len() + 32)
@@ -344,11 +353,11 @@ mod tests {
         for reason in Reason::ALL {
             let status = ApiError::new(*reason, "x").to_status();
             let millis = reason.retry_millis();
-            let is_retried = matches!(
+            let is_retryable = matches!(
                 status.code(),
                 Code::Unavailable | Code::ResourceExhausted | Code::Aborted
             );
-            assert_eq!(is_retried, millis.is_some(), "{reason:?}");
+            assert_eq!(is_retryable, millis.is_some(), "{reason:?}");
             assert_eq!(
                 status.get_details_retry_info().and_then(|info| info.retry_delay),
                 millis.map(Duration::from_millis)

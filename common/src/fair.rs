@@ -21,6 +21,7 @@ pub struct FairQuota {
 
 #[derive(Debug, Default)]
 struct Usage {
+    /// The amount that all clients hold together.
     sum: usize,
     /// The amount that each client holds. Clients that hold nothing have no entry.
     by_client: HashMap<u64, usize>,
@@ -73,9 +74,14 @@ impl FairQuota {
         self.allows(&self.used.lock(), client, size)
     }
 
+    /// Whether `size` is free, and `client` is within its fair share: it holds no more than the free capacity.
     fn allows(&self, used: &Usage, client: u64, size: usize) -> bool {
         let free = self.total - used.sum;
-        size <= free && used.by_client.get(&client).is_none_or(|held| *held <= free)
+        size <= free
+            && used
+                .by_client
+                .get(&client)
+                .is_none_or(|held_amount| *held_amount <= free)
     }
 }
 
@@ -84,13 +90,13 @@ impl QuotaGuard {
     /// over its fair share.
     pub fn try_grow(&mut self, size: usize) -> bool {
         let mut used = self.quota.used.lock();
-        let allowed = self.quota.allows(&used, self.client, size);
-        if allowed && size > 0 {
+        let is_allowed = self.quota.allows(&used, self.client, size);
+        if is_allowed && size > 0 {
             used.sum += size;
             *used.by_client.entry(self.client).or_default() += size;
             self.size += size;
         }
-        allowed
+        is_allowed
     }
 
     /// Returns the reserved amount.
@@ -108,9 +114,9 @@ impl Drop for QuotaGuard {
     fn drop(&mut self) {
         let mut used = self.quota.used.lock();
         used.sum -= self.size;
-        if let Some(held) = used.by_client.get_mut(&self.client) {
-            *held -= self.size;
-            if *held == 0 {
+        if let Some(held_amount) = used.by_client.get_mut(&self.client) {
+            *held_amount -= self.size;
+            if *held_amount == 0 {
                 used.by_client.remove(&self.client);
             }
         }
@@ -139,6 +145,7 @@ impl ClientSemaphores {
     pub async fn acquire(&self, client: u64, count: usize) -> Option<OwnedSemaphorePermit> {
         let semaphore = {
             let mut clients = self.clients.lock();
+            // Permits and waiting tasks hold references, so a semaphore that only the map refers to is unused.
             clients.retain(|_, permits| Arc::strong_count(permits) > 1);
             clients
                 .entry(client)
@@ -202,18 +209,18 @@ mod tests {
     #[test]
     fn the_next_client_always_gets_a_share() {
         let quota = FairQuota::new(1024);
-        let mut taken = vec![];
+        let mut guards = vec![];
         for client in 1..=8 {
-            take_all(&quota, client, &mut taken);
+            take_all(&quota, client, &mut guards);
             assert!(quota.used() < 1024, "{client} clients left nothing");
         }
-        let held_by = |client: u64| taken.iter().filter(|guard| guard.client == client).count();
+        let held_by = |client: u64| guards.iter().filter(|guard| guard.client == client).count();
         assert_eq!(
             (held_by(1), held_by(2)),
             (513, 256),
             "the first client gets half, and the second gets half of the rest"
         );
-        taken.clear();
+        guards.clear();
         assert!(quota.used() == 0 && quota.used.lock().by_client.is_empty());
     }
 
@@ -234,12 +241,12 @@ mod tests {
     async fn a_busy_client_leaves_permits_for_others() {
         let semaphore = FairSemaphore::new(4, 100);
         let mut flood: Vec<_> = (0..50).map(|_| Box::pin(semaphore.acquire(1))).collect();
-        let mut held: Vec<_> = flood.iter_mut().filter_map(futures::FutureExt::now_or_never).collect();
-        assert_eq!((held.len(), semaphore.queue_length_and_limit()), (2, (48, 100)));
+        let mut permits: Vec<_> = flood.iter_mut().filter_map(futures::FutureExt::now_or_never).collect();
+        assert_eq!((permits.len(), semaphore.queue_length_and_limit()), (2, (48, 100)));
         let other = futures::FutureExt::now_or_never(semaphore.acquire(2))
             .expect("a permit is free")
             .unwrap();
-        drop((held.pop(), other));
+        drop((permits.pop(), other));
         drop(flood.remove(2).await.expect("the next queued task gets the permit"));
         drop(flood);
         assert_eq!(semaphore.queue_length_and_limit().0, 0);

@@ -1,4 +1,4 @@
-//! Downloads pinned packages from package registries, using the clients that the user has installed (`pip`, `npm`).
+//! Downloads pinned packages from PyPI and npm, by running the `pip` or `npm` that the user has installed.
 //!
 //! A package is pinned by name, version and SHA-256, and a download that does not match is deleted. Archives and their
 //! unpacked files are kept in the [cache folder](crate::cache::folder). They are published by atomic rename, so that
@@ -71,7 +71,7 @@ impl FetchError {
 ///
 /// # Errors
 /// Fails if the cache folder is not writable, `pip` is missing or fails, or the checksum does not match.
-pub fn pypi_wheel(pin: &PinnedPackage) -> Result<PathBuf, FetchError> {
+pub fn download_pypi_wheel(pin: &PinnedPackage) -> Result<PathBuf, FetchError> {
     fetch_package(pin, "whl", client::pip_download)
 }
 
@@ -79,11 +79,11 @@ pub fn pypi_wheel(pin: &PinnedPackage) -> Result<PathBuf, FetchError> {
 ///
 /// # Errors
 /// Fails if the cache folder is not writable, `npm` is missing or fails, or the checksum does not match.
-pub fn npm_package(pin: &PinnedPackage) -> Result<PathBuf, FetchError> {
+pub fn download_npm_package(pin: &PinnedPackage) -> Result<PathBuf, FetchError> {
     fetch_package(pin, "tgz", client::npm_pack)
 }
 
-/// Unpacks an `archive` from [`pypi_wheel`] or [`npm_package`] into the cache folder, and returns the resulting folder.
+/// Unpacks a downloaded wheel or npm package into the cache folder, and returns the resulting folder.
 ///
 /// Only files whose path passes `should_extract` are extracted. The result is cached per archive, so always pass the same
 /// filter for the same archive.
@@ -128,7 +128,7 @@ pub fn onnxruntime() -> Result<PathBuf, FetchError> {
         ))
     })?;
 
-    let wheel = pypi_wheel(&pin)?;
+    let wheel = download_pypi_wheel(&pin)?;
     let folder = target.parent().ok_or_else(FetchError::no_cache_folder)?;
     let library = format!("onnxruntime/capi/{}", cache::onnxruntime_file_name());
     let notices = ["onnxruntime/LICENSE", "onnxruntime/ThirdPartyNotices.txt"];
@@ -182,12 +182,12 @@ fn onnxruntime_pin() -> Option<PinnedPackage> {
     }
 }
 
-/// Returns the cached package if its checksum matches. Otherwise calls `run_client(pin, download_folder, log_file)`,
-/// which must download exactly one file, and verifies and caches that file.
+/// Returns the cached package if its checksum matches. Otherwise downloads, verifies and caches the package.
+/// `run_package_manager(pin, download_folder, log_file)` must download exactly one file.
 fn fetch_package(
     pin: &PinnedPackage,
     extension: &str,
-    run_client: impl FnOnce(&PinnedPackage, &Path, &Path) -> Result<(), FetchError>,
+    run_package_manager: impl FnOnce(&PinnedPackage, &Path, &Path) -> Result<(), FetchError>,
 ) -> Result<PathBuf, FetchError> {
     let cache = cache::folder().ok_or_else(FetchError::no_cache_folder)?;
     let folder = cache.join("packages");
@@ -202,7 +202,7 @@ fn fetch_package(
     let scratch = create_scratch_dir(&cache)?;
     let download = scratch.path().join("download");
     fs::create_dir(&download).map_err(FetchError::io(&download))?;
-    run_client(pin, &download, &scratch.path().join("log"))?;
+    run_package_manager(pin, &download, &scratch.path().join("log"))?;
 
     let file = fs::read_dir(&download)
         .map_err(FetchError::io(&download))?
@@ -254,8 +254,12 @@ fn sha256_hex(path: &Path) -> Result<String, FetchError> {
         .take(MAX_PACKAGE_BYTES);
     let mut hasher = Sha256::new();
     let mut buffer = vec![0; 64 << 10];
-    while let count @ 1.. = file.read(&mut buffer).map_err(FetchError::io(path))? {
-        hasher.update(&buffer[..count]);
+    loop {
+        let bytes_read = file.read(&mut buffer).map_err(FetchError::io(path))?;
+        if bytes_read == 0 {
+            break;
+        }
+        hasher.update(&buffer[..bytes_read]);
     }
     Ok(hasher.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
 }

@@ -1,5 +1,9 @@
 //! File metadata, stored as the attributes of the built-in field `omma.file`. Filters can use them like any other
 //! attribute. A user's attribute with the same name takes precedence.
+//!
+//! The server extracts these *file attributes* from the image file, and clients can send more, for example from a
+//! *sidecar*: a metadata file next to the image. Attributes named `evidence.*` are internal. Duplicate detection uses
+//! them to decide which of two copies is the original.
 
 mod dates;
 
@@ -27,7 +31,7 @@ pub const TAKEN_ATTRIBUTE: &str = "taken";
 /// The text layer of a PDF page or an SVG.
 pub const PAGE_TEXT: &str = "page_text";
 const YEAR: &str = "year";
-/// The bounding boxes of objects in the image, which define its regions.
+/// The bounding boxes of objects in the image, as sent by the client. Region search embeds each box separately.
 pub const BOXES: &str = "boxes";
 /// The prefix of the attributes that hold the GPS coordinates.
 const LOCATION_PREFIX: &str = "place.";
@@ -40,8 +44,9 @@ pub const FILE_SYSTEM_ID: &str = "evidence.identity";
 pub const METADATA_DIGESTS: &str = "evidence.notes";
 /// The digests of the metadata in the file's sidecars, in the same form as [`METADATA_DIGESTS`].
 pub const SIDECAR_DIGESTS: &str = "evidence.sidecar_notes";
-/// A marker that `omma index` adds to a write. It says that the attributes come from the file system and from sidecar
-/// files, so the server need not preserve them when the image is renamed or re-encoded. The marker is not stored.
+/// A marker that `omma index`, the command that uploads a folder, adds to a write. It says that the attributes come
+/// from the file system and from sidecars. The command can read them again, so the server need not preserve them when
+/// the image is renamed or embedded again. The marker is not stored.
 pub const FROM_INDEXER: &str = "evidence.from_indexer";
 /// The BLAKE3 digest of the original file in hex, if the uploaded content is a downscaled copy or a part of it.
 pub const FILE_DIGEST: &str = "file_digest";
@@ -60,12 +65,14 @@ enum Type {
     PageText,
     StringList,
     Integer,
-    Float,
+    /// A latitude or longitude, as a float.
+    Degrees,
     Time,
     Boxes,
 }
 
 const ATTRIBUTE_TYPES: [(&str, Type); 39] = [
+    // `body_part`, `modality` and `series` come from medical images in the DICOM format.
     ("body_part", Type::String),
     (BOXES, Type::Boxes),
     ("bytes", Type::Integer),
@@ -79,6 +86,7 @@ const ATTRIBUTE_TYPES: [(&str, Type); 39] = [
     // A hash of the pixels.
     ("evidence.pixels", Type::Integer),
     (SIDECAR_DIGESTS, Type::StringList),
+    // The power spectrum in hex, which reveals upscaled copies.
     ("evidence.spectrum", Type::String),
     // The mean color.
     ("evidence.tint", Type::Integer),
@@ -88,6 +96,7 @@ const ATTRIBUTE_TYPES: [(&str, Type); 39] = [
     (FILE_DIGEST, Type::String),
     ("folder", Type::String),
     ("format", Type::String),
+    // The file has a GPS location, even if the collection does not store it.
     ("has_place", Type::Flag),
     ("height", Type::Integer),
     ("keywords", Type::StringList),
@@ -97,8 +106,9 @@ const ATTRIBUTE_TYPES: [(&str, Type); 39] = [
     ("page", Type::Integer),
     (PAGE_TEXT, Type::PageText),
     ("pages", Type::Integer),
-    ("place.latitude", Type::Float),
-    ("place.longitude", Type::Float),
+    ("place.latitude", Type::Degrees),
+    ("place.longitude", Type::Degrees),
+    // The JPEG quality, or 100 for a lossless image.
     ("quality", Type::Integer),
     ("rating", Type::Integer),
     ("series", Type::String),
@@ -106,6 +116,7 @@ const ATTRIBUTE_TYPES: [(&str, Type); 39] = [
     (TAKEN_ATTRIBUTE, Type::Time),
     (TAKEN_SOURCE, Type::String),
     ("title", Type::String),
+    // Special properties of the file, such as `animation` or `transparency`.
     ("traits", Type::StringList),
     ("width", Type::Integer),
     (YEAR, Type::Integer),
@@ -121,7 +132,7 @@ const VALID_SECONDS: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_3
 fn type_of(name: &str) -> Option<Type> {
     ATTRIBUTE_TYPES
         .iter()
-        .find(|(known, _)| *known == name)
+        .find(|(known_name, _)| *known_name == name)
         .map(|(_, kind)| *kind)
 }
 
@@ -148,9 +159,9 @@ pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
             .filter(|name| !is_internal_attribute(name))
             .collect::<Vec<_>>()
     };
-    let unknown = || format!("is not a file attribute; use one of: {}", public_names().join(", "));
+    let unknown_name_error = || format!("is not a file attribute; use one of: {}", public_names().join(", "));
 
-    let (is_valid, expected) = match (type_of(name).ok_or_else(unknown)?, &value.kind) {
+    let (is_valid, expected) = match (type_of(name).ok_or_else(unknown_name_error)?, &value.kind) {
         (Type::String, kind) => (
             matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_STRING_BYTES),
             "a string of at most 256 bytes",
@@ -170,7 +181,7 @@ pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
             "a list of at most 64 strings and 2 KiB",
         ),
         (Type::Integer, kind) => (matches!(kind, Some(Kind::IntegerValue(_))), "an integer"),
-        (Type::Float, kind) => (
+        (Type::Degrees, kind) => (
             matches!(kind, Some(Kind::FloatValue(x)) if x.abs() <= 180.0),
             "a float in degrees",
         ),
@@ -202,7 +213,7 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
             .as_str()
             .map(|text| string(&text[..text.floor_char_boundary(MAX_LONG_STRING_BYTES)])),
         Type::Integer => value.as_i64().map(integer),
-        Type::Float => value.as_f64().map(float),
+        Type::Degrees => value.as_f64().map(float),
         Type::Time if value.is_string() => parse_timestamp(value.as_str()?).map(timestamp),
         Type::Time => Some(timestamp(Timestamp {
             seconds: value.as_i64()?,
@@ -222,40 +233,43 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
     let converted = values
         .iter()
         .filter_map(|(name, value)| Some((name.clone(), convert(type_of(name)?, value)?)));
-    let mut file: Attributes = converted.filter(|(name, value)| check(name, value).is_ok()).collect();
-    if !file.contains_key(TAKEN_ATTRIBUTE) {
-        file.remove(TAKEN_SOURCE);
+    let mut attributes: Attributes = converted.filter(|(name, value)| check(name, value).is_ok()).collect();
+    if !attributes.contains_key(TAKEN_ATTRIBUTE) {
+        attributes.remove(TAKEN_SOURCE);
     }
-    file
+    attributes
 }
 
-/// Merges the `incoming` attributes from a client into `file`. Incoming values take precedence, except that the more
-/// reliable of the two capture times is kept. Flags that are false are removed.
-pub fn merge(file: &mut Attributes, mut incoming: Attributes) {
+/// Merges the `incoming` attributes from a client into `attributes`. Incoming values take precedence, except that the
+/// more reliable of the two capture times is kept. Flags that are false are removed.
+pub fn merge(attributes: &mut Attributes, mut incoming: Attributes) {
     // A client sends `format` if it converted the original file before uploading it. The quality and the evidence
     // attributes that the server extracted then describe the converted file, and not the original.
     if incoming.contains_key("format") {
-        file.retain(|name, _| !is_internal_attribute(name) && name != "quality");
+        attributes.retain(|name, _| !is_internal_attribute(name) && name != "quality");
     }
 
-    let less_reliable = if dates::prefers_incoming_time(&incoming, file) {
-        &mut *file
+    // Remove the less reliable capture time from its map, so that only the other time remains after the merge.
+    let less_reliable = if dates::prefers_incoming_time(&incoming, attributes) {
+        &mut *attributes
     } else {
         &mut incoming
     };
     less_reliable.retain(|name, _| name != TAKEN_ATTRIBUTE && name != TAKEN_SOURCE);
 
-    file.extend(incoming);
-    file.retain(|_, value| *value != boolean(false));
-    if let Some(taken) = file.get(TAKEN_ATTRIBUTE).cloned() {
-        set_year(file, &taken);
+    attributes.extend(incoming);
+    attributes.retain(|_, value| *value != boolean(false));
+    if let Some(taken) = attributes.get(TAKEN_ATTRIBUTE).cloned() {
+        set_year(attributes, &taken);
     }
 }
 
-/// Whether merging `incoming` would leave the visible attributes of a `file` unchanged.
-pub fn is_up_to_date(file: &Attributes, incoming: &Attributes) -> bool {
-    let mut before = file.clone();
-    let mut after = file.clone();
+/// Whether merging `incoming` would leave `attributes` unchanged. `attributes` must come from a response, which omits
+/// internal attributes, so the internal attributes in `incoming` are ignored.
+pub fn is_up_to_date(attributes: &Attributes, incoming: &Attributes) -> bool {
+    let mut before = attributes.clone();
+    let mut after = attributes.clone();
+    // Merging also removes false flags and derives `year`. An empty merge normalizes `before` in the same way.
     merge(&mut before, Attributes::new());
     merge(&mut after, incoming.clone());
     after.retain(|name, _| !is_internal_attribute(name));
@@ -263,23 +277,24 @@ pub fn is_up_to_date(file: &Attributes, incoming: &Attributes) -> bool {
 }
 
 /// Removes the location and its digests, unless the collection keeps locations.
-pub fn apply_gps_setting(file: &mut Attributes, keep_gps: bool) {
+pub fn apply_gps_setting(attributes: &mut Attributes, keep_gps: bool) {
     if keep_gps {
         return;
     }
-    file.retain(|name, _| !name.starts_with(LOCATION_PREFIX));
+    attributes.retain(|name, _| !name.starts_with(LOCATION_PREFIX));
 
-    // A location could be recovered from its digest by brute force.
+    // Also remove the item `place=DIGEST` from the lists of metadata digests, because a location could be recovered
+    // from its digest by brute force.
     for name in [METADATA_DIGESTS, SIDECAR_DIGESTS] {
-        if let Some(Kind::StringListValue(digests)) = file.get_mut(name).and_then(|value| value.kind.as_mut()) {
+        if let Some(Kind::StringListValue(digests)) = attributes.get_mut(name).and_then(|value| value.kind.as_mut()) {
             digests.values.retain(|digest| !digest.starts_with("place="));
         }
     }
 }
 
-/// Returns the bounding boxes that the client provided for a `file`.
-pub fn boxes(file: &Attributes) -> Vec<BoundingBox> {
-    let Some(Kind::StringListValue(list)) = file.get(BOXES).and_then(|list| list.kind.as_ref()) else {
+/// Returns the bounding boxes that the client provided in the attribute [`BOXES`].
+pub fn boxes(attributes: &Attributes) -> Vec<BoundingBox> {
+    let Some(Kind::StringListValue(list)) = attributes.get(BOXES).and_then(|list| list.kind.as_ref()) else {
         return Vec::new();
     };
     list.values.iter().filter_map(|text| boxes::parse(text).ok()).collect()
@@ -296,10 +311,12 @@ pub fn is_timestamp_attribute(name: &str) -> bool {
 }
 
 /// Sets the attribute `year` from the capture time `taken`. Does nothing for an image without file attributes.
-pub fn set_year(file: &mut Attributes, taken: &AttributeValue) {
-    if !file.is_empty() {
-        file.remove(YEAR);
-        file.extend(year(taken).map(|year| (YEAR.to_owned(), integer(year))));
+pub fn set_year(attributes: &mut Attributes, taken: &AttributeValue) {
+    if !attributes.is_empty() {
+        attributes.remove(YEAR);
+        if let Some(year) = year(taken) {
+            attributes.insert(YEAR.to_owned(), integer(year));
+        }
     }
 }
 
@@ -307,6 +324,7 @@ fn year(value: &AttributeValue) -> Option<i64> {
     let Some(Kind::TimestampValue(time)) = value.kind else {
         return None;
     };
+    // A timestamp is displayed in RFC 3339 format, which begins with the four digits of the year.
     time.to_string().get(..4)?.parse().ok()
 }
 

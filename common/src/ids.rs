@@ -29,12 +29,12 @@ pub enum InvalidName {
         limit: usize,
     },
     /// The name has a character that is not allowed.
-    #[error("has the character {found:?} at byte {at}; allowed are {allowed}")]
+    #[error("has the character {character:?} at byte {offset}; allowed are {allowed}")]
     Character {
         /// The first such character.
-        found: char,
+        character: char,
         /// The character's byte offset.
-        at: usize,
+        offset: usize,
         /// The allowed characters.
         allowed: &'static str,
     },
@@ -53,8 +53,12 @@ fn check_characters(
     allowed: &'static str,
     is_allowed: impl Fn(usize, char) -> bool,
 ) -> Result<(), InvalidName> {
-    match text.char_indices().find(|&(at, c)| !is_allowed(at, c)) {
-        Some((at, found)) => Err(InvalidName::Character { found, at, allowed }),
+    match text.char_indices().find(|&(offset, c)| !is_allowed(offset, c)) {
+        Some((offset, character)) => Err(InvalidName::Character {
+            character,
+            offset,
+            allowed,
+        }),
         None => Ok(()),
     }
 }
@@ -84,8 +88,8 @@ pub fn check_attribute_name(name: &str) -> Result<(), InvalidName> {
 /// Fails if the name is empty, is too long or contains any other character.
 pub fn check_collection_name(name: &str) -> Result<(), InvalidName> {
     check_length(name, MAX_COLLECTION_NAME_BYTES)?;
-    check_characters(name, "a-z, 0-9, and after the first also '-' and '_'", |at, c| {
-        c.is_ascii_lowercase() || c.is_ascii_digit() || (at > 0 && (c == '-' || c == '_'))
+    check_characters(name, "a-z, 0-9, and after the first also '-' and '_'", |offset, c| {
+        c.is_ascii_lowercase() || c.is_ascii_digit() || (offset > 0 && (c == '-' || c == '_'))
     })
 }
 

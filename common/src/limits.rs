@@ -1,4 +1,12 @@
 //! Fixed limits that all processes share. Configurable limits are flags of the process that enforces them.
+//!
+//! Terms that are used below:
+//!
+//! - A *field* stores one value for each image of a collection, such as an embedding or a tag.
+//! - A *projection* is a field that multiplies another field's embeddings by a learned weight matrix.
+//! - A *region* is a part of an image that has its own embedding.
+//! - A *subscription* is a stored query that reports the writes that match it.
+//! - A *job* is durable background work on a collection, such as computing a new field for all stored images.
 
 /// The maximum length of an image ID.
 pub const MAX_ID_BYTES: usize = 256;
@@ -26,7 +34,7 @@ pub const MAX_CLASS_NAMES: usize = 256;
 pub const MAX_CLASS_NAME_BYTES: usize = 64;
 /// The number of principal components to which a 2D embedding map reduces the embeddings.
 pub const MAP_PCA_DIMENSION: usize = 64;
-/// The maximum number of labels per request.
+/// The maximum number of labeled images in a request to learn a projection.
 pub const MAX_LABELS: usize = 50_000;
 /// The maximum number of subscriptions per collection.
 pub const MAX_SUBSCRIPTIONS: usize = 1000;
@@ -80,7 +88,7 @@ pub const MAX_DUPLICATE_GROUP_SIZE: usize = 1000;
 pub const MAX_SEPARATIONS: usize = 256;
 /// The maximum number of queries per batch.
 pub const MAX_QUERIES: usize = 64;
-/// The maximum number of weighted targets per query.
+/// The maximum number of targets per query: the images, texts or embeddings that the hits should be similar to.
 pub const MAX_TARGETS: usize = 16;
 /// The maximum number of keywords in a query or a filter condition.
 pub const MAX_WORDS: usize = 32;
@@ -98,7 +106,7 @@ pub const MAX_TEXT_ATTRIBUTE_NAME_BYTES: usize = 64;
 pub const TARGET_RECALL_RANGE: std::ops::RangeInclusive<f64> = 0.5..=0.999;
 /// The default target recall of a collection.
 pub const DEFAULT_TARGET_RECALL: f64 = 0.97;
-/// The highest search accuracy, which selects an exact search.
+/// The highest value of a query's `accuracy`, which multiplies HNSW's `ef`. This value selects an exact search.
 pub const EXACT_ACCURACY: f32 = 100.0;
 /// The maximum nesting depth of a filter.
 pub const MAX_FILTER_DEPTH: usize = 8;
@@ -114,7 +122,7 @@ pub const MAX_JOB_FILTER_BYTES: usize = 64 << 10;
 pub const MAX_COLLECTIONS: usize = 1000;
 /// The maximum number of aliases in a cluster.
 pub const MAX_ALIASES: usize = 1000;
-/// The maximum length of a collection's image URL.
+/// The maximum length of a collection's `image_url`, the URL template for its original image files.
 pub const MAX_IMAGE_URL_BYTES: usize = 1024;
 /// The number of recent changes to collections, aliases and nodes that are remembered to make retries idempotent.
 pub const MAX_REMEMBERED_REQUESTS: usize = 1000;
@@ -124,8 +132,8 @@ pub const DEFAULT_MAX_IMAGE_BYTES: usize = 16 << 20;
 pub const DEFAULT_MAX_IMAGE_PIXELS: u64 = 64_000_000;
 /// The maximum size of a gRPC message between any two processes. It leaves room for image files in `UpsertImages`.
 pub const MAX_MESSAGE_BYTES: usize = 32 << 20;
-/// The maximum size of the entries in one response page. Together with the page token and other fields, it stays below
-/// the 4 MiB that gRPC clients accept by default.
-pub const MAX_PAGE_BYTES: usize = 7 << 19;
+/// The maximum size of the entries in one response page: 3.5 MiB. Together with the page token and other fields, a
+/// response stays below the 4 MiB that gRPC clients accept by default.
+pub const MAX_PAGE_BYTES: usize = 3584 << 10;
 /// The timeout of a request that does not set one.
 pub const DEFAULT_DEADLINE_SECONDS: u64 = 30;

@@ -16,13 +16,15 @@ struct State {
     /// The number of lines that could be written at `updated_at`.
     tokens: f64,
     updated_at: Option<Instant>,
+    /// The number of lines that were skipped since the last line was written.
     skipped: u64,
 }
 
 /// Permission to write a line.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LogPermit {
-    /// Number of skipped lines of this kind since the last one; `None` if there were none. Log it as the field `skipped`.
+    /// The number of lines that were skipped since the last line was written, to be logged as the field `skipped`. It
+    /// is `None` instead of 0, so that `tracing` omits the field.
     pub skipped: Option<u64>,
 }
 

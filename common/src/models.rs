@@ -13,7 +13,8 @@ use omma_proto::v1::{Model, VectorSpace};
 use crate::cache;
 use crate::limits::MAX_COLLECTION_NAME_BYTES;
 
-/// The hint that is shown if the built-in model does not know the words of a query. It has no final period.
+/// The advice that is shown if a text query has words outside the vocabulary of Omma's built-in model. It is inserted
+/// into other messages, so it has no final period.
 pub const ADD_TEXT_MODEL_HINT: &str =
     "`omma collection add-model COLLECTION siglip2` adds a model that understands whole sentences, in many languages";
 
@@ -58,7 +59,7 @@ pub const RECOMMENDED: [RecommendedModel; 4] = [
         input_size: Some(160),
         ..SIGLIP2
     },
-    // The main branch of OpenAI's own B/32 has no safetensors.
+    // Uses LAION's weights, because the main branch of OpenAI's CLIP ViT-B/32 repository has no safetensors file.
     RecommendedModel {
         name: "clip-b32",
         repository: "laion/CLIP-ViT-B-32-laion2B-s34B-b79K",
@@ -104,6 +105,7 @@ pub fn repository(name: &str) -> Option<&str> {
 pub fn folder(name: &str) -> Option<PathBuf> {
     let folder = cache::folder()?.join("models").join(repository(name)?);
     match recommended(name) {
+        // A variant with another input size has the same repository as the original model, but needs its own folder.
         Some(model) if model.input_size.is_some() => Some(folder.with_file_name(model.name)),
         _ => Some(folder),
     }
@@ -141,6 +143,8 @@ pub fn is_safe_segment(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(is_allowed)
 }
 
+/// The ID prefix of the vector spaces of embedding models.
+const EMBEDDING_MODEL_PREFIX: &str = "omma-enc-";
 /// The suffix that turns the ID of a model's base vector space into the ID of its [`uncropped_space`].
 const UNCROPPED_SUFFIX: &str = "-whole";
 
@@ -160,13 +164,14 @@ pub fn base_space_id(id: &str) -> &str {
 /// Whether `id` identifies an [`uncropped_space`]. In such a space, a very wide or tall image also gets embeddings of
 /// several crops.
 pub fn is_uncropped_space(id: &str) -> bool {
-    id.starts_with("omma-enc-") && id.ends_with(UNCROPPED_SUFFIX)
+    id.starts_with(EMBEDDING_MODEL_PREFIX) && id.ends_with(UNCROPPED_SUFFIX)
 }
 
 /// The ID prefix of the placeholder vector spaces of OCR models.
 const OCR_PREFIX: &str = "omma-text-";
 
-/// Returns the placeholder vector space of an OCR model, given the digest of its files.
+/// Returns the placeholder vector space of an OCR model, given the digest of its files. An OCR model computes no
+/// embeddings, so the space only serves to identify the model.
 pub fn ocr_space(digest: &str) -> VectorSpace {
     VectorSpace {
         id: format!("{OCR_PREFIX}{digest:.16}"),

@@ -1,7 +1,7 @@
 //! Spans for RPCs, following OpenTelemetry's semantic conventions for gRPC.
 //!
 //! Attributes are set directly on the OpenTelemetry span, because `tracing` fields would be repeated in every log line.
-//! Without the `trace` feature they are dropped.
+//! Without the `trace` feature, no attributes are recorded.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -88,7 +88,7 @@ impl RpcSpan {
     pub fn client(rpc: &str, address: &str) -> Self {
         let method = || method_for_request(&format!("omma.v1.{rpc}Request"));
         let span = tracing::info_span!(target: "omma_client", "call", otel.name = method(), otel.kind = "client", otel.status_code = Empty);
-        Self::outgoing(span, method, address)
+        Self::from_client_span(span, method, address)
     }
 
     /// Creates the client span for sending `R` to the shard node at `address` (`host:port`). If there is no current span,
@@ -108,10 +108,10 @@ impl RpcSpan {
             otel.kind = "client",
             otel.status_code = Empty
         );
-        Self::outgoing(span, method, address)
+        Self::from_client_span(span, method, address)
     }
 
-    fn outgoing(span: Span, method: impl Fn() -> &'static str, address: &str) -> Self {
+    fn from_client_span(span: Span, method: impl Fn() -> &'static str, address: &str) -> Self {
         if span.is_disabled() {
             return Self::none();
         }
@@ -146,9 +146,10 @@ impl RpcSpan {
 
     /// Records the outcome, where `None` means success. Later outcomes are ignored.
     pub fn end(&mut self, failure: Option<(Code, Option<Reason>)>) {
-        if std::mem::replace(&mut self.has_ended, true) {
+        if self.has_ended {
             return;
         }
+        self.has_ended = true;
 
         let (code, reason) = failure.unwrap_or((Code::Ok, None));
         set_attribute(&self.span, "rpc.response.status_code", code_name(code));
@@ -179,8 +180,8 @@ pub fn record_collection_name(name: &str) {
     }
 }
 
-/// Returns whether the conventions mark a server span with this code as an error. Other codes mark only the client
-/// span.
+/// Returns whether OpenTelemetry's conventions treat `code` as an error in a server span. In a client span, every code
+/// except `OK` is an error.
 fn is_server_error(code: Code) -> bool {
     use Code::{DataLoss, DeadlineExceeded, Internal, Unavailable, Unimplemented, Unknown};
     matches!(

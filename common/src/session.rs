@@ -1,8 +1,8 @@
 //! Session tokens for read-your-writes consistency.
 //!
-//! A write returns a token with the Raft log index that it reached in each group. A read that presents the token is
-//! served only by replicas that have applied those indexes. Tokens are opaque to clients: a format byte, followed by
-//! one entry per group.
+//! A write returns a token with the Raft log index that it reached in each shard's Raft group. A read that presents the
+//! token is served only by replicas that have applied those indexes. Tokens are opaque to clients: a format byte,
+//! followed by one entry per group.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ const MAX_ENTRIES: usize = 1 << 16;
 /// Why the session tokens of a read are invalid. Each message is meant to follow the name of the request field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidToken {
-    /// This version cannot read the token.
+    /// The token has an unknown format version or an invalid length.
     #[error("is not a session token that a write returned")]
     Malformed,
     /// The tokens together have too many entries.

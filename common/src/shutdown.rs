@@ -31,7 +31,8 @@ impl Shutdown {
         let sigterm = signal(SignalKind::terminate());
         let sigint = signal(SignalKind::interrupt());
         tokio::spawn(async move {
-            // Without handlers, the signal's default action ends the process.
+            // If the handlers could not be installed, a signal's default action ends the process. Wait forever in that
+            // case, because returning would drop `trigger` and start the shutdown.
             let (Ok(mut sigterm), Ok(mut sigint)) = (sigterm, sigint) else {
                 return std::future::pending().await;
             };
@@ -49,6 +50,7 @@ impl Shutdown {
 
     /// Whether the shutdown has begun.
     pub fn has_begun(&self) -> bool {
+        // `has_changed` fails if the trigger was dropped, which also starts the shutdown.
         *self.0.borrow() || self.0.has_changed().is_err()
     }
 }

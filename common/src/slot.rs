@@ -46,10 +46,12 @@ impl SlotSet {
         for (word, bits) in self.0.iter_mut().enumerate() {
             // Intersect the range with the 64 slots of this word.
             let word_start = word as u16 * 64;
-            let from = first.max(word_start);
-            let to = last.min(word_start + 63);
-            if from <= to {
-                *bits |= (u64::MAX >> (63 - (to - from))) << (from % 64);
+            let overlap_first = first.max(word_start);
+            let overlap_last = last.min(word_start + 63);
+            if overlap_first <= overlap_last {
+                let slot_count = overlap_last - overlap_first + 1;
+                let mask = u64::MAX >> (64 - slot_count);
+                *bits |= mask << (overlap_first - word_start);
             }
         }
     }
@@ -168,7 +170,7 @@ mod tests {
         for i in 0..409_600 {
             counts[slot_of(&format!("image-{i}")) as usize] += 1;
         }
-        // 100 are expected in each slot; the bounds are 6 standard deviations away.
+        // 100 IDs are expected in each slot; the bounds are 6 standard deviations away.
         assert!(counts.iter().all(|&n| (40..=160).contains(&n)));
     }
 }

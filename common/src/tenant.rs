@@ -13,7 +13,8 @@ pub fn for_collection(entry: &CollectionEntry) -> &str {
     }
 }
 
-/// Returns the numeric ID of a tenant in fair queues. It is the same in all processes.
+/// Hashes a tenant's name to the numeric ID by which queues and semaphores track the tenant's share of their capacity.
+/// The ID is the same in all processes.
 pub fn id(tenant: &str) -> u64 {
     blake3::hash(tenant.as_bytes())
         .as_bytes()

@@ -9,7 +9,7 @@ pub fn compare_by_rank<I: Ord + ?Sized>(a_score: f32, a_id: &I, b_score: f32, b_
         (false, true) => Ordering::Less,
         (true, false) => Ordering::Greater,
         (true, true) => a_id.cmp(b_id),
-        // `==` first: 0.0 and -0.0 are the same score.
+        // Detect ties with `==`, because `total_cmp` would treat 0.0 and -0.0 as different scores.
         (false, false) if a_score == b_score => a_id.cmp(b_id),
         (false, false) => b_score.total_cmp(&a_score),
     }
@@ -71,8 +71,7 @@ impl<T: Ranked> TopK<T> {
         }
     }
 
-    /// Adds a candidate. If `k` are already kept, it replaces the worst one if it ranks higher, and is dropped
-    /// otherwise.
+    /// Adds a candidate. If that makes more than `k` candidates, the worst of them is dropped.
     pub fn push(&mut self, item: T) {
         if self.heap.len() < self.k {
             self.heap.push(ByRank(item));
@@ -118,33 +117,37 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn sorted(mut all: Vec<(u32, f32)>, k: usize) -> Vec<(u32, f32)> {
-        all.sort_by(|a, b| compare_by_rank(a.1, &a.0, b.1, &b.0));
-        all.truncate(k);
-        all
+    fn top_k_by_sorting(mut candidates: Vec<(u32, f32)>, k: usize) -> Vec<(u32, f32)> {
+        candidates.sort_by(|a, b| compare_by_rank(a.1, &a.0, b.1, &b.0));
+        candidates.truncate(k);
+        candidates
     }
 
     proptest! {
         #[test]
         fn top_k_matches_a_full_sort(scores in prop::collection::vec(prop_oneof![-1f32..1.0, Just(0.0), Just(-0.0), Just(f32::NAN)], 0..200), k in 0usize..50) {
-            let all: Vec<(u32, f32)> = (0..).zip(scores).collect();
+            let candidates: Vec<(u32, f32)> = (0..).zip(scores).collect();
             let mut top = TopK::new(k);
-            top.extend(all.iter().copied());
+            top.extend(candidates.iter().copied());
             let actual = top.into_sorted();
-            let expected = sorted(all, k);
+            let expected = top_k_by_sorting(candidates, k);
             prop_assert_eq!(actual.iter().map(|h| h.0).collect::<Vec<_>>(), expected.iter().map(|h| h.0).collect::<Vec<_>>());
         }
 
         #[test]
-        fn merging_partial_results_matches_a_full_sort(scores in prop::collection::vec(-1f32..1.0, 0..200), k in 1usize..20, parts in 1usize..8) {
-            let all: Vec<(u32, f32)> = (0..).zip(scores).collect();
+        fn merging_partial_results_matches_a_full_sort(
+            scores in prop::collection::vec(-1f32..1.0, 0..200),
+            k in 1usize..20,
+            part_count in 1usize..8,
+        ) {
+            let candidates: Vec<(u32, f32)> = (0..).zip(scores).collect();
             let mut merged = TopK::new(k);
-            for part in 0..parts {
+            for part in 0..part_count {
                 let mut top = TopK::new(k);
-                top.extend(all.iter().copied().filter(|h| h.0 as usize % parts == part));
+                top.extend(candidates.iter().copied().filter(|h| h.0 as usize % part_count == part));
                 merged.extend(top.into_sorted());
             }
-            prop_assert_eq!(merged.into_sorted(), sorted(all, k));
+            prop_assert_eq!(merged.into_sorted(), top_k_by_sorting(candidates, k));
         }
     }
 

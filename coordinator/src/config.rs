@@ -19,11 +19,12 @@ use omma_common::tls::args::{PeerTlsArgs, PublicTlsArgs};
 use self::quotas::QuotaArgs;
 use crate::originals::Originals;
 
-/// The lowest allowed value of `--max-message-bytes`. Clients assume the default image size limit, and an oversized
-/// message would abort their whole stream.
+/// The lowest allowed value of `--max-message-bytes`: an image of the default maximum size, plus 1 MiB for the rest of
+/// the message. Clients assume that they can send such an image. If its message exceeded the limit, gRPC would abort
+/// the client's whole ingest stream instead of rejecting only that image.
 const MIN_MESSAGE_BYTES: usize = DEFAULT_MAX_IMAGE_BYTES + (1 << 20);
 /// The lowest allowed value of `--request-memory-mib`. One client can use half of that memory, which must hold a
-/// request and a response of the maximum size.
+/// request and a response of the maximum size. The total must therefore hold four such messages.
 const MIN_REQUEST_MEMORY_MIB: usize = (4 * MAX_MESSAGE_BYTES) >> 20;
 
 /// Flags of the coordinator.
@@ -145,7 +146,8 @@ pub(crate) struct JwtConfig {
     pub(crate) jwks: PathBuf,
 }
 
-/// Returns a parser that accepts values from `min` to `max`. Flags cannot raise a limit that shard nodes also enforce.
+/// Returns a parser that accepts values from `min` to `max`. It is used for limits that shard nodes also enforce,
+/// with their fixed limit as `max`, so that a flag can only lower the limit.
 fn parse_in_range(min: usize, max: usize) -> impl Fn(&str) -> Result<usize, String> + Clone {
     move |text| match text.parse() {
         Ok(value) if (min..=max).contains(&value) => Ok(value),
@@ -275,6 +277,7 @@ mod tests {
             ["--max-k", "1001"],
             ["--max-k", "0"],
             ["--max-queries", "x"],
+            // One byte less than `MIN_MESSAGE_BYTES`.
             ["--max-message-bytes", "17825791"],
         ] {
             let error = parse(&[flag, value]).unwrap_err().to_string();
@@ -325,6 +328,7 @@ mod tests {
             );
             limit_count += 1;
         }
+        // Make sure that the prefixes above still select the limit flags.
         assert!(limit_count >= 18, "{limit_count}");
     }
 }

@@ -1,4 +1,7 @@
 //! The state shared by all requests ([`Coordinator`]), and the context of one request ([`Context`]).
+//!
+//! The context also throttles clients that retry too early or send large invalid requests, by delaying their error
+//! responses. A [`RejectionCost`] is the penalty for one rejected request, from which the delay is computed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,11 +26,15 @@ use crate::scatter::hedge::HedgeDelay;
 #[derive(Debug)]
 pub(crate) struct Coordinator {
     pub(crate) cluster: ClusterCache,
+    /// How long a search waits for a replica before it sends a hedged request to another replica.
     pub(crate) search_hedge: HedgeDelay,
     /// Lookups by ID have a separate hedge delay, because they are much faster than searches.
     pub(crate) lookup_hedge: HedgeDelay,
+    /// Wakes the requests that wait for new matches of a subscription (a saved query).
     pub(crate) event_poll: EventPoll,
+    /// The limits from the command-line flags.
     pub(crate) limits: Limits,
+    /// The semaphores, queues and memory budget for admission control.
     pub(crate) limiters: Arc<Limiters>,
     pub(crate) shutdown: Shutdown,
     pub(crate) access: Access,
@@ -52,7 +59,9 @@ impl Coordinator {
 #[derive(Debug, Clone)]
 pub(crate) struct Context {
     pub(crate) coordinator: Arc<Coordinator>,
+    /// The authenticated identity and its permissions.
     pub(crate) caller: Arc<Caller>,
+    /// Whose share of the resources the request uses: a tenant's, or otherwise an API key's or a network address's.
     pub(crate) client: ClientId,
     pub(crate) deadline: Deadline,
     pub(crate) memory: RequestMemory,
@@ -131,11 +140,11 @@ impl Context {
 
     /// Returns the collection name for the audit log. If the request identifies its collection by UID, the name is
     /// taken from the cluster map, because the client could send any name along with the UID.
-    pub(crate) fn audited_name(&self, scope: Scope<'_>) -> String {
-        let map = self
-            .cluster()
-            .cached_map()
-            .filter(|_| matches!(scope, Scope::CollectionUid(..)));
+    pub(crate) fn collection_name_for_audit(&self, scope: Scope<'_>) -> String {
+        if !matches!(scope, Scope::CollectionUid(..)) {
+            return scope.collection_name().to_owned();
+        }
+        let map = self.cluster().cached_map();
         let collection_by_uid = map.as_ref().and_then(|map| find_collection(map, scope));
         collection_by_uid
             .map_or(scope.collection_name(), |collection| &collection.entry.name)
@@ -153,33 +162,37 @@ impl Context {
         Ok(collection)
     }
 
-    /// Checks whether `error` was caused by a stale copy of a collection. If `old` has been recreated or its fields
-    /// have changed, returns the current collection, so that the request can be retried. Otherwise returns the error.
+    /// Checks whether `error` occurred because `cached_collection` is stale. If the collection has been recreated or
+    /// its fields have changed, returns the current collection for a retry. Otherwise fails with `error`.
     pub(crate) async fn reload_collection(
         &self,
         scope: Scope<'_>,
-        old: &Collection,
+        cached_collection: &Collection,
         error: ApiError,
     ) -> Result<Arc<Collection>, ApiError> {
         let scope = match error.reason {
+            // The name may now refer to another collection, so resolve it again.
             Reason::CollectionNotFound => scope,
+            // Only the fields may be stale, so reload the same collection by its UID.
             Reason::FieldNotFound | Reason::ModelNotReady | Reason::VectorSpaceMismatch => {
-                Scope::CollectionUid(scope.collection_name(), old.entry.uid)
+                Scope::CollectionUid(scope.collection_name(), cached_collection.entry.uid)
             }
             _ => return Err(error),
         };
 
         self.cluster().fresh_map(self.deadline).await?;
-        let new = self.collection(scope).await?;
-        if (new.entry.uid, &new.entry.fields) == (old.entry.uid, &old.entry.fields) {
+        let current_collection = self.collection(scope).await?;
+        let is_unchanged = current_collection.entry.uid == cached_collection.entry.uid
+            && current_collection.entry.fields == cached_collection.entry.fields;
+        if is_unchanged {
             Err(error)
         } else {
-            Ok(new)
+            Ok(current_collection)
         }
     }
 
     /// Records a rejection, and returns how long to delay its response.
-    pub(crate) fn rejection_delay(&self, cost: Option<RejectionCost>) -> Duration {
+    pub(crate) fn record_rejection(&self, cost: Option<RejectionCost>) -> Duration {
         let Some(cost) = cost else {
             return Duration::ZERO;
         };
@@ -205,7 +218,7 @@ impl Context {
 
     /// Delays a rejection according to its cost, but by at most half of the remaining time.
     pub(crate) async fn delay_rejection(&self, cost: Option<RejectionCost>) {
-        let delay = self.rejection_delay(cost);
+        let delay = self.record_rejection(cost);
         if !delay.is_zero() {
             tokio::time::sleep(delay.min(self.deadline.remaining() / 2)).await;
         }

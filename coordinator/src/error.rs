@@ -26,7 +26,8 @@ pub(crate) enum RetryAction {
     OtherReplica,
     /// Retry like `OtherReplica`, but with the same request ID, because a write may have been applied.
     OutcomeUnknown,
-    /// Retry with a newer cluster map, because hash slots have moved or are moving. The request had no effect.
+    /// Retry with a newer cluster map, because resharding has moved, or is moving, hash slots (partitions of the image
+    /// IDs) to another shard group. The request had no effect.
     RefreshMap,
     /// Return the error, because a retry would fail in the same way.
     Stop,
@@ -59,6 +60,7 @@ impl From<ApiError> for NodeRequestError {
     }
 }
 
+/// Returns the leader that a follower names in its `NOT_LEADER` error. The node ID 0 means that it knows no leader.
 fn parse_leader_hint(error: &ApiError) -> Option<LeaderAddress> {
     let metadata_value = |name: &str| {
         error
@@ -99,7 +101,7 @@ const FORWARDED_METADATA: &[&str] = &[
     "pixels",
 ];
 
-/// Converts a status that a shard node sent back into an [`ApiError`].
+/// Converts a shard node's gRPC status into an [`ApiError`].
 fn node_error(reason: Reason, status: &Status) -> ApiError {
     let mut error = ApiError::new(reason, status.message());
     if let Some(bad_request) = status.get_details_bad_request() {
@@ -131,9 +133,9 @@ pub(crate) fn with_field_path(status: RpcStatus, path: &str) -> RpcStatus {
             .map(add_prefix)
             .collect::<Vec<_>>(),
     );
-    let with_path = Status::with_error_details(Code::from_i32(status.code), &status.message, details);
-    // tonic's details are the encoded google.rpc.Status.
-    RpcStatus::decode(with_path.details()).unwrap_or(status)
+    let prefixed_status = Status::with_error_details(Code::from_i32(status.code), &status.message, details);
+    // `Status::details` returns a complete encoded `google.rpc.Status`, so decoding it converts back to an `RpcStatus`.
+    RpcStatus::decode(prefixed_status.details()).unwrap_or(status)
 }
 
 /// Classifies a status that came from the connection or from gRPC itself, rather than from a shard node.

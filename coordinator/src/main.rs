@@ -51,7 +51,8 @@ async fn serve(cli: Cli) -> Result<(), BoxError> {
         .await
         .transpose()?;
 
-    // Nothing else is written to standard output, so that a parent process that passed port 0 can read the actual port.
+    // Print the bound addresses, so that a parent process that passed port 0 can find out the actual ports. The parent
+    // can parse these lines, because nothing else is written to standard output.
     let mut output = format!("omma-coordinator listening on {}\n", grpc.local_addr()?);
     if let Some(http) = &http {
         let scheme = cli.args.public_tls.scheme();

@@ -5,10 +5,14 @@ use std::collections::BTreeSet;
 use omma_common::limits::MAX_COLLECTIONS;
 use parking_lot::Mutex;
 
+/// The maximum number of values of the `tenant` label. It suffices even if each collection has a different tenant.
+const MAX_LABELED_TENANTS: usize = MAX_COLLECTIONS;
+
 /// Counts a completed request by tenant and outcome.
 ///
-/// A token issuer can create any number of tenants. To bound the metric's cardinality, only the first
-/// [`MAX_COLLECTIONS`] tenants get their own label. All other tenants are counted under the empty label.
+/// Tenant names come from access tokens, so whoever issues tokens can create any number of tenants. To bound the
+/// metric's cardinality, only the first [`MAX_LABELED_TENANTS`] tenants get their own label. All other tenants are
+/// counted under the empty label.
 pub(crate) fn count_request(tenant: Option<&str>, outcome: &str) {
     static LABELED_TENANTS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
@@ -17,7 +21,7 @@ pub(crate) fn count_request(tenant: Option<&str>, outcome: &str) {
         let mut labeled_tenants = LABELED_TENANTS.lock();
         if labeled_tenants.contains(tenant) {
             label = tenant;
-        } else if labeled_tenants.len() < MAX_COLLECTIONS {
+        } else if labeled_tenants.len() < MAX_LABELED_TENANTS {
             labeled_tenants.insert(tenant.to_owned());
             label = tenant;
         }
@@ -45,7 +49,7 @@ omma_common::metrics! {
     /// Searches with partial results.
     PARTIAL_SEARCHES: Counter =
         Counter::new("omma_partial_searches_total", "Searches to which some shard groups did not respond in time.");
-    /// An event is counted once for each reader that receives it.
+    /// Events of subscriptions (stored queries). An event is counted once for each request or stream that receives it.
     EVENTS_DELIVERED: Counter =
         Counter::new("omma_events_delivered_total", "Subscription events delivered to readers.");
     /// Search latency by stage.

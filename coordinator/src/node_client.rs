@@ -31,7 +31,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long other replicas are preferred after a request to a node has failed.
 const FAILURE_COOLDOWN: Duration = Duration::from_secs(1);
-/// How long other replicas are preferred after a request was abandoned, because of a hedge or a deadline.
+/// How long other replicas are preferred after the coordinator has abandoned a request to a node. A request is
+/// abandoned if its deadline passes, or if a hedged request to another replica completes first.
 const ABANDONED_REQUEST_COOLDOWN: Duration = Duration::from_millis(250);
 /// A request that is abandoned sooner than this is no evidence that the node is slow.
 const SLOW_REQUEST_THRESHOLD: Duration = Duration::from_millis(20);
@@ -48,16 +49,17 @@ pub(crate) struct NodeClient {
     in_flight: AtomicUsize,
     completed_requests: AtomicU64,
     failed_requests: AtomicU64,
-    /// The number of requests from [`crate::reads::any_node`] that the node has served.
+    /// The number of completed requests that any node could have served, such as embedding a query.
+    /// [`crate::reads::any_node`] watches this counter to distinguish a busy node from a frozen node.
     pub(crate) completed_any_node_requests: AtomicU64,
     /// Until this time, other replicas are preferred over this node.
-    avoided_until: Mutex<Option<Instant>>,
+    cooldown_end: Mutex<Option<Instant>>,
 }
 
 /// Counts a request while it is in flight, and detects on drop whether it was abandoned.
 struct InFlight<'client> {
     node: &'client NodeClient,
-    /// When the request was sent. The wait for the connection is not counted against the node.
+    /// When the request was sent. `None` while it waits for the connection, which does not count as node latency.
     sent_at: Option<Instant>,
     has_response: bool,
 }
@@ -122,6 +124,7 @@ macro_rules! requests {
             const KIND: RequestKind = RequestKind::$kind;
 
             fn header(&mut self) -> Option<&mut node::GroupRequestHeader> {
+                // Expands to a plain `None` for a request type without a header field.
                 None $(.or(self.$header.as_mut()))?
             }
 
@@ -214,13 +217,14 @@ impl NodeClient {
 
     /// Returns whether the node recently failed or was too slow.
     pub(crate) fn is_in_cooldown(&self) -> bool {
-        self.avoided_until.lock().is_some_and(|until| Instant::now() < until)
+        self.cooldown_end.lock().is_some_and(|until| Instant::now() < until)
     }
 
+    /// Makes reads prefer other replicas for at least `duration`.
     fn start_cooldown(&self, duration: Duration) {
         let until = Instant::now() + duration;
-        let mut avoided_until = self.avoided_until.lock();
-        *avoided_until = Some(avoided_until.map_or(until, |previous| previous.max(until)));
+        let mut cooldown_end = self.cooldown_end.lock();
+        *cooldown_end = Some(cooldown_end.map_or(until, |previous| previous.max(until)));
     }
 
     /// Waits until the transport is ready for a request.
@@ -245,13 +249,15 @@ impl NodeClient {
         }
     }
 
+    /// Classifies the error in `result`. Starts a cooldown if the node was unreachable, and ends any cooldown if the
+    /// node has responded.
     fn record_outcome<T>(&self, result: Result<T, Status>) -> Result<T, NodeRequestError> {
         let result = result.map_err(|status| classify_node_error(&status, &self.address));
         match &result {
             Err(failure) if failure.error.reason == Reason::NodeUnreachable => self.start_cooldown(FAILURE_COOLDOWN),
-            // This is inconclusive: the node may be frozen, or the deadline may have been too short.
+            // Leave the cooldown unchanged: the node may be frozen, or the deadline may have been too short.
             Err(failure) if failure.error.reason == Reason::DeadlineExceeded => {}
-            _ => *self.avoided_until.lock() = None,
+            _ => *self.cooldown_end.lock() = None,
         }
         result
     }
@@ -295,7 +301,7 @@ impl NodePool {
             completed_requests: AtomicU64::default(),
             failed_requests: AtomicU64::default(),
             completed_any_node_requests: AtomicU64::default(),
-            avoided_until: Mutex::default(),
+            cooldown_end: Mutex::default(),
         });
         clients.insert(address.to_owned(), Arc::clone(&client));
         Ok(client)

@@ -1,4 +1,7 @@
 //! The interface through which `omma serve` gives the coordinator access to original image files.
+//!
+//! A cluster stores only thumbnails. `omma serve`, the single-process server, may also be able to read the full-size
+//! files from which the images were indexed.
 
 use std::fmt;
 

@@ -1,4 +1,6 @@
 //! The coordinator's probes and metrics on the admin port.
+//!
+//! The cluster map is the coordinator's cached copy of the cluster metadata: its nodes, shard groups and collections.
 
 use std::collections::HashMap;
 
@@ -9,13 +11,13 @@ use crate::cluster_map::ClusterMap;
 use crate::context::Coordinator;
 
 impl HealthSource for Coordinator {
-    /// A coordinator has nothing to load.
+    /// Always reports that startup is complete, because a coordinator has no data to load.
     fn startup_step(&self) -> Option<String> {
         None
     }
 
-    /// A coordinator is ready while it has a cluster map and can reach any shard node. Unavailable shard groups are
-    /// reported in individual responses instead.
+    /// A coordinator is ready while it has a cluster map and can reach any shard node. An unavailable shard group
+    /// does not fail the readiness probe. It is reported in the responses to the requests that need the group.
     fn not_ready_reason(&self) -> Option<String> {
         self.cluster.disconnected_reason()
     }
@@ -46,7 +48,7 @@ impl HealthSource for Coordinator {
         );
 
         let map = self.cluster.cached_map();
-        let has_map = f64::from(u8::from(map.is_some()));
+        let has_map = if map.is_some() { 1.0 } else { 0.0 };
         out.gauge(
             "omma_cluster_map_known",
             "1 if this coordinator has a cluster map.",
@@ -87,7 +89,8 @@ impl HealthSource for Coordinator {
     }
 }
 
-/// Writes the collection metrics. `reader_counts` maps each collection's UID to its number of event readers.
+/// Writes the collection metrics. `reader_counts` maps each collection's UID to the number of requests and streams
+/// that wait for events of its subscriptions. A subscription is a stored query that new images are matched against.
 fn scrape_collections(out: &mut Scrape, map: &ClusterMap, reader_counts: &HashMap<u64, usize>) {
     let live_collections = || {
         map.collections

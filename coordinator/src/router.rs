@@ -18,11 +18,12 @@ use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::error::{SLOTS_MOVED_KEY, is_transient};
 use crate::node_client::{NodeClient, NodeRequest, RequestKind};
-use crate::scatter::freshness::Freshness;
+use crate::scatter::read_consistency::ReadConsistency;
 use crate::scatter::replica::send_to_replica;
 use crate::scatter::retry_budget::RetryBudget;
 
-/// Returns whether a request failed because slots have moved, and must be retried with a newer cluster map.
+/// Returns whether a request failed because slots have moved, and must be retried with a newer cluster map. If an
+/// earlier attempt may have been applied, the reason is `OUTCOME_UNKNOWN`, and only the metadata records the move.
 pub(crate) fn is_slots_moved_error(error: &ApiError) -> bool {
     error.reason == Reason::SlotsMoved || error.metadata.iter().any(|(key, _)| *key == SLOTS_MOVED_KEY)
 }
@@ -58,6 +59,7 @@ pub(crate) trait ScatterRequest: NodeRequest {
     }
 }
 
+/// Implements [`ScatterRequest`] for each listed type. A block after a type overrides the trait's default methods.
 macro_rules! scatter_requests {
     ($($request:ty $({ $($methods:tt)* })?),*) => {
         $(impl ScatterRequest for $request {
@@ -66,8 +68,8 @@ macro_rules! scatter_requests {
                 Self {
                     header: Some(reader.collection.request_header(group.group_id)),
                     slots: group.slots.clone(),
-                    consistency: reader.freshness.consistency as i32,
-                    min_applied_index: reader.freshness.min_applied_index(group.group_id),
+                    consistency: reader.read_consistency.consistency as i32,
+                    min_applied_index: reader.read_consistency.min_applied_index(group.group_id),
                     client: reader.context.client.0,
                     ..self.clone()
                 }
@@ -98,7 +100,7 @@ pub(crate) type GroupResults<T> = Vec<(GroupId, Result<T, ApiError>)>;
 pub(crate) struct GroupReader<'a> {
     pub(crate) context: &'a Context,
     pub(crate) collection: &'a Collection,
-    pub(crate) freshness: &'a Freshness,
+    pub(crate) read_consistency: &'a ReadConsistency,
 }
 
 impl GroupReader<'_> {
@@ -110,7 +112,7 @@ impl GroupReader<'_> {
         request: R,
     ) -> Result<R::Response, ApiError> {
         let coordinator = &self.context.coordinator;
-        let response = if self.freshness.needs_leader() {
+        let response = if self.read_consistency.needs_leader() {
             send_to_leader(&coordinator.cluster, group, budget.deadline, request).await?
         } else {
             let hedge = if R::KIND == RequestKind::Lookup {
@@ -124,8 +126,8 @@ impl GroupReader<'_> {
         Ok(response)
     }
 
-    /// Sends `request` to every group that owns slots. All slot ranges come from the same cluster map, even if a retry
-    /// uses a newer one, so that each image is covered by exactly one response.
+    /// Sends `request` to every group that owns slots. Each attempt takes the slot ranges of all groups from one
+    /// version of the cluster map, so that each image is covered by exactly one response.
     pub(crate) async fn scatter<R: ScatterRequest>(
         self,
         request: &R,
@@ -134,6 +136,7 @@ impl GroupReader<'_> {
         let deadline = self.context.deadline;
         let send = |map: Arc<ClusterMap>| async move {
             let groups: Vec<_> = map.groups.values().filter(|group| !group.slots.is_empty()).collect();
+            // With shared budgets, an unavailable group is given up soon after all other groups have responded.
             let budgets = if allow_partial {
                 RetryBudget::shared(deadline, groups.len())
             } else {
@@ -141,15 +144,15 @@ impl GroupReader<'_> {
             };
             let map = &map;
             let node_batches = node_batch::group_by_node(self, map, groups.into_iter().zip(budgets));
-            let pending = node_batches
+            let pending_reads = node_batches
                 .into_iter()
                 .map(|(node, groups)| self.query_node(map, node, groups, request));
             // If slots have moved, fail without waiting for the other groups, because all of them are queried again.
-            let mut results: Vec<_> = try_join_all(pending).await?.into_iter().flatten().collect();
+            let mut results: Vec<_> = try_join_all(pending_reads).await?.into_iter().flatten().collect();
             results.sort_by_key(|(group, _)| *group);
             Ok(results)
         };
-        moves::retry_if_moved(self.context, self.freshness.min_epoch(), send).await
+        moves::retry_if_moved(self.context, self.read_consistency.min_epoch(), send).await
     }
 
     /// Sends `request` to every group that owns slots, and returns all responses.
@@ -170,22 +173,22 @@ impl GroupReader<'_> {
         groups: Vec<(&Group, RetryBudget)>,
         request: &R,
     ) -> Result<GroupResults<R::Response>, ApiError> {
-        let mut batched_responses = match node.filter(|_| groups.len() > 1) {
-            Some(node) => {
+        let mut batched_responses = match node {
+            Some(node) if groups.len() > 1 => {
                 let groups: Vec<_> = groups.iter().map(|(group, _)| *group).collect();
                 request.send_batched(self, map, &node, &groups).await
             }
-            None => BTreeMap::new(),
+            _ => BTreeMap::new(),
         };
 
         let mut results = Vec::new();
-        let mut pending = Vec::new();
+        let mut pending_reads = Vec::new();
         for (group, budget) in groups {
             if let Some(response) = batched_responses.remove(&group.group_id) {
                 results.push((group.group_id, Ok(response)));
                 continue;
             }
-            pending.push(async move {
+            pending_reads.push(async move {
                 let read = self.send_to_group(group.group_id, budget, request.for_group(&self, group));
                 let result = self.context.deadline.run("the request to a shard group", read).await;
                 match result.flatten() {
@@ -194,7 +197,7 @@ impl GroupReader<'_> {
                 }
             });
         }
-        results.extend(try_join_all(pending).await?);
+        results.extend(try_join_all(pending_reads).await?);
         Ok(results)
     }
 }

@@ -43,7 +43,7 @@ const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum size of a health or reflection request, which only contains a name. It is kept small because reflection
 /// echoes the request, its memory is not accounted for, and its streams can stay open indefinitely.
 const MAX_BUILTIN_REQUEST_BYTES: usize = 1 << 10;
-/// The maximum total size of a request's headers, including its token.
+/// The maximum total size of a request's headers, including its access token.
 const MAX_HEADER_BYTES: u32 = 16 << 10;
 /// How long running requests may continue after shutdown begins.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -76,7 +76,7 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
     let max_bytes = args.limits.max_message_bytes;
     let routes = build_routes(Api(Arc::clone(&coordinator)), health_service)?;
     let layers = ServiceBuilder::new()
-        // Outermost, so that it counts rejections too.
+        // The metrics and tracing layer is outermost, so that it also sees the requests that admission control rejects.
         .layer(RpcLayer::new(TracePolicy::AllRequests))
         .layer(AdmissionLayer {
             access: coordinator.access.clone(),
@@ -130,7 +130,7 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
         .http2_max_header_list_size(MAX_HEADER_BYTES)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        // Asks clients to reconnect; the connection is closed a while later.
+        // When a connection reaches this age, the server asks the client to reconnect, and later closes the connection.
         .max_connection_age(connections.max_age())
         .layer(layers);
     let serve = server
@@ -144,6 +144,7 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
             tracing::warn!(after = ?DRAIN_TIMEOUT, "some requests were still running at the end of the shutdown");
             Ok(())
         }
+        // These background loops refresh the cluster map and poll for subscription events while the servers run.
         () = coordinator.cluster.poll(args.poll_interval) => Ok(()),
         () = coordinator.event_poll.run(&coordinator.cluster) => Ok(()),
     }

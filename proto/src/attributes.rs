@@ -1,4 +1,4 @@
-//! Constructors for attribute values.
+//! Constructors for attribute values. An attribute is a key-value pair on an image, which filters can test.
 
 use crate::v1::attribute_value::Kind;
 use crate::v1::{AttributeValue, StringList};
@@ -49,6 +49,7 @@ pub fn parse_timestamp(text: &str) -> Option<Timestamp> {
     };
     let after_seconds = date_time.get("2024-05-01T12:00:00".len()..).unwrap_or_default();
     let has_offset = date_time.ends_with(['Z', 'z']) || after_seconds.contains(['+', '-']);
+    // Require the form `YYYY-MM-DD`, followed by the separator between the date and the time.
     let has_date = matches!(
         date_time.as_bytes(),
         [
@@ -66,7 +67,10 @@ pub fn parse_timestamp(text: &str) -> Option<Timestamp> {
             ..
         ]
     );
-    date_time.parse().ok().filter(|_| has_offset && has_date)
+    if !has_offset || !has_date {
+        return None;
+    }
+    date_time.parse().ok()
 }
 
 #[cfg(test)]

@@ -19,8 +19,9 @@ pub const MAX_FIELDS: usize = 1 << 18;
 
 /// The number of bytes that cost about as much to process as one field.
 const BYTES_PER_FIELD: usize = 64;
-/// The filter parser's limit on the total size of substituted parameters.
-const MAX_COPIED_BYTES: usize = 512 << 10;
+/// A filter expression may refer to parameters as `$name`, and the filter parser copies a parameter's value for each
+/// use. This is the parser's limit on the total size of these copies.
+const MAX_PARAMETER_COPY_BYTES: usize = 512 << 10;
 
 /// The maximum nesting depth of messages, as in prost's decoder.
 const MAX_DEPTH: usize = 100;
@@ -89,19 +90,19 @@ pub fn field_count(name: &str, request: &[u8]) -> Result<usize, DecodeError> {
 /// # Errors
 /// Fails if the request is not valid protobuf.
 pub fn processing_cost(name: &str, request: &[u8]) -> Result<usize, DecodeError> {
-    let Size { fields, image_bytes } = measure(name, request)?;
+    let MessageSize { fields, image_bytes } = measure(name, request)?;
     Ok(fields + (request.len() - image_bytes) / BYTES_PER_FIELD)
 }
 
 #[derive(Default)]
-struct Size {
+struct MessageSize {
     fields: usize,
     image_bytes: usize,
 }
 
-fn measure(name: &str, request: &[u8]) -> Result<Size, DecodeError> {
-    let mut size = Size::default();
-    let Some(message) = SCHEMA.by_name.get(&format!(".omma.v1.{name}")) else {
+fn measure(name: &str, request: &[u8]) -> Result<MessageSize, DecodeError> {
+    let mut size = MessageSize::default();
+    let Some(message) = SCHEMA.index_by_name.get(&format!(".omma.v1.{name}")) else {
         return Ok(size);
     };
     SCHEMA.count(*message, request, MAX_DEPTH, &mut size).map(|()| size)
@@ -125,15 +126,17 @@ enum FieldKind {
     Message(usize),
     /// Packed integers, which may take a single byte each.
     Varints,
-    /// A filter expression, which counts like the messages that it is parsed into.
+    /// A filter expression, such as `price < 10`. It counts as the estimated number of fields that it has once parsed.
     FilterText,
     /// The bytes of an image file.
     ImageFile,
 }
 
+/// The parts of the protobuf descriptors that are needed to count fields without decoding a message.
 #[derive(Debug, Default)]
 struct Schema {
-    by_name: HashMap<String, usize>,
+    /// The index in `messages` for each fully qualified message name.
+    index_by_name: HashMap<String, usize>,
     /// For each message, its fields by number.
     messages: Vec<HashMap<u32, FieldKind>>,
 }
@@ -144,7 +147,7 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     for file in &files {
         collect_messages(&format!(".{}", file.package()), &file.message_type, &mut descriptors);
     }
-    let by_name: HashMap<String, usize> = descriptors
+    let index_by_name: HashMap<String, usize> = descriptors
         .iter()
         .enumerate()
         .map(|(i, (name, _))| (name.clone(), i))
@@ -152,7 +155,7 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
 
     let field_kinds = |message: &DescriptorProto| {
         let kind = |field: &prost_types::FieldDescriptorProto| match field.r#type() {
-            Type::Message => by_name.get(field.type_name()).copied().map(FieldKind::Message),
+            Type::Message => index_by_name.get(field.type_name()).copied().map(FieldKind::Message),
             Type::String if (message.name(), field.name()) == ("Filter", "text") => Some(FieldKind::FilterText),
             Type::Bytes if matches!(field.name(), "content" | "image") => Some(FieldKind::ImageFile),
             Type::String | Type::Bytes | Type::Float | Type::Double | Type::Fixed32 | Type::Fixed64 => None,
@@ -165,14 +168,21 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
             .collect()
     };
     let messages = descriptors.iter().map(|(_, message)| field_kinds(message)).collect();
-    Schema { by_name, messages }
+    Schema {
+        index_by_name,
+        messages,
+    }
 });
 
-fn collect_messages<'a>(scope: &str, messages: &'a [DescriptorProto], into: &mut Vec<(String, &'a DescriptorProto)>) {
+fn collect_messages<'a>(
+    scope: &str,
+    messages: &'a [DescriptorProto],
+    descriptors: &mut Vec<(String, &'a DescriptorProto)>,
+) {
     for message in messages {
         let name = format!("{scope}.{}", message.name());
-        collect_messages(&name, &message.nested_type, into);
-        into.push((name, message));
+        collect_messages(&name, &message.nested_type, descriptors);
+        descriptors.push((name, message));
     }
 }
 
@@ -180,10 +190,10 @@ impl Schema {
     /// Adds the size of an encoded message to `total`. Stops when there are too many fields.
     fn count(
         &self,
-        message: usize,
+        message_index: usize,
         mut bytes: &[u8],
         remaining_depth: usize,
-        total: &mut Size,
+        total: &mut MessageSize,
     ) -> Result<(), DecodeError> {
         let fields_before = total.fields;
         let message_bytes = bytes.len();
@@ -192,39 +202,46 @@ impl Schema {
         while !bytes.is_empty() && total.fields <= MAX_FIELDS {
             total.fields += 1;
             let (number, wire_type) = decode_key(&mut bytes)?;
-            let kind = self.messages[message]
-                .get(&number)
-                .filter(|_| wire_type == WireType::LengthDelimited);
-            let Some(kind) = kind.filter(|_| remaining_depth > 0) else {
+            let can_inspect_contents = wire_type == WireType::LengthDelimited && remaining_depth > 0;
+            let kind = if can_inspect_contents {
+                self.messages[message_index].get(&number)
+            } else {
+                None
+            };
+            let Some(kind) = kind else {
                 skip_field(wire_type, number, &mut bytes, DecodeContext::default())?;
                 continue;
             };
             let length = usize::try_from(decode_varint(&mut bytes)?).unwrap_or(usize::MAX);
             // The message is truncated. The decoder will report that.
-            let Some((inner, rest)) = bytes.split_at_checked(length) else {
+            let Some((contents, rest)) = bytes.split_at_checked(length) else {
                 return Ok(());
             };
             match kind {
-                FieldKind::Message(message) => self.count(*message, inner, remaining_depth - 1, total)?,
-                FieldKind::Varints => total.fields += inner.len(),
-                FieldKind::ImageFile => total.image_bytes += inner.len(),
+                FieldKind::Message(message_index) => {
+                    self.count(*message_index, contents, remaining_depth - 1, total)?
+                }
+                FieldKind::Varints => total.fields += contents.len(),
+                FieldKind::ImageFile => total.image_bytes += contents.len(),
                 FieldKind::FilterText => {
-                    // Each value or condition comes with one of these characters, and is parsed into about two fields.
-                    let item_count = inner.iter().filter(|byte| b",=<>($".contains(byte)).count();
-                    expression_fields += 2 * item_count + inner.len() / BYTES_PER_FIELD;
+                    // Estimate the number of values and conditions by counting the commas, operators, parentheses and
+                    // `$` signs. The parser turns each value or condition into about two protobuf fields.
+                    let item_count = contents.iter().filter(|byte| b",=<>($".contains(byte)).count();
+                    expression_fields += 2 * item_count + contents.len() / BYTES_PER_FIELD;
                     // Do not scan an expression that will be rejected anyway.
                     parameter_uses = if expression_fields > MAX_FIELDS {
                         1
                     } else {
-                        max_parameter_uses(inner)
+                        max_parameter_uses(contents)
                     };
                 }
             }
             bytes = rest;
         }
 
-        // The filter parser copies a parameter for each use. As an upper bound, count the whole message that often.
-        let copied_bytes = ((parameter_uses - 1) * message_bytes).min(MAX_COPIED_BYTES);
+        // The filter parser copies a parameter for each use. The parameters are fields of the same `Filter` message as
+        // the expression. For an upper bound, count that whole message once for each use of its most used parameter.
+        let copied_bytes = ((parameter_uses - 1) * message_bytes).min(MAX_PARAMETER_COPY_BYTES);
         let message_fields = total.fields - fields_before;
         total.fields =
             fields_before + message_fields * parameter_uses + expression_fields + copied_bytes / BYTES_PER_FIELD;
@@ -249,7 +266,8 @@ mod tests {
 
     #[test]
     fn requests_with_too_many_fields_are_rejected() {
-        // An empty query, image or id, at different positions of a request.
+        // Field 2 of each request is a list: of queries, images or IDs. An empty entry is encoded as its key (the field
+        // number and wire type 2), followed by a length of 0.
         for (name, number) in [
             ("BatchSearchRequest", 2),
             ("UpsertImagesRequest", 2),
@@ -268,7 +286,8 @@ mod tests {
             ..Default::default()
         };
         check("IngestImagesRequest", &image.encode_to_vec()).unwrap();
-        let attributes = [0x22, 0].repeat(MAX_FIELDS);
+        // Nested fields count too: put empty attributes (field 4) into the request's image (field 3).
+        let attributes = [4 << 3 | 2, 0].repeat(MAX_FIELDS);
         let mut nested = vec![3 << 3 | 2];
         prost::encoding::encode_varint(attributes.len() as u64, &mut nested);
         nested.extend(attributes);
@@ -324,6 +343,7 @@ mod tests {
     #[test]
     fn the_text_of_a_filter_counts_like_its_values() {
         let count = |text: &str, other_fields| {
+            // Pad the message with copies of an integer field (number 15), which stand in for parameters.
             let mut filter = [15 << 3, 0].repeat(other_fields);
             pb::filter::Condition::Text(text.into()).encode(&mut filter);
             field_count("Filter", &filter).unwrap()

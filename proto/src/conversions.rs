@@ -1,4 +1,7 @@
-//! Conversions between generated types, which only this crate may implement.
+//! Conversions between generated types. Rust's orphan rule requires them to be in this crate.
+//!
+//! A target is what a query searches for. The messages `Query` and `WeightedTarget` declare the same alternatives for
+//! it, but prost generates a separate enum for each message.
 
 use crate::v1::Filter;
 use crate::v1::filter::Condition;

@@ -1,4 +1,12 @@
-//! Accessors for the source-specific settings of a [`Field`].
+//! Accessors for the settings that only some types of [`Field`] have.
+//!
+//! A field holds one value for each image of a collection. These types of fields have their own settings:
+//!
+//! - `projection` applies a learned linear transform to embeddings.
+//! - `tags` classifies images by comparing their embeddings with the embeddings of tags.
+//! - `map` places images on a two-dimensional map, and assigns them to clusters.
+//! - `ocr` recognizes text.
+//! - `mislabeled` detects images whose label differs from the labels of their nearest neighbors.
 
 use bytes::Bytes;
 
@@ -39,7 +47,7 @@ impl Field {
         self.ocr.is_some_and(|ocr| ocr.prefilter)
     }
 
-    /// Returns the attribute whose labels a `mislabeled` field checks, or an empty string for other sources.
+    /// Returns the attribute whose labels a `mislabeled` field checks, or an empty string for other types of fields.
     pub fn label_attribute(&self) -> &str {
         self.mislabeled
             .as_ref()

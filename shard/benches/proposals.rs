@@ -11,7 +11,7 @@ use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_m
 use omma_common::deadline::Deadline;
 use omma_shard::disk_space::DiskSpace;
 use omma_shard::group::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
-use omma_shard::group::{AddressBook, GroupHost, RaftTimings, Replica, Role};
+use omma_shard::group::{AddressBook, RaftHost, RaftTimings, Replica, Role};
 
 /// The size of a command that contains one 512-dimensional embedding.
 const COMMAND_BYTES: usize = 2_100;
@@ -42,7 +42,7 @@ impl StateMachine for NoopStateMachine {
     }
 }
 
-async fn start_leader(host: &GroupHost, address: &str) -> Replica {
+async fn start_leader(host: &RaftHost, address: &str) -> Replica {
     let replica = host.start(1, Arc::new(NoopStateMachine)).await.expect("a replica");
     replica.initialize(&[(1, address.to_owned())]).await.expect("a group");
     while replica.status().role != Role::Leader {
@@ -63,7 +63,7 @@ fn proposals(c: &mut Criterion) {
     let addresses = AddressBook::default();
     let timings = RaftTimings::default();
     let (host, replica) = runtime.block_on(async {
-        let host = GroupHost::open(
+        let host = RaftHost::open(
             folder.path(),
             1,
             timings,

@@ -22,7 +22,8 @@ pub(crate) fn forgets_outcome(request_id: &str) -> bool {
     is_enabled("forgotten-outcomes") && request_id.bytes().fold(0u8, u8::wrapping_add).is_multiple_of(4)
 }
 
-/// `stale-vectors`: a job stores the embedding of a deleted or replaced image in the next image.
+/// `stale-vectors`: if an image is deleted or replaced while a background job computes its embedding, the embedding is
+/// wrongly stored in the next image instead of being discarded.
 pub(crate) fn stores_stale_vectors() -> bool {
     is_enabled("stale-vectors")
 }

@@ -240,7 +240,7 @@ pub struct ShardConfig {
     pub raft: RaftTimings,
     /// Settings of the images and their vector indexes.
     pub images: ImagesConfig,
-    /// Free disk space.
+    /// Monitors the free space on the data folder's disk.
     pub disk_space: DiskSpace,
     /// The size of the store's cache, in bytes. The cache of embeddings for searches has the same size.
     pub cache_bytes: usize,
@@ -267,10 +267,10 @@ impl ShardArgs {
         let memory = MemoryShares::from_limit_mib(self.memory_limit_mib);
         let disk_space = DiskSpace::new(&self.data_dir, self.min_free_disk << 20);
         let process_memory = MemoryMonitor::new(self.max_memory_mib.map(|mib| mib << 20));
-        let max_cache_bytes = process_memory
-            .limit_bytes()
-            .filter(|_| self.memory_limit_mib.is_none())
-            .map_or(usize::MAX, |total| (total / CACHE_MEMORY_DIVISOR) as usize);
+        let max_cache_bytes = match process_memory.limit_bytes() {
+            Some(total_bytes) if self.memory_limit_mib.is_none() => (total_bytes / CACHE_MEMORY_DIVISOR) as usize,
+            _ => usize::MAX,
+        };
         let cache_bytes = self
             .cache_mib
             .map_or(memory.cache_bytes.min(max_cache_bytes), |mib| mib << 20);
@@ -327,7 +327,9 @@ mod tests {
         let defaults = config(&[]);
         let small = config(&["--memory-limit-mib", "1024"]);
         assert!(defaults.cache_bytes <= 512 << 20 && defaults.encoder.decode_memory == 1 << 30);
-        assert!(!cfg!(target_os = "linux") || config(&["--max-memory-mib", "640"]).cache_bytes == 20 << 20);
+        if cfg!(target_os = "linux") {
+            assert_eq!(config(&["--max-memory-mib", "640"]).cache_bytes, 20 << 20);
+        }
         assert_eq!(defaults.encoder.max_image_pixels, 64_000_000);
         assert_eq!(
             (small.cache_bytes, small.encoder.decode_memory),
@@ -367,7 +369,7 @@ mod tests {
             "EVENTS",
         ];
         let table = include_str!("../../docs/reference/limits.md");
-        let mut limits = 0;
+        let mut limit_count = 0;
         for flag in <Cli as clap::CommandFactory>::command().get_arguments() {
             let long = flag.get_long().unwrap_or_default();
             // `--max-batch` is the inference batch size, and never causes a rejection.
@@ -389,8 +391,8 @@ mod tests {
                 !flag.get_default_values().is_empty() || help.contains("Defaults to") || long == "memory-limit-mib";
             assert!(has_default, "--{long} has no default");
             assert!(table.contains(&format!("`--{long}`")), "--{long} is not in limits.md");
-            limits += 1;
+            limit_count += 1;
         }
-        assert!(limits >= 10, "{limits}");
+        assert!(limit_count >= 10, "{limit_count}");
     }
 }

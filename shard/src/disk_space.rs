@@ -1,9 +1,9 @@
 //! Monitors free disk space, and decides which writes are still allowed.
 //!
-//! `--min-free-disk` sets a reserve with three thresholds:
+//! `--min-free_bytes-disk` sets a reserve with three thresholds:
 //!
-//! - Below the full reserve, the node rejects new images. The log, the state and checkpoints may still grow.
-//! - Below half of it, the node stops writing checkpoints.
+//! - Below the full reserve, the node rejects new images. The Raft log and the key-value store may still grow.
+//! - Below half of the reserve, the node stops writing checkpoints, the copies of its indexes that speed up a restart.
 //! - Below a quarter, the node also rejects log entries from other replicas.
 //!
 //! This leaves room to apply acknowledged writes and to delete images. The store must never run out of space, because
@@ -19,15 +19,15 @@ use rustix::fs::{StatVfs, statvfs};
 #[error(
     "the disk of {} is nearly full: {} MiB are free, and {} must stay free (--min-free-disk). Free some \
      space, enlarge the disk, or move replicas to other nodes",
-    path.display(), free >> 20, required >> 20
+    path.display(), free_bytes >> 20, required_bytes >> 20
 )]
 pub struct DiskFull {
     /// The node's data folder.
     pub path: PathBuf,
     /// Free bytes.
-    pub free: u64,
+    pub free_bytes: u64,
     /// Bytes that must be free.
-    pub required: u64,
+    pub required_bytes: u64,
 }
 
 /// Measures the free space of one disk.
@@ -37,7 +37,7 @@ pub struct DiskSpace {
     /// Bytes that must stay free.
     pub(crate) reserve_bytes: u64,
     /// Overrides the measured free space in tests.
-    free_override: Option<u64>,
+    free_bytes_override: Option<u64>,
 }
 
 impl DiskSpace {
@@ -47,7 +47,7 @@ impl DiskSpace {
         Self {
             folder: folder.to_owned(),
             reserve_bytes: reserve,
-            free_override: None,
+            free_bytes_override: None,
         }
     }
 
@@ -59,14 +59,17 @@ impl DiskSpace {
     /// Returns the free bytes available to this process, or `None` if they cannot be measured.
     pub(crate) fn free_bytes(&self) -> Option<u64> {
         let bytes = |disk: StatVfs| disk.f_bavail.saturating_mul(disk.f_frsize);
-        self.free_override.or_else(|| statvfs(&self.folder).ok().map(bytes))
+        self.free_bytes_override
+            .or_else(|| statvfs(&self.folder).ok().map(bytes))
     }
 
     /// Classifies the space that is left for new images. `Ample` means at least 125% of the reserve.
     pub(crate) fn level(&self) -> DiskSpaceLevel {
         match self.free_bytes() {
-            Some(free) if free < self.reserve_bytes => DiskSpaceLevel::Exhausted,
-            Some(free) if free < self.reserve_bytes.saturating_add(self.reserve_bytes / 4) => DiskSpaceLevel::Low,
+            Some(free_bytes) if free_bytes < self.reserve_bytes => DiskSpaceLevel::Exhausted,
+            Some(free_bytes) if free_bytes < self.reserve_bytes.saturating_add(self.reserve_bytes / 4) => {
+                DiskSpaceLevel::Low
+            }
             _ => DiskSpaceLevel::Ample,
         }
     }
@@ -85,7 +88,8 @@ impl DiskSpace {
         }
     }
 
-    /// Checks whether `bytes` of a model may be written. They must leave room for new images.
+    /// Checks whether model files with a size of `bytes` may be written. The full reserve must remain free afterward,
+    /// so that the node still accepts new images.
     pub(crate) fn check_room_for_model(&self, bytes: u64) -> Result<(), DiskFull> {
         if self.reserve_bytes == 0 {
             Ok(())
@@ -99,14 +103,14 @@ impl DiskSpace {
         self.check_free(self.reserve_bytes / 4)
     }
 
-    /// Checks that `required` bytes are free. Also succeeds if the free space cannot be measured, because the write
+    /// Checks that `required_bytes` are free. Also succeeds if the free space cannot be measured, because the write
     /// itself will then report any problem.
-    fn check_free(&self, required: u64) -> Result<(), DiskFull> {
+    fn check_free(&self, required_bytes: u64) -> Result<(), DiskFull> {
         match self.free_bytes() {
-            Some(free) if free < required => Err(DiskFull {
+            Some(free_bytes) if free_bytes < required_bytes => Err(DiskFull {
                 path: self.folder.clone(),
-                free,
-                required,
+                free_bytes,
+                required_bytes,
             }),
             _ => Ok(()),
         }
@@ -118,19 +122,19 @@ mod tests {
     use super::*;
 
     impl DiskSpace {
-        pub(crate) fn with_free(reserve: u64, free: u64) -> Self {
+        pub(crate) fn with_free(reserve: u64, free_bytes: u64) -> Self {
             Self {
                 folder: "disk".into(),
                 reserve_bytes: reserve,
-                free_override: Some(free),
+                free_bytes_override: Some(free_bytes),
             }
         }
     }
 
     #[test]
     fn less_free_space_allows_fewer_writes() {
-        let allowed_writes = |free: u64| {
-            let disk = DiskSpace::with_free(400, free);
+        let allowed_writes = |free_bytes: u64| {
+            let disk = DiskSpace::with_free(400, free_bytes);
             [
                 disk.check_room_for_images().is_ok(),
                 disk.check_room_for_optional_file(50).is_ok(),
@@ -142,7 +146,7 @@ mod tests {
         assert_eq!(allowed_writes(249), [false, false, true]);
         assert_eq!(allowed_writes(99), [false, false, false]);
 
-        let levels = [399, 400, 499, 500].map(|free| DiskSpace::with_free(400, free).level());
+        let levels = [399, 400, 499, 500].map(|free_bytes| DiskSpace::with_free(400, free_bytes).level());
         assert_eq!(
             levels,
             [
@@ -154,7 +158,7 @@ mod tests {
         );
 
         let error = DiskSpace::with_free(400, 99).check_room_for_images().unwrap_err();
-        assert_eq!((error.free, error.required), (99, 400));
+        assert_eq!((error.free_bytes, error.required_bytes), (99, 400));
     }
 
     #[test]

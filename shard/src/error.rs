@@ -16,16 +16,16 @@ pub enum NodeError {
     /// The data folder cannot be used.
     #[error("{0}")]
     DataFolder(String),
-    /// The store failed.
+    /// The key-value store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The state cannot be opened.
+    /// A replica's state machine cannot be opened.
     #[error(transparent)]
     State(#[from] StateError),
     /// A replica cannot start.
     #[error("cannot start a replica: {0}")]
     Group(#[from] GroupError),
-    /// The encoder cannot start.
+    /// The encoder, which computes embeddings, cannot start.
     #[error("cannot start the encoder: {0}")]
     Encoder(#[source] ApiError),
     /// The TLS settings are insecure, or the certificates are unusable.
@@ -58,7 +58,7 @@ pub enum NodeError {
         folder: PathBuf,
         /// What is damaged, and where.
         reason: String,
-        /// Why the cluster may need the data.
+        /// Why the node could not confirm that its peers have a copy of the data.
         risk: String,
     },
     /// A replica's log or state can no longer be written or read. Acknowledged writes are on disk.

@@ -17,20 +17,20 @@ pub(crate) fn damaged(what: &str, reason: impl Into<String>) -> StateError {
 
 /// Encodes `payload` as a stored value.
 pub(crate) fn with_checksum(payload: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(1 + payload.len() + CRC_BYTES);
-    out.push(FORMAT_VERSION);
-    out.extend_from_slice(payload);
-    out.extend(crc32fast::hash(&out).to_le_bytes());
-    out
+    let mut encoded_value = Vec::with_capacity(1 + payload.len() + CRC_BYTES);
+    encoded_value.push(FORMAT_VERSION);
+    encoded_value.extend_from_slice(payload);
+    encoded_value.extend(crc32fast::hash(&encoded_value).to_le_bytes());
+    encoded_value
 }
 
 /// Encodes `message` as a stored value.
 pub(crate) fn message_with_checksum(message: &impl Message) -> Vec<u8> {
-    let mut out = Vec::with_capacity(1 + message.encoded_len() + CRC_BYTES);
-    out.push(FORMAT_VERSION);
-    message.encode_raw(&mut out);
-    out.extend(crc32fast::hash(&out).to_le_bytes());
-    out
+    let mut encoded_value = Vec::with_capacity(1 + message.encoded_len() + CRC_BYTES);
+    encoded_value.push(FORMAT_VERSION);
+    message.encode_raw(&mut encoded_value);
+    encoded_value.extend(crc32fast::hash(&encoded_value).to_le_bytes());
+    encoded_value
 }
 
 /// Verifies a stored value, and returns its payload. `what` describes the value in error messages.

@@ -90,8 +90,8 @@ pub async fn run(listener: TcpListener, config: ShardConfig, shutdown: Shutdown)
     probes.set_health_source(&(node.clone() as Arc<dyn HealthSource>));
 
     let background = tokio::spawn(run_in_background(node.clone()));
-    let (stop, stopped) = shutdown::channel();
-    let mut server = tokio::spawn(api::serve(listener, security, node.clone(), stopped));
+    let (stop_trigger, stop_signal) = shutdown::channel();
+    let mut server = tokio::spawn(api::serve(listener, security, node.clone(), stop_signal));
     let (server_result, failure) = tokio::select! {
         result = &mut server => (Some(result), None),
         () = shutdown.wait() => (None, None),
@@ -105,8 +105,9 @@ pub async fn run(listener: TcpListener, config: ShardConfig, shutdown: Shutdown)
     background.abort();
     // Transfer leadership while this node can still reach its peers.
     node.replicas.transfer_leadership().await;
-    stop.fire();
+    stop_trigger.fire();
 
+    // With `omma serve`, a coordinator in this process calls the node directly. Wait for its requests too.
     let drain_in_process = async {
         if let Some(in_process) = &node.config.in_process {
             in_process.close(DRAIN_TIMEOUT).await;
@@ -126,6 +127,7 @@ pub async fn run(listener: TcpListener, config: ShardConfig, shutdown: Shutdown)
         if timeout(DRAIN_TIMEOUT, node.close()).await.is_err() {
             tracing::warn!("the node's stores did not close in time; the process ends anyway");
         }
+        // Skip the node's destructors, because dropping the failed store could hang as well.
         std::mem::forget(node);
         return Err(error);
     }

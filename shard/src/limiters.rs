@@ -2,7 +2,7 @@
 //! crates manage their own queues.
 //!
 //! A [`FairSemaphore`] shares one pool of permits among all clients, whereas [`ClientSemaphores`] gives each client a
-//! separate pool. A client is a tenant, or another caller that must not be able to starve the others.
+//! separate pool. A *client* is the unit of fair queuing: a tenant, or otherwise an API key or a network address.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ const MAX_WAITING_READS: usize = 1024;
 const MAX_WAITING_METADATA_CHANGES: usize = 1024;
 /// The maximum number of tenants whose expired images are deleted concurrently.
 const MAX_CONCURRENT_EXPIRY_SWEEPS: usize = 4;
-/// The maximum number of remote encoders that can connect to one node.
+/// The maximum number of remote encoders (nodes that only run models) that can connect to one node.
 pub(crate) const MAX_REMOTE_ENCODERS: usize = 512;
 
 /// The limiters that apply to the whole node.
@@ -55,7 +55,7 @@ impl NodeLimiters {
 
 /// The per-tenant limiters for writes to one shard group.
 pub(crate) struct WriteLimiters {
-    /// The total estimated cost of a tenant's commands in flight.
+    /// Limits a tenant's Raft commands in flight. Each command takes permits according to its estimated cost.
     pub(crate) cost: ClientSemaphores,
     /// The blocking threads that read stored images to estimate the size of a tenant's writes.
     pub(crate) size_estimates: ClientSemaphores,
@@ -93,12 +93,12 @@ pub(crate) struct JobLimiters {
     pub(crate) backfills: FairSemaphore,
     /// Updates and deletions by filter.
     pub(crate) filter_jobs: FairSemaphore,
-    /// One permit for each collection in each shard group, which serializes the steps of `filter_jobs`.
+    /// Locks that serialize the steps of `filter_jobs`. Here the key is not a client, but a collection and shard group.
     pub(crate) filter_steps: ClientSemaphores,
     /// Searches for duplicates. A tenant gets only one permit, because these searches compete with client requests.
-    pub(crate) matches: FairSemaphore,
+    pub(crate) duplicate_searches: FairSemaphore,
     /// Steps that form groups of duplicates.
-    pub(crate) groupings: FairSemaphore,
+    pub(crate) duplicate_groupings: FairSemaphore,
 }
 
 impl JobLimiters {
@@ -109,8 +109,8 @@ impl JobLimiters {
             backfills: semaphore(4),
             filter_jobs: semaphore(8),
             filter_steps: ClientSemaphores::new(1),
-            matches: semaphore(2),
-            groupings: semaphore(2),
+            duplicate_searches: semaphore(2),
+            duplicate_groupings: semaphore(2),
         }
     }
 }

@@ -43,7 +43,7 @@ struct EncoderCommand {
     telemetry: TelemetryArgs,
 }
 
-/// The entry point, which `omma-shard-broken` shares.
+/// The entry point. It is `pub(crate)` because `omma-shard-broken`, a test binary with injected bugs, also uses it.
 pub(crate) fn main() -> std::process::ExitCode {
     let runtime = omma_shard::runtime().map_err(|error| format!("cannot start the runtime: {error}").into());
     let outcome = runtime.and_then(|runtime| {

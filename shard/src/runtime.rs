@@ -4,14 +4,15 @@ use std::io;
 
 use tokio::runtime::{Builder, Runtime};
 
+/// Returns the number of available CPU cores, or 2 if the operating system does not report it.
 pub(crate) fn core_count() -> usize {
     std::thread::available_parallelism().map_or(2, usize::from)
 }
 
 /// Builds a runtime with one worker for every two cores.
 ///
-/// Async tasks only pass messages: decoding, inference, searches, indexing and the log run on dedicated threads. More
-/// workers would only cause needless wakeups.
+/// Async tasks only pass messages: decoding, inference, searches, indexing and the Raft log run on dedicated threads.
+/// More workers would only cause needless wakeups.
 ///
 /// # Errors
 /// Fails if the operating system cannot provide the runtime's resources.

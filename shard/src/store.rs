@@ -193,8 +193,8 @@ impl Store {
 
         let first_write = recovery::skip_used_sequence_numbers(path, &store.0.database);
         if matches!(first_write, Err(fjall::Error::Poisoned)) {
-            // A background compaction may already have run into damage. If so, report the damage instead of its
-            // symptom.
+            // fjall poisons the store if a background compaction fails, which may be due to damage. Look for damage, to
+            // report that root cause instead of the failed write.
             store.verify()?;
         }
         first_write.map_err(|error| StoreError::from_fjall(path, error))?;
@@ -347,9 +347,10 @@ impl Table {
         let TableView { keyspace, store, .. } = &self.0;
         let mut write_batch = store.database.batch();
 
-        // Bind the result, so that it is dropped after the tracker's lock is released.
+        // `record_write` returns the views whose fjall snapshots it has released. Keep them in a variable, so that they
+        // are not dropped while the tracker is still locked.
         let batch_bytes = batch.memtable_bytes();
-        let _released = store.snapshot_tracker.lock().record_write(batch_bytes);
+        let _released_views = store.snapshot_tracker.lock().record_write(batch_bytes);
 
         for (key, value) in batch.0 {
             match value {

@@ -19,7 +19,9 @@ const DEFAULT_VECTOR_COUNT: usize = 100_000;
 
 /// Assigns a row to one of 100 buckets, numbered 0 to 99, using Knuth's multiplicative hash.
 pub(crate) fn bucket(row: usize) -> i64 {
-    ((u64::from((row as u32).wrapping_mul(2_654_435_761)) * 100) >> 32) as i64
+    let hash = (row as u32).wrapping_mul(2_654_435_761);
+    // Scale the hash from the range 0..2^32 down to 0..100.
+    ((u64::from(hash) * 100) >> 32) as i64
 }
 
 /// Options that select the dataset. By default, vectors are generated.
@@ -70,7 +72,8 @@ impl Dataset {
         }
     }
 
-    /// Returns image `i`. Panics if it is out of range.
+    /// Returns row `i` as a record to upsert. Omma calls every record an image, even if it only has a vector.
+    /// Panics if `i` is out of range.
     pub(crate) fn image(&self, i: usize) -> NewImage {
         match self {
             Self::Vectors(vectors) => NewImage {
@@ -103,6 +106,7 @@ impl DataArgs {
             return Ok((VectorSource::InMemory(base), Vectors::read(query_path, self.queries)?));
         }
 
+        // Any other seed gives a different set of clusters, so the drifted data uses the seed with all bits inverted.
         let drifted_config = GeneratorConfig {
             seed: !self.config.seed,
             ..self.config
@@ -111,6 +115,7 @@ impl DataArgs {
         let queries = (0..self.queries)
             .map(|i| {
                 let [original, drifted] = &*generators;
+                // Each bucket holds 1% of the queries, so `drift_percent` percent of them use the drifted clusters.
                 let generator = if bucket(i) < self.drift_percent {
                     drifted
                 } else {

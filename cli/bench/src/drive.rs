@@ -40,11 +40,26 @@ impl Schedule {
     }
 }
 
-/// The number of images or queries in a completed request, and the time when its response arrived.
-pub(crate) type Completion = (u64, Instant);
+/// The result of a successful request.
+pub(crate) struct Completion {
+    /// The number of images or queries in the request.
+    item_count: u64,
+    /// When the response arrived. Work after that time, such as computing recall, does not count as latency.
+    received_at: Instant,
+}
 
-/// Calls `request(request_index, client_index)` according to `schedule`, from `clients` concurrent tasks.
-pub(crate) async fn run_load<F, R>(schedule: Schedule, clients: usize, request: F) -> Result<Stats>
+impl Completion {
+    /// Records that the response to a request with `item_count` images or queries has just arrived.
+    pub(crate) fn new(item_count: u64) -> Self {
+        Self {
+            item_count,
+            received_at: Instant::now(),
+        }
+    }
+}
+
+/// Calls `request(request_index, client_index)` according to `schedule`, from `client_count` concurrent tasks.
+pub(crate) async fn run_load<F, R>(schedule: Schedule, client_count: usize, request: F) -> Result<Stats>
 where
     F: Fn(u64, usize) -> R + Clone + Send + 'static,
     R: Future<Output = Result<Completion, ClientError>> + Send,
@@ -53,7 +68,7 @@ where
     let stats = Arc::new(Mutex::new(Stats::new()?));
     let start = Instant::now();
     let mut tasks = JoinSet::new();
-    for client in 0..clients {
+    for client in 0..client_count {
         let next_index = next_index.clone();
         let stats = stats.clone();
         let request = request.clone();
@@ -77,7 +92,10 @@ where
                 let mut stats = stats.lock();
                 stats.max_start_delay = stats.max_start_delay.max(start_delay);
                 match outcome {
-                    Ok((item_count, response_time)) => stats.record_success(item_count, response_time - measured_from),
+                    Ok(completion) => {
+                        let latency = completion.received_at - measured_from;
+                        stats.record_success(completion.item_count, latency);
+                    }
                     Err(error) => stats.record_failure(&error),
                 }
             }
@@ -108,8 +126,14 @@ mod tests {
             let sent_indexes = sent_indexes.clone();
             move |i, _| {
                 sent_indexes.lock().push(i);
-                let failed = || tonic::Status::unavailable("x").into();
-                async move { if i == 7 { Err(failed()) } else { Ok((2, Instant::now())) } }
+                let make_error = || tonic::Status::unavailable("x").into();
+                async move {
+                    if i == 7 {
+                        Err(make_error())
+                    } else {
+                        Ok(Completion::new(2))
+                    }
+                }
             }
         };
         let stats = run_load(schedule, 4, request).await.unwrap();
@@ -133,12 +157,13 @@ mod tests {
             if i == 20 {
                 tokio::time::sleep(Duration::from_millis(500)).await;
             }
-            Ok((1, Instant::now()))
+            Ok(Completion::new(1))
         };
         let stats = run_load(schedule, 1, request).await.unwrap();
         assert_eq!(stats.item_count, 100);
 
-        // The stall delays half of the requests (20 to 69), by between 500 ms and 10 ms.
+        // The stall delays half of the requests (20 to 69), by between 500 ms and 10 ms. The 90th percentile is
+        // therefore about 400 ms. The histogram's unit is microseconds.
         assert!(
             stats.latencies.value_at_quantile(0.9) >= 350_000,
             "{:?}",

@@ -33,7 +33,8 @@ pub(crate) struct GeneratorConfig {
     pub(crate) seed: u64,
 }
 
-// Offsets that give the centers, queries and directions their own random streams, separate from the rows.
+// Every generated vector has its own stream of random numbers, which is identified by an integer. Row `i` uses stream
+// `i`. The streams of cluster centers, queries and directions start at these offsets, so that they never overlap.
 const CENTER_OFFSET: u64 = 1 << 62;
 const QUERY_OFFSET: u64 = 1 << 61;
 const DIRECTION_OFFSET: u64 = 1 << 60;
@@ -56,6 +57,7 @@ impl Generator {
         self.config.dimension
     }
 
+    /// Generates one unit vector: its cluster's center, plus noise, plus a random offset along each direction.
     pub(crate) fn row(&self, index: u64) -> Vec<f32> {
         let GeneratorConfig {
             seed,
@@ -78,7 +80,7 @@ impl Generator {
             }
         }
 
-        // Fails only for a zero vector, which practically never occurs.
+        // A zero vector cannot be normalized. It practically never occurs, so any unit vector can replace it.
         if normalize(&mut row, dimension).is_err() {
             row.fill(0.0);
             row[0] = 1.0;
@@ -121,8 +123,8 @@ impl GeneratorConfig {
     fn directions(&self, clusters: u64) -> Vec<Vec<Vec<f32>>> {
         let shared_count = self.rank / 2;
         let direction_set = |set: u64, count: usize| {
-            let first = DIRECTION_OFFSET + set * STREAMS_PER_SET;
-            (first..first + count as u64)
+            let first_stream = DIRECTION_OFFSET + set * STREAMS_PER_SET;
+            (first_stream..first_stream + count as u64)
                 .map(|i| SplitMix64::new(self.seed, i).normal_vector(self))
                 .collect()
         };
@@ -154,6 +156,7 @@ impl SplitMix64 {
 
     /// Returns an approximately standard normal sample, computed as the sum of four uniform samples.
     fn normal(&mut self) -> f32 {
+        // Split 64 random bits into four 16-bit samples. Scaled to 0..1, their sum has mean 2 and variance 1/3.
         let z = self.next();
         let uniforms = (0..4).map(|i| ((z >> (16 * i)) & 0xFFFF) as f32 + 0.5);
         (uniforms.sum::<f32>() / 65_536.0 - 2.0) * 3f32.sqrt()
@@ -194,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn clusters_overlap_in_few_directions() {
+    fn low_rank_clusters_overlap() {
         const ROWS: usize = 1_000;
         let dataset = GeneratorConfig {
             clusters: 100,

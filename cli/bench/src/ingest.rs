@@ -17,11 +17,13 @@ use tokio::time::Instant;
 
 use crate::LoadArgs;
 use crate::data::{DataArgs, Dataset, bucket};
-use crate::drive::{Schedule, run_load};
+use crate::drive::{Completion, Schedule, run_load};
 use crate::report::{self, Stats};
 
 /// The response timeout for streams. It is long because the cluster applies backpressure while indexing lags behind.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
+/// The ID of the Raft group that stores the cluster's metadata. It holds no images.
+const METADATA_GROUP_ID: u32 = 0;
 
 #[derive(Debug, Args)]
 pub(crate) struct IngestArgs {
@@ -52,6 +54,9 @@ pub(crate) async fn run(args: IngestArgs) -> Result<ExitCode> {
     let connections = load.connect(|builder| builder).await?;
     let omma = connections[0].clone();
     ensure_collection(&omma, &load.collection, &dataset).await?;
+
+    // To simulate data drift, a run with `drift_percent` overwrites only that percentage of the rows. `bucket` hashes
+    // a row to a number from 0 to 99.
     let should_store = |row: &usize| args.data.drift_percent == 0 || bucket(*row) < args.data.drift_percent;
     let rows: Vec<usize> = (args.skip..dataset.len()).filter(should_store).collect();
     let usage_before = load.servers.resource_usage().await?;
@@ -108,17 +113,17 @@ async fn ingest_in_batches(
         let collection = collection.clone();
         async move {
             let (connections, dataset, rows) = &*shared;
-            let first = i as usize * batch_size;
+            let batch_start = i as usize * batch_size;
             let images = rows
                 .iter()
-                .skip(first)
+                .skip(batch_start)
                 .take(batch_size)
                 .map(|row| dataset.image(*row))
                 .collect();
             let outcomes = connections[client % connections.len()]
                 .upsert_images(&collection, images)
                 .await?;
-            let completion = (outcomes.len() as u64, Instant::now());
+            let completion = Completion::new(outcomes.len() as u64);
             for outcome in outcomes {
                 outcome.result?;
             }
@@ -128,7 +133,8 @@ async fn ingest_in_batches(
     .await
 }
 
-/// Stores the rows with one stream per client. An image's latency is measured from when the stream reads it.
+/// Stores the rows with one stream per client. An image's latency is measured from the moment when the client
+/// library takes the image from its input stream.
 async fn ingest_in_streams(
     load: &LoadArgs,
     connections: Vec<Omma>,
@@ -176,7 +182,7 @@ async fn ingest_in_streams(
     })
 }
 
-/// Waits until all images are in the graphs of all replicas.
+/// Waits until all images are in the HNSW graphs of all replicas.
 async fn wait_until_indexed(omma: &Omma, timeout: Duration) -> Result<()> {
     let start = Instant::now();
     while !is_fully_indexed(&omma.status().await?) {
@@ -189,9 +195,10 @@ async fn wait_until_indexed(omma: &Omma, timeout: Duration) -> Result<()> {
     Ok(())
 }
 
-/// Returns whether all replicas have caught up and have indexed all images. Ignores the metadata group, whose ID is 0.
+/// Returns whether all replicas have caught up and have indexed all images.
 fn is_fully_indexed(status: &GetClusterStatusResponse) -> bool {
-    status.groups.iter().filter(|group| group.group_id != 0).all(|group| {
+    let mut shard_groups = status.groups.iter().filter(|group| group.group_id != METADATA_GROUP_ID);
+    shard_groups.all(|group| {
         let max_applied_index = group.replicas.iter().map(|replica| replica.applied_index).max();
         group.replicas.iter().all(|replica| {
             replica.reachable && Some(replica.applied_index) == max_applied_index && replica.unindexed_count == 0
@@ -226,8 +233,11 @@ mod tests {
             })
         };
         assert!(is_fully_indexed_with(&[(true, 10, 0), (true, 10, 0)]));
-        for other in [(true, 10, 3), (true, 8, 0), (false, 10, 0)] {
-            assert!(!is_fully_indexed_with(&[(true, 10, 0), other]), "{other:?}");
+        for lagging_replica in [(true, 10, 3), (true, 8, 0), (false, 10, 0)] {
+            assert!(
+                !is_fully_indexed_with(&[(true, 10, 0), lagging_replica]),
+                "{lagging_replica:?}"
+            );
         }
     }
 }

@@ -27,6 +27,9 @@ use serde_json::json;
 use data::DataArgs;
 use servers::ServerArgs;
 
+/// If there are more clients than this, they share connections.
+const MAX_CONNECTIONS: usize = 8;
+
 /// Measure a cluster's throughput, latency and recall.
 #[derive(Debug, Parser)]
 #[command(version)]
@@ -80,10 +83,10 @@ struct LoadArgs {
 }
 
 impl LoadArgs {
-    /// Opens one connection per client, up to eight.
+    /// Opens one connection per client, up to [`MAX_CONNECTIONS`].
     async fn connect(&self, configure: impl Fn(Builder) -> Builder) -> Result<Vec<Omma>> {
         let mut connections = Vec::new();
-        for _ in 0..self.clients.clamp(1, 8) {
+        for _ in 0..self.clients.clamp(1, MAX_CONNECTIONS) {
             let mut builder = configure(Omma::builder(&self.endpoint).timeout(self.timeout));
             if let Some(ca) = &self.ca {
                 builder = builder.ca(ca);
@@ -107,7 +110,7 @@ struct WriteArgs {
     query_file: PathBuf,
 }
 
-fn write(args: &WriteArgs) -> Result<ExitCode> {
+fn export_vectors(args: &WriteArgs) -> Result<ExitCode> {
     let (dataset, queries) = args.data.load_vectors()?;
     dataset.write(&args.base_file)?;
     let queries = vectors::VectorSource::InMemory(queries);
@@ -124,7 +127,7 @@ async fn main() -> Result<ExitCode> {
     match Cli::parse().command {
         Command::Ingest(args) => ingest::run(args).await,
         Command::Search(args) => search::run(args).await,
-        Command::Write(args) => write(&args),
+        Command::Write(args) => export_vectors(&args),
     }
 }
 

@@ -14,9 +14,12 @@ const BLOCK_ROWS: usize = 8;
 /// Scores that differ by less than this are treated as equal, because the cluster may round differently.
 const SCORE_TOLERANCE: f32 = 1e-5;
 
+/// A row's index in the dataset, and its similarity to a query.
+type ScoredRow = (u32, f32);
+
 /// Compares search results with the ground truth.
 #[derive(Debug)]
-pub(crate) struct Recall {
+pub(crate) struct RecallTracker {
     k: usize,
     dataset: VectorSource,
     /// The rows of `dataset` that match the filter, in ascending order.
@@ -28,14 +31,15 @@ pub(crate) struct Recall {
     recalls: Mutex<Vec<f64>>,
 }
 
-impl Recall {
+impl RecallTracker {
     /// Computes the ground truth over `allowed_rows`, which must be sorted. Blocks, and uses all cores.
     pub(crate) fn new(dataset: VectorSource, allowed_rows: Vec<usize>, queries: Vectors, k: usize) -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let top_k_by_worker: Vec<Vec<Vec<(u32, f32)>>> = std::thread::scope(|scope| {
+        // Each worker thread scans one chunk of the rows, and returns that chunk's top `k` for every query.
+        let top_k_by_worker: Vec<Vec<Vec<ScoredRow>>> = std::thread::scope(|scope| {
             let dataset = &dataset;
             let queries = &queries;
-            let spawn_worker = |rows| scope.spawn(move || best_rows(dataset, rows, queries, k));
+            let spawn_worker = |rows| scope.spawn(move || exact_top_k(dataset, rows, queries, k));
             let threads: Vec<_> = allowed_rows
                 .chunks(allowed_rows.len().div_ceil(cores).max(1))
                 .map(spawn_worker)
@@ -44,11 +48,14 @@ impl Recall {
         });
 
         let kth_score = |query: usize| {
-            let mut best = TopK::new(k);
-            for candidate in top_k_by_worker.iter().flat_map(|part| &part[query]) {
-                best.push(*candidate);
+            let mut top_k = TopK::new(k);
+            for candidate in top_k_by_worker.iter().flat_map(|top_k_by_query| &top_k_by_query[query]) {
+                top_k.push(*candidate);
             }
-            best.into_sorted().last().map_or(f32::NEG_INFINITY, |(_, score)| *score)
+            top_k
+                .into_sorted()
+                .last()
+                .map_or(f32::NEG_INFINITY, |(_, score)| *score)
         };
         Self {
             k,
@@ -90,17 +97,17 @@ impl Recall {
 }
 
 /// Returns the top `k` of `rows` for each query, with their scores.
-fn best_rows(dataset: &VectorSource, rows: &[usize], queries: &Vectors, k: usize) -> Vec<Vec<(u32, f32)>> {
-    let mut best: Vec<TopK<(u32, f32)>> = (0..queries.len()).map(|_| TopK::new(k)).collect();
+fn exact_top_k(dataset: &VectorSource, rows: &[usize], queries: &Vectors, k: usize) -> Vec<Vec<ScoredRow>> {
+    let mut top_k: Vec<TopK<ScoredRow>> = (0..queries.len()).map(|_| TopK::new(k)).collect();
     for rows in rows.chunks(BLOCK_ROWS) {
         let block: Vec<_> = rows.iter().map(|row| (*row as u32, dataset.row(*row))).collect();
-        for (query, best) in best.iter_mut().enumerate() {
+        for (query, top_k) in top_k.iter_mut().enumerate() {
             for (row, vector) in &block {
-                best.push((*row, dot(queries.row(query), vector)));
+                top_k.push((*row, dot(queries.row(query), vector)));
             }
         }
     }
-    best.into_iter().map(TopK::into_sorted).collect()
+    top_k.into_iter().map(TopK::into_sorted).collect()
 }
 
 #[cfg(test)]
@@ -119,7 +126,7 @@ mod tests {
         };
         let dataset = config.dataset(700);
         let queries = config.queries(9);
-        let recall = Recall::new(
+        let recall = RecallTracker::new(
             VectorSource::InMemory(dataset.clone()),
             (0..700).collect(),
             queries.clone(),
@@ -150,7 +157,7 @@ mod tests {
             dimension: 2,
             values: vec![1.0, 0.0],
         };
-        let recall = Recall::new(VectorSource::InMemory(dataset.clone()), vec![0, 1, 2], query.clone(), 1);
+        let recall = RecallTracker::new(VectorSource::InMemory(dataset.clone()), vec![0, 1, 2], query.clone(), 1);
         recall.record_hits(0, ["v1"].into_iter());
         recall.record_hits(0, ["v2"].into_iter());
         assert_eq!(
@@ -158,7 +165,7 @@ mod tests {
             json!({ "k": 1, "mean": 0.5, "worst": 0.0, "searches": 2 })
         );
 
-        let recall = Recall::new(
+        let recall = RecallTracker::new(
             VectorSource::InMemory(dataset.clone()),
             vec![0, 1, 2],
             query.clone(),
@@ -166,7 +173,7 @@ mod tests {
         );
         recall.record_hits(0, ["v0", "v1", "v2", "v3", "unknown"].into_iter());
         assert_eq!(recall.report()["mean"], 1.0);
-        let filtered = Recall::new(VectorSource::InMemory(dataset), vec![1, 2], query, 10);
+        let filtered = RecallTracker::new(VectorSource::InMemory(dataset), vec![1, 2], query, 10);
         filtered.record_hits(0, ["v0", "v1", "v2"].into_iter());
         filtered.record_hits(0, ["v0", "v1"].into_iter());
         assert_eq!(filtered.report()["mean"], 0.75, "v0 does not satisfy the filter");

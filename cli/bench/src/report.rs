@@ -21,7 +21,7 @@ pub(crate) struct Stats {
     pub(crate) latencies: Histogram<u64>,
     /// The number of stored images or completed queries.
     pub(crate) item_count: u64,
-    /// Number of errors by code, with the reason if there is one.
+    /// The number of failed requests, keyed by gRPC status code and, if present, Omma's more specific error reason.
     pub(crate) errors: BTreeMap<String, u64>,
     /// The longest delay between a request's scheduled time and its actual start.
     pub(crate) max_start_delay: Duration,
@@ -59,9 +59,9 @@ impl Stats {
     }
 }
 
-/// Prints the report as JSON, including the entries of the object `extra`. Times are in seconds, and sizes in bytes.
+/// Prints the report as JSON, merged with the object `extra_fields`. Times are in seconds, and sizes in bytes.
 /// Returns a failure exit code if any request failed.
-pub(crate) fn print(stats: &Stats, usages: &[ResourceUsage], extra: Value) -> ExitCode {
+pub(crate) fn print(stats: &Stats, usages: &[ResourceUsage], extra_fields: Value) -> ExitCode {
     let seconds = stats.elapsed.as_secs_f64();
     let latency_at = |quantile| stats.latencies.value_at_quantile(quantile) as f64 / 1e6;
     let cpu_seconds: f64 = usages.iter().map(|usage| usage.cpu_seconds).sum();
@@ -87,10 +87,14 @@ pub(crate) fn print(stats: &Stats, usages: &[ResourceUsage], extra: Value) -> Ex
         "server_cpu_ms_per_item": (stats.item_count > 0).then(|| cpu_seconds * 1e3 / stats.item_count as f64),
     });
     if let Value::Object(report) = &mut report
-        && let Value::Object(mut extra) = extra
+        && let Value::Object(mut extra_fields) = extra_fields
     {
-        report.append(&mut extra);
+        report.append(&mut extra_fields);
     }
     println!("{report:#}");
-    ExitCode::from(u8::from(stats.error_count() > 0))
+    if stats.error_count() > 0 {
+        ExitCode::FAILURE
+    } else {
+        ExitCode::SUCCESS
+    }
 }

@@ -9,12 +9,11 @@ use clap::Args;
 use omma_client::proto::Query;
 use omma_client::{ClientError, Omma, SearchOptions, filter, query};
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 use crate::LoadArgs;
 use crate::data::{BUCKET_ATTRIBUTE, DataArgs, Dataset, bucket};
 use crate::drive::{Completion, Schedule, run_load};
-use crate::recall::Recall;
+use crate::recall::RecallTracker;
 use crate::report::{self, Stats};
 
 #[derive(Debug, Args)]
@@ -52,9 +51,9 @@ pub(crate) struct SearchArgs {
 struct Workload {
     connections: Vec<Omma>,
     collection: String,
-    batch: usize,
+    batch_size: usize,
     queries: Vec<Query>,
-    recall: Option<Recall>,
+    recall: Option<RecallTracker>,
 }
 
 pub(crate) async fn run(args: SearchArgs) -> Result<ExitCode> {
@@ -62,11 +61,10 @@ pub(crate) async fn run(args: SearchArgs) -> Result<ExitCode> {
     // Disable retries, so that rejected requests count as errors.
     let connections = args.load.connect(|builder| builder.retries(0)).await?;
     let collection = args.load.collection.clone();
-    let batch = args.batch;
     let workload = Arc::new(Workload {
         connections,
         collection,
-        batch,
+        batch_size: args.batch,
         queries,
         recall,
     });
@@ -98,12 +96,12 @@ pub(crate) async fn run(args: SearchArgs) -> Result<ExitCode> {
     let usage_before = args.load.servers.resource_usage().await?;
     let stats = search(schedule, clients, workload.clone()).await?;
     let usages = args.load.servers.resource_usage_since(&usage_before).await?;
-    let recall = workload.recall.as_ref().map_or(Value::Null, Recall::report);
+    let recall = workload.recall.as_ref().map_or(Value::Null, RecallTracker::report);
     Ok(report::print(&stats, &usages, json!({ "recall": recall })))
 }
 
 /// Builds the queries, and their ground truth if recall is measured.
-fn prepare_queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<Recall>)> {
+fn prepare_queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<RecallTracker>)> {
     let with_accuracy = |query| Query {
         accuracy: args.accuracy,
         ..query
@@ -122,7 +120,8 @@ fn prepare_queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<Recall>)> {
     let mut filter = None;
     let mut allowed_rows = (0..dataset.len()).collect::<Vec<_>>();
     if let Some(selectivity) = args.selectivity {
-        // The vectors are spread evenly over 100 buckets.
+        // `ingest` gave each vector an attribute with a uniformly distributed bucket number from 0 to 99. A filter for
+        // the first N buckets therefore matches N percent of the vectors.
         let bucket_count = (selectivity * 100.0).round() as i64;
         allowed_rows.retain(|row| bucket(*row) < bucket_count);
         filter = Some(filter::parse(&format!("{BUCKET_ATTRIBUTE} < {bucket_count}"))?);
@@ -133,7 +132,7 @@ fn prepare_queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<Recall>)> {
         ..query::embedding(vectors.row(i).to_vec(), args.k)
     };
     let queries = (0..vectors.len()).map(query).map(with_accuracy).collect();
-    let recall = (!args.no_recall).then(|| Recall::new(dataset, allowed_rows, vectors, args.k as usize));
+    let recall = (!args.no_recall).then(|| RecallTracker::new(dataset, allowed_rows, vectors, args.k as usize));
     Ok((queries, recall))
 }
 
@@ -146,11 +145,14 @@ async fn search(schedule: Schedule, clients: usize, workload: Arc<Workload>) -> 
 }
 
 impl Workload {
+    /// Sends the `i`-th request of the run. Successive requests cycle through the queries.
     async fn send(&self, i: usize, client: usize) -> Result<Completion, ClientError> {
         let omma = &self.connections[client % self.connections.len()];
         let options = SearchOptions::default();
-        let query_indexes = (i * self.batch..(i + 1) * self.batch).map(|query| query % self.queries.len());
+        let first_query = i * self.batch_size;
+        let query_indexes = (first_query..first_query + self.batch_size).map(|query| query % self.queries.len());
         let queries: Vec<Query> = query_indexes.clone().map(|query| self.queries[query].clone()).collect();
+        // Use the plain search RPC for a single query, and the batch RPC otherwise.
         let responses = match <[Query; 1]>::try_from(queries) {
             Ok([query]) => vec![omma.search(&self.collection, query, &options).await?],
             Err(queries) => {
@@ -158,7 +160,7 @@ impl Workload {
                 responses.into_iter().collect::<Result<Vec<_>, _>>()?
             }
         };
-        let completion = (responses.len() as u64, Instant::now());
+        let completion = Completion::new(responses.len() as u64);
         if let Some(recall) = &self.recall {
             for (query, response) in query_indexes.zip(&responses) {
                 recall.record_hits(query, response.hits.iter().map(|hit| hit.id.as_str()));

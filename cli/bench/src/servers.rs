@@ -8,7 +8,7 @@ use omma_common::metrics::process_usage;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// The timeout for scraping an admin port.
+/// The timeout for scraping the Prometheus metrics from a server's admin port.
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Server processes to measure.
@@ -86,14 +86,15 @@ async fn fetch_metrics(address: &str) -> Result<String> {
 
 /// Sums all samples of a metric in the Prometheus text format. Returns 0 if the metric is missing.
 fn sum_metric(text: &str, name: &str) -> f64 {
-    let value = |line: &str| {
+    let parse_matching_sample = |line: &str| {
+        // A sample has the form `metric_name{labels} value`.
         let (series, value) = line.rsplit_once(' ')?;
-        value
-            .parse::<f64>()
-            .ok()
-            .filter(|_| series.split('{').next() == Some(name))
+        if series.split('{').next() != Some(name) {
+            return None;
+        }
+        value.parse::<f64>().ok()
     };
-    text.lines().filter_map(value).sum()
+    text.lines().filter_map(parse_matching_sample).sum()
 }
 
 #[cfg(test)]

@@ -41,14 +41,15 @@ impl Vectors {
             let mut dimension = [0; 4];
             input.read_exact(&mut dimension)?;
             let dimension = u32::from_le_bytes(dimension) as usize;
-            let expected = if vectors.dimension == 0 {
+            // The first row determines the dimension. `vectors.dimension` is 0 until that row has been read.
+            let expected_dimension = if vectors.dimension == 0 {
                 dimension
             } else {
                 vectors.dimension
             };
             ensure!(
-                dimension == expected,
-                "it has vectors of dimension {expected} and {dimension}"
+                dimension == expected_dimension,
+                "it has vectors of dimension {expected_dimension} and {dimension}"
             );
             let mut bytes = Vec::new();
             input.by_ref().take(4 * dimension as u64).read_to_end(&mut bytes)?;
@@ -77,7 +78,7 @@ impl FromIterator<Vec<f32>> for Vectors {
     }
 }
 
-/// A set of vectors that is either held in memory, or generated on demand because it may be too large for that.
+/// A set of vectors that is either held in memory, or generated on demand because it may not fit in memory.
 #[derive(Debug, Clone)]
 pub(crate) enum VectorSource {
     InMemory(Vectors),
@@ -114,6 +115,7 @@ impl VectorSource {
                 ..
             } => {
                 let [original, drifted] = &**generators;
+                // `bucket` hashes the row to a number from 0 to 99.
                 let generator = if bucket(i) < *drift_percent { drifted } else { original };
                 generator.row(i as u64)
             }

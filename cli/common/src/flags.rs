@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use clap::Args;
 
+/// The longest allowed timeout: one leap year.
+const MAX_TIMEOUT_SECONDS: u64 = 366 * 24 * 3600;
+
 /// The collection that a command works on.
 #[derive(Debug, Clone, Args)]
 pub struct CollectionArg {
@@ -20,7 +23,7 @@ pub fn parse_timeout(text: &str) -> Result<Duration, String> {
     let timeout = humantime::parse_duration(text).map_err(|error| format!("{error}; use a duration such as 30s"))?;
     match timeout {
         Duration::ZERO => Err("must be greater than zero".into()),
-        _ if timeout.as_secs() > 366 * 24 * 3600 => Err("must be at most one year".into()),
+        _ if timeout.as_secs() > MAX_TIMEOUT_SECONDS => Err("must be at most one year".into()),
         _ => Ok(timeout),
     }
 }

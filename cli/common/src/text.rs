@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn printable_replaces_escapes_and_bidi_overrides() {
+    fn sanitizing_replaces_escapes_and_bidi_overrides() {
         assert_eq!(
             sanitize_for_terminal("a\u{1b}[2J\u{202e}gpj.exe\nb"),
             "a\u{fffd}[2J\u{fffd}gpj.exe\nb"

@@ -29,28 +29,28 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Takes a snapshot of each shard group of the collection `name`.
 ///
-/// Also fetches the weights of fields that have any, such as a learned projection matrix. This cannot wait until the
-/// end, because a field could be dropped while the backup runs.
+/// The response includes the definitions of the collection's fields (its per-image values, such as embeddings). Some
+/// fields are computed with a weight matrix, such as a learned projection, which must be downloaded separately. The
+/// weights are downloaded here instead of at the end, because a field could be dropped while the backup runs.
 pub(super) async fn take_snapshots(omma: &Omma, name: &str) -> Result<BeginBackupResponse, CliError> {
+    // The empty list of group IDs selects all shard groups.
     let mut snapshots = retry_while_slots_move(SLOT_MOVE_TIMEOUT, async || omma.begin_backup(name, &[]).await).await?;
-    for Collection { name, fields, .. } in snapshots
-        .metadata
-        .iter_mut()
-        .flat_map(|metadata| &mut metadata.collection)
+    if let Some(metadata) = &mut snapshots.metadata
+        && let Some(Collection { name, fields, .. }) = &mut metadata.collection
     {
         for field in fields {
             let field_name = field.name.clone();
             let Some(weights) = field.weights_mut() else {
                 continue;
             };
-            let fetched = omma.get_field_weights(name, &field_name).await?;
-            if fetched.digest != weights.digest {
+            let current_weights = omma.get_field_weights(name, &field_name).await?;
+            if current_weights.digest != weights.digest {
                 return Err(CliError::Failed(format!(
                     "the field {} has changed just now: run the backup again",
                     field.name
                 )));
             }
-            weights.data = fetched.data;
+            weights.data = current_weights.data;
         }
     }
     Ok(snapshots)
@@ -102,18 +102,18 @@ pub(super) async fn back_up_collection(
     };
     let mut tasks = Vec::new();
     for snapshot in group_backups {
-        let existing = copier.find_completed_group(snapshot.group_id).await?;
-        if let Some(existing) = &existing {
+        let prior_manifest = copier.find_completed_group(snapshot.group_id).await?;
+        if let Some(prior_manifest) = &prior_manifest {
             print_note(format!(
                 "group {}: {} already backed up",
-                existing.group_id,
-                format_count(existing.images, "image", "images")
+                prior_manifest.group_id,
+                format_count(prior_manifest.images, "image", "images")
             ));
             bar.inc(snapshot.image_count);
         }
         tasks.push(async move {
-            match existing {
-                Some(existing) => Ok(existing),
+            match prior_manifest {
+                Some(prior_manifest) => Ok(prior_manifest),
                 None => copier.back_up_group(snapshot).await,
             }
         });
@@ -180,8 +180,8 @@ pub(super) async fn back_up_all(
         aliases,
     };
 
-    // A collection that was deleted during the backup may have been replaced by a new collection behind the same
-    // alias. The backup would contain neither collection, so it must fail.
+    // Fail if an alias points to a collection that was skipped because it had been deleted. The user may have switched
+    // that alias to a newly created collection, and the backup would then contain neither the old nor the new data.
     if let Some((alias, name)) = root_manifest
         .aliases
         .iter()
@@ -202,15 +202,15 @@ async fn back_up_into_subfolder(
     collection: &Collection,
 ) -> Result<Manifest, CliError> {
     let store = open_collection_folder(root, &collection.name, AccessMode::Writing).await?;
-    let existing = match manifest::read_root(&store).await? {
+    let prior_manifest = match manifest::read_root(&store).await? {
         None => None,
-        Some(RootManifest::Collection(existing))
-            if existing
+        Some(RootManifest::Collection(prior_manifest))
+            if prior_manifest
                 .groups
                 .iter()
                 .all(|group| group.belongs_to(cluster_id, collection.uid)) =>
         {
-            Some(*existing)
+            Some(*prior_manifest)
         }
         // Never overwrite another collection's backup: it may be the last copy of data that was deleted by mistake.
         Some(_) => {
@@ -221,30 +221,31 @@ async fn back_up_into_subfolder(
             )));
         }
     };
-    if let Some(existing) = &existing
-        && is_intact(&store, existing).await?
+    if let Some(prior_manifest) = &prior_manifest
+        && is_intact(&store, prior_manifest).await?
     {
         print_note(format!(
             "{}: {} already backed up",
             collection.name,
-            format_count(existing.images, "image", "images")
+            format_count(prior_manifest.images, "image", "images")
         ));
-        return Ok(existing.clone());
+        return Ok(prior_manifest.clone());
     }
 
     let snapshots = take_snapshots(omma, &collection.name).await?;
     check_same_collection(&snapshots, cluster_id, collection)?;
-    if existing.is_some() {
+    // If an earlier backup exists here, it is damaged. Delete its manifest, because `finish_backup` never replaces one.
+    if prior_manifest.is_some() {
         store.delete(MANIFEST).await?;
     }
     back_up_collection(omma, &store, snapshots).await
 }
 
 /// Opens one collection's folder within a cluster backup.
-pub(super) async fn open_collection_folder(root: &Store, name: &str, purpose: AccessMode) -> Result<Store, CliError> {
+pub(super) async fn open_collection_folder(root: &Store, name: &str, mode: AccessMode) -> Result<Store, CliError> {
     let invalid_name_error = || CliError::Failed(format!("{name:?} is not the name of a collection"));
     let folder = layout::collection_folder(name).ok_or_else(invalid_name_error)?;
-    Ok(Store::open(root.location.join(&folder), purpose).await?)
+    Ok(Store::open(root.location.join(&folder), mode).await?)
 }
 
 /// Returns whether all parts in `manifest` exist and have the right checksum.
@@ -252,6 +253,7 @@ async fn is_intact(store: &Store, manifest: &Manifest) -> Result<bool, CliError>
     for part in manifest.parts() {
         match part::load_and_verify(store, part).await {
             Ok(_) => {}
+            // The part is missing, damaged or unreadable.
             Err(CliError::Failed(_)) => return Ok(false),
             Err(error) => return Err(error),
         }

@@ -1,7 +1,10 @@
 //! Provides the models that a backup's fields need, and backfills the values that are missing from the backup.
 //!
 //! A field stores one kind of value for each image, such as an embedding or OCR text. Its values are either computed by
-//! the cluster, usually with a model, or supplied by clients.
+//! the cluster, usually with a model, or supplied by clients. The field's `source` names what produces the values.
+//!
+//! A vector space identifies a model's weights and preprocessing. Restored embeddings can only be used with a model
+//! that has the same vector space, whatever its name is in this cluster.
 
 use omma_client::Omma;
 use omma_client::proto::{BackupMetadata, Collection, Field, FieldState, Model};
@@ -52,6 +55,8 @@ pub(super) async fn resolve_models(
         match cluster_models.iter().find(|model| is_compatible(model)) {
             Some(model) => field.model.clone_from(&model.name),
             None => {
+                // The cluster has no compatible model, so clients must supply this field's embeddings from now on. A
+                // regions field (embeddings of parts of an image) keeps its source, which is what marks it as one.
                 let source = if saved_field.is_regions() {
                     source::REGIONS
                 } else {
@@ -79,20 +84,27 @@ async fn resolve_ocr_model(
     cluster_models: &mut Vec<Model>,
     without_models: bool,
 ) -> Result<String, CliError> {
-    if !name.is_empty() && !without_models && !cluster_models.iter().any(is_ocr_model) {
-        cluster_models.extend(model_upload::upload_if_cached(omma, name, name).await?);
+    // An empty name means that the field already had no model when it was backed up.
+    if name.is_empty() {
+        return Ok(String::new());
     }
-    match cluster_models
-        .iter()
-        .filter(|model| is_ocr_model(model))
-        .max_by_key(|model| model.name == name)
+
+    if !without_models
+        && !cluster_models.iter().any(is_ocr_model)
+        && let Some(uploaded_model) = model_upload::upload_if_cached(omma, name, name).await?
     {
-        Some(model) if !name.is_empty() => Ok(model.name.clone()),
-        None if !name.is_empty() && !without_models => Err(CliError::Failed(format!(
+        cluster_models.push(uploaded_model);
+    }
+
+    let mut ocr_models = cluster_models.iter().filter(|model| is_ocr_model(model));
+    let model_with_same_name = ocr_models.clone().find(|model| model.name == name);
+    match model_with_same_name.or_else(|| ocr_models.next_back()) {
+        Some(model) => Ok(model.name.clone()),
+        None if !without_models => Err(CliError::Failed(format!(
             "the backup needs an OCR model, such as {name}. Nothing was restored. Run `omma model add ocr` first, or \
              restore with --without-models"
         ))),
-        _ => Ok(String::new()),
+        None => Ok(String::new()),
     }
 }
 
@@ -103,17 +115,18 @@ async fn upload_field_model(omma: &Omma, field: &Field, cluster_models: &[Model]
     let space_id = &vector_space.id;
     let reason = match model_upload::upload_if_cached(omma, name, base_space_id(space_id)).await? {
         Some(model) if supports_vector_space(&model, &vector_space) => return Ok(model),
-        Some(other) => {
+        Some(wrong_model) => {
             // The cluster reports a model's vector space only after the upload. This model has the wrong vector space,
             // so delete it again, unless the cluster already had it before.
-            if cluster_models.iter().all(|model| model.name != other.name) {
-                omma.delete_model(&other.name).await?;
+            if cluster_models.iter().all(|model| model.name != wrong_model.name) {
+                omma.delete_model(&wrong_model.name).await?;
             }
             "the local model with this name has a different vector space"
         }
         None => "this machine has not fetched it",
     };
 
+    // `omma model add` can download Omma's recommended models by name. For any other model, it needs a folder.
     let model_arg = if recommended(name).is_some() { name } else { "FOLDER" };
     Err(CliError::Failed(format!(
         "the backup needs the model {name} with the vector space {space_id}. The cluster lacks it, and {reason}. \
@@ -152,7 +165,8 @@ pub(super) async fn start_backfills(omma: &Omma, name: &str) -> Result<Vec<(Stri
         .user_fields()
         .filter(|field| field.is_computed())
     {
-        // A derived field can only have values for the images that have its input field.
+        // Some fields are computed from another field, for example tags from an embedding. Such a field is complete
+        // when it covers all images that have the input field.
         let eligible_count = field
             .computed_from()
             .map_or(collection.image_count(), |input| input.image_count());
@@ -160,6 +174,8 @@ pub(super) async fn start_backfills(omma: &Omma, name: &str) -> Result<Vec<(Stri
             continue;
         }
 
+        // Adding an existing field again starts its backfill. The request must repeat the field's definition,
+        // including its weight matrix if it has one, as a learned projection does.
         let mut settings = field.definition().clone();
         if let Some(weights) = settings.weights_mut() {
             *weights = omma.get_field_weights(name, &field.name).await?;

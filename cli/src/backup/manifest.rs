@@ -18,7 +18,8 @@ use crate::store::layout::MANIFEST;
 /// The version of the backup format. Manifests with any other version are rejected.
 pub(crate) const FORMAT_VERSION: u32 = 4;
 
-/// The maximum size of a manifest. A backup of a billion images has about 4,000 parts.
+/// The maximum size of a manifest. The limit is generous: even a backup of a billion images lists only about 4,000
+/// parts.
 const MAX_MANIFEST_BYTES: u64 = 64 << 20;
 
 /// The backup of one collection's images in one shard group.
@@ -28,6 +29,8 @@ pub(crate) struct GroupManifest {
     pub(crate) cluster_id: String,
     /// The collection's unique ID, which its cluster never reuses.
     pub(crate) collection_uid: u64,
+    /// The IDs of the collection's fields (its per-image values, such as embeddings). A resumed backup compares them to
+    /// detect schema changes.
     pub(crate) field_ids: Vec<u32>,
     /// The version of the cluster map, which decides which images belong to which shard group.
     pub(crate) map_epoch: u64,
@@ -36,7 +39,7 @@ pub(crate) struct GroupManifest {
     pub(crate) applied_index: u64,
     /// The number of images.
     pub(crate) images: u64,
-    /// The hex-encoded `SetDigest` of the group's images.
+    /// A hex-encoded, order-independent checksum of the group's images (see `SetDigest`).
     pub(crate) digest: String,
     pub(crate) parts: Vec<Part>,
 }
@@ -52,7 +55,7 @@ impl GroupManifest {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Manifest {
     pub(crate) format: u32,
-    /// The collection's settings and subscriptions, including field data such as learned projection matrices.
+    /// The collection's settings and subscriptions (saved queries), including any learned projection matrices.
     pub(crate) metadata: BackupMetadata,
     /// The number of images.
     pub(crate) images: u64,
@@ -154,8 +157,8 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     }
 }
 
-/// Returns the collection in `metadata`, or `Collection::default()` if there is none. Callers need not check for the
-/// default value, because the cluster rejects it.
+/// Returns the collection in `metadata`, or `Collection::default()` if there is none. Valid metadata always has a
+/// collection. Callers need not handle the empty default, because the cluster rejects requests that use it.
 pub(super) fn collection_or_empty(metadata: Option<&BackupMetadata>) -> &Collection {
     static EMPTY: LazyLock<Collection> = LazyLock::new(Collection::default);
     metadata
@@ -203,14 +206,18 @@ mod tests {
         let store = Store::open(StoreLocation::Folder(dir.path().to_owned()), AccessMode::Writing)
             .await
             .unwrap();
-        let first: Manifest = serde_json::from_value(example()).unwrap();
+        let template: Manifest = serde_json::from_value(example()).unwrap();
         let runs = [1, 2].map(|images| Manifest {
             images,
-            ..first.clone()
+            ..template.clone()
         });
-        let (a, b) = tokio::join!(finish_backup(&store, &runs[0]), finish_backup(&store, &runs[1]));
-        let winner = &runs[usize::from(b.is_ok())];
-        assert!(a.and(b).unwrap_err().to_string().contains("another backup"));
+        let results = tokio::join!(finish_backup(&store, &runs[0]), finish_backup(&store, &runs[1]));
+        let (winner, loser_error) = match results {
+            (Ok(()), Err(error)) => (&runs[0], error),
+            (Err(error), Ok(())) => (&runs[1], error),
+            results => panic!("exactly one run must succeed: {results:?}"),
+        };
+        assert!(loser_error.to_string().contains("another backup"));
         assert_eq!(
             read_root(&store).await.unwrap(),
             Some(RootManifest::Collection(winner.clone().into()))

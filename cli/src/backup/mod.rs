@@ -72,8 +72,8 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
         return Err(CliError::Failed(text));
     }
 
-    // Do not write a single backup into the root folder of a series. Its manifest would make all later runs with
-    // --keep fail the check above.
+    // Reject a run without --keep if the destination already holds a series. The run would write its manifest into
+    // the destination's root folder, and the check above would then reject all later runs with --keep.
     if args.keep.is_none()
         && series::newest_finished_backup(&destination)
             .await
@@ -87,10 +87,12 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
     }
 
     let omma = context.connect().await?;
+    // With --all, no snapshots are taken yet: `back_up_all` takes them for one collection at a time.
     let snapshots = match &args.collection {
         Some(name) => Some(create::take_snapshots(&omma, name).await?),
         None => None,
     };
+    // The origin identifies the cluster and collection being backed up. --keep only deletes backups of the same origin.
     let origin = match &snapshots {
         Some(snapshots) => BackupOrigin::for_collection(snapshots),
         // Reading the cluster status fails if the API key is limited to some collections. This is intended: a backup

@@ -12,7 +12,8 @@ use crate::exit::CliError;
 use crate::store::{Store, Upload};
 
 const MAGIC: &[u8; 8] = b"ommabak\x02";
-/// The maximum size of a part that is read. Writers start a new part after 64 MiB.
+/// Parts are loaded into memory, so larger ones are rejected. Valid parts are far below this limit, because a backup
+/// starts a new part after 64 MiB.
 const MAX_PART_BYTES: u64 = 256 << 20;
 
 /// A part's entry in the manifest.
@@ -20,7 +21,9 @@ const MAX_PART_BYTES: u64 = 256 << 20;
 pub(crate) struct Part {
     /// File name, in the same folder as the manifest.
     pub(crate) file: String,
+    /// The number of images in the file.
     pub(crate) images: u64,
+    /// The size of the file.
     pub(crate) bytes: u64,
     /// The hex-encoded BLAKE3-256 hash of the file.
     pub(crate) blake3: String,
@@ -50,6 +53,7 @@ impl SetDigest {
     }
 }
 
+/// Writes one part file, and builds its manifest entry along the way.
 pub(crate) struct PartWriter {
     upload: Upload,
     hash: blake3::Hasher,

@@ -1,4 +1,8 @@
 //! Reads the images of one shard group from the cluster, and writes them to the backup's data files ("parts").
+//!
+//! A shard group is a Raft group that holds one partition of a collection. It is read page by page from a snapshot on
+//! the server, which can expire. The collection's fields (its per-image values, such as embeddings) must not change
+//! between snapshots, because the backup stores only one schema.
 
 use indicatif::ProgressBar;
 use omma_client::Omma;
@@ -39,16 +43,17 @@ impl GroupCopier<'_> {
                 && manifest.field_ids == field_ids(self.collection)
         };
         let verification = async {
-            let existing = manifest::read::<GroupManifest>(self.store, &layout::group_manifest(group)).await?;
-            let Some(existing) = existing.filter(is_reusable) else {
+            let prior_manifest = manifest::read::<GroupManifest>(self.store, &layout::group_manifest(group)).await?;
+            let Some(prior_manifest) = prior_manifest.filter(is_reusable) else {
                 return Ok(None);
             };
-            for part in &existing.parts {
+            for part in &prior_manifest.parts {
                 part::load_and_verify(self.store, part).await?;
             }
-            Ok::<_, CliError>(Some(existing))
+            Ok::<_, CliError>(Some(prior_manifest))
         };
         match verification.await {
+            // The earlier run's manifest or one of its parts is damaged or unreadable, so back up the group again.
             Err(CliError::Failed(error)) => {
                 print_note(format!("{error}; the group is read again"));
                 Ok(None)
@@ -63,7 +68,7 @@ impl GroupCopier<'_> {
             let start_position = self.bar.position();
             let mut writer = None;
             let result = self.copy_snapshot(&snapshot, &mut writer).await;
-            // A part is only still open after an error.
+            // If `copy_snapshot` failed in the middle of a part, abort that part's upload.
             if let Some(part) = writer {
                 part.abort().await;
             }
@@ -71,12 +76,12 @@ impl GroupCopier<'_> {
                 Err(CliError::Client(error)) if error.reason() == Some(Reason::BackupExpired) => {
                     print_note(format!("group {} is read again: {error}", snapshot.group_id));
                     self.bar.set_position(start_position);
-                    snapshot = self.new_snapshot(snapshot.group_id).await?;
+                    snapshot = self.retake_snapshot(snapshot.group_id).await?;
                 }
-                // The collection was deleted. If another collection now has its name, `new_snapshot` fails with an
+                // The collection was deleted. If another collection now has its name, `retake_snapshot` fails with an
                 // error that says so, which is more helpful than "not found".
                 Err(CliError::Client(error)) if error.reason() == Some(Reason::CollectionNotFound) => {
-                    self.new_snapshot(snapshot.group_id).await?;
+                    self.retake_snapshot(snapshot.group_id).await?;
                     return Err(CliError::Client(error));
                 }
                 result => return result,
@@ -88,7 +93,7 @@ impl GroupCopier<'_> {
         )))
     }
 
-    async fn new_snapshot(&self, group: u32) -> Result<GroupBackup, CliError> {
+    async fn retake_snapshot(&self, group: u32) -> Result<GroupBackup, CliError> {
         let snapshots = self.omma.begin_backup(&self.collection.name, &[group]).await?;
         check_same_collection(&snapshots, self.cluster_id, self.collection)?;
         // Compare IDs, because a field name may have been reused for another model.
@@ -98,12 +103,13 @@ impl GroupCopier<'_> {
             ));
         }
 
-        let snapshot = snapshots
-            .group_backups
-            .into_iter()
-            .next()
-            .filter(|_| snapshots.map_epoch == self.map_epoch);
-        snapshot.ok_or_else(|| CliError::Failed("the cluster map has changed: run the backup again".into()))
+        // If the cluster map has changed, images may have moved between groups, and could be missed or saved twice.
+        match snapshots.group_backups.into_iter().next() {
+            Some(snapshot) if snapshots.map_epoch == self.map_epoch => Ok(snapshot),
+            _ => Err(CliError::Failed(
+                "the cluster map has changed: run the backup again".into(),
+            )),
+        }
     }
 
     /// Writes a snapshot's parts and manifest. `writer` holds the open part, so that the caller can abort it on
@@ -119,7 +125,7 @@ impl GroupCopier<'_> {
             image_count,
             ..
         } = *snapshot;
-        let mut images = 0;
+        let mut copied_count = 0;
         let mut digest = SetDigest::default();
         let mut parts = Vec::new();
         let mut page_token = String::new();
@@ -131,7 +137,7 @@ impl GroupCopier<'_> {
             for image in &page.images {
                 let encoded = image.encode_to_vec();
                 digest.add(&encoded);
-                images += 1;
+                copied_count += 1;
                 let name = || layout::new_part_name(&self.store.location, group_id, parts.len());
                 let part = match writer {
                     Some(part) => part,
@@ -144,17 +150,20 @@ impl GroupCopier<'_> {
             let is_full = writer
                 .as_ref()
                 .is_some_and(|writer| writer.part.bytes >= TARGET_PART_BYTES);
-            if let Some(part) = writer.take_if(|_| is_full || page_token.is_empty()) {
+            let is_last_page = page_token.is_empty();
+            if (is_full || is_last_page)
+                && let Some(part) = writer.take()
+            {
                 parts.push(part.finish().await?);
             }
-            if page_token.is_empty() {
+            if is_last_page {
                 break;
             }
         }
 
-        if images != image_count {
+        if copied_count != image_count {
             return Err(CliError::Failed(format!(
-                "group {group_id} has {image_count} images at index {applied_index}, but {images} were read: \
+                "group {group_id} has {image_count} images at index {applied_index}, but {copied_count} were read: \
                  this is a bug"
             )));
         }
@@ -167,7 +176,7 @@ impl GroupCopier<'_> {
             map_epoch: self.map_epoch,
             group_id,
             applied_index,
-            images,
+            images: copied_count,
             digest: digest.to_hex(),
             parts,
         };

@@ -1,4 +1,7 @@
-//! Restores a backup into a cluster, with any number of nodes and groups.
+//! Restores a backup into a cluster, which may have a different number of nodes and shards than the original cluster.
+//!
+//! A restore creates the collection and uploads its images. It then starts backfill jobs for any fields (per-image
+//! values, such as embeddings) that were incomplete when the backup was taken.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -147,6 +150,8 @@ async fn restore_all(
     }
 
     check_aliases(omma, &cluster_manifest.aliases).await?;
+
+    // Resolve the models of all collections up front, so that a missing model fails before any image is restored.
     for (name, digest) in &cluster_manifest.collections {
         let (_, manifest) = open_collection_backup(store, name, digest).await?;
         fields::resolve_models(omma, &manifest.metadata, flags.without_models).await?;
@@ -161,7 +166,7 @@ async fn restore_all(
         lines.push(text);
     }
 
-    // Hours may have passed since the first check.
+    // Check the aliases again: restoring can take hours, and another client may have taken one of their names.
     check_aliases(omma, &cluster_manifest.aliases).await?;
     for (alias, collection) in &cluster_manifest.aliases {
         omma.set_alias(alias, collection).await?;
@@ -195,6 +200,7 @@ async fn open_collection_backup(root: &Store, name: &str, digest: &str) -> Resul
 /// Checks that the backup's aliases can be created. An alias conflicts with a collection of the same name, and with an
 /// existing alias that points to a different collection.
 async fn check_aliases(omma: &Omma, backup_aliases: &BTreeMap<String, String>) -> Result<(), CliError> {
+    // Pair each name in use with the collection that it resolves to. A collection's own name resolves to itself.
     let aliases = omma
         .list_aliases()
         .await?

@@ -28,6 +28,7 @@ const CONCURRENT_REQUESTS: usize = 4;
 /// Running totals over the images that have been sent.
 #[derive(Debug, Clone, Copy, Default)]
 struct Totals {
+    /// An order-independent checksum of the images, which must match the manifest's digest at the end.
     digest: SetDigest,
     /// The number of images that have an expiration time.
     expiring_count: u64,
@@ -75,8 +76,8 @@ pub(super) async fn restore_images(
         .count_images(&target.name, None, Vec::new(), max_facet_values)
         .await?
         .image_count;
-    // Expired images are not counted. Only the cluster's clock decides which images have expired, so tolerate as many
-    // missing images as have an expiration time.
+    // `stored_count` excludes expired images, so it may be lower than the backup's count. The exact difference depends
+    // on the cluster's clock, so accept any difference up to the number of images that have an expiration time.
     match manifest.images.checked_sub(stored_count) {
         Some(missing_count) if missing_count <= totals.expiring_count => Ok(missing_count),
         _ => Err(CliError::Failed(format!(
@@ -116,7 +117,9 @@ impl ImageUploader<'_> {
                     Some(Ok(image)) => {
                         let encoded = image.encode_to_vec();
                         totals.digest.add(&encoded);
-                        totals.expiring_count += u64::from(has_timestamp(&image, &self.target.expiry_attribute));
+                        if has_timestamp_attribute(&image, &self.target.expiry_attribute) {
+                            totals.expiring_count += 1;
+                        }
                         bytes += encoded.len();
                         batch.push(image);
                     }
@@ -137,18 +140,20 @@ impl ImageUploader<'_> {
     }
 }
 
-fn has_timestamp(image: &BackupImage, attribute: &str) -> bool {
+/// Returns whether the image's `attribute` holds a timestamp. `attribute` is empty if the collection has no expiration.
+fn has_timestamp_attribute(image: &BackupImage, attribute: &str) -> bool {
     if attribute.is_empty() {
         return false;
     }
 
-    let decoded = image
+    // A backup stores all attributes of an image as one protobuf-encoded entry of `values`.
+    let attributes_value = image
         .values
         .iter()
         .find(|value| value.field == built_in::ATTRIBUTES_NAME)
         .and_then(|encoded| AttributesValue::decode(encoded.value.clone()).ok())
         .unwrap_or_default();
-    decoded
+    attributes_value
         .attributes
         .get(attribute)
         .is_some_and(|value| matches!(value.kind, Some(Kind::TimestampValue(_))))

@@ -60,7 +60,7 @@ pub(super) struct NewBackup {
     pub(super) store: Store,
     record: OriginRecord,
     /// The number of finished backups to keep, including this one.
-    keep: NonZeroUsize,
+    keep_count: NonZeroUsize,
 }
 
 /// An earlier backup of the same series.
@@ -73,7 +73,8 @@ struct OldBackup {
 
 impl NewBackup {
     /// Creates a new backup folder in `root`.
-    pub(super) async fn begin(root: &Store, origin: &BackupOrigin, keep: NonZeroUsize) -> Result<Self, CliError> {
+    pub(super) async fn begin(root: &Store, origin: &BackupOrigin, keep_count: NonZeroUsize) -> Result<Self, CliError> {
+        // Old servers do not report a cluster ID. Without it, backups of different clusters could not be told apart.
         if origin.cluster_id.is_empty() {
             return Err(CliError::Failed(
                 "the server is too old for --keep: upgrade it, or omit the flag".into(),
@@ -88,14 +89,21 @@ impl NewBackup {
         };
         let store = Store::open(root.location.join(&record.folder), AccessMode::Writing).await?;
         manifest::write(&store, ORIGIN, &record).await?;
-        Ok(Self { store, record, keep })
+        Ok(Self {
+            store,
+            record,
+            keep_count,
+        })
     }
 
     /// Deletes the earlier backups that are no longer needed. This backup must be finished.
     pub(super) async fn delete_older(&self, root: &Store) -> Result<(), CliError> {
-        // Ages are measured by the store's clock, which may differ from this machine's.
+        // File times come from the store's clock, which may differ from this machine's. This backup has just finished,
+        // so the time of its last write serves as the store's current time.
         let now = last_write_nanos(&self.store.list_files().await?);
-        let mut remaining_to_keep = self.keep.get() - 1;
+        // This backup counts as one of the backups to keep.
+        let mut remaining_to_keep = self.keep_count.get() - 1;
+        // Folder names are timestamps, so smaller names belong to older backups. They are visited newest first.
         for folder in list_backup_folders(root)
             .await?
             .iter()
@@ -118,11 +126,11 @@ impl NewBackup {
     /// Opens the backup in `folder`. Returns `None` if it does not belong to this series.
     async fn open_older(&self, root: &Store, folder: &str) -> Result<Option<OldBackup>, CliError> {
         let store = Store::open(root.location.join(folder), AccessMode::Reading).await?;
-        let expected = OriginRecord {
+        let expected_record = OriginRecord {
             folder: folder.to_owned(),
             ..self.record.clone()
         };
-        if manifest::read(&store, ORIGIN).await? != Some(expected) {
+        if manifest::read(&store, ORIGIN).await? != Some(expected_record) {
             return Ok(None);
         }
 
@@ -163,6 +171,7 @@ fn deletion_rank(path: &str) -> u8 {
     match path {
         MANIFEST => 0,
         ORIGIN => 3,
+        // The manifest of one collection within a backup of all collections.
         _ if path.ends_with(MANIFEST) => 1,
         _ => 2,
     }

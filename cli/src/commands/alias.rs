@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::Context;
 use crate::exit::CliError;
-use crate::table::Table;
+use crate::table::{Column, Table};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AliasCommand {
@@ -58,7 +58,7 @@ pub(crate) async fn run(context: &Context, command: AliasCommand) -> Result<(), 
             context.output.print_result(
                 || json!({ "aliases": aliases }),
                 || {
-                    let mut table = Table::new(&["alias", "collection"]);
+                    let mut table = Table::new(&[Column::left("alias"), Column::left("collection")]);
                     for alias in &aliases {
                         table.add_row([alias.name.clone(), alias.collection.clone()]);
                     }

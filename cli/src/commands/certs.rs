@@ -40,23 +40,25 @@ pub(crate) fn run(context: &Context, args: CertsArgs) -> Result<(), CliError> {
     let to_cli_error = |error: IssueError| CliError::Failed(error.to_string());
     std::fs::create_dir_all(&args.folder).map_err(CliError::write_error(&args.folder))?;
     let ca = open_or_create_ca(&args.folder)?;
-    let kinds = [
+    // Each certificate's file name, and the role that it grants within the cluster. The certificate for the public API
+    // grants no role. An encoder node only runs models, and stores no data.
+    let certificates = [
         ("shard", Some(PeerRole::Shard)),
         ("coordinator", Some(PeerRole::Coordinator)),
         ("encoder", Some(PeerRole::Encoder)),
         ("public", None),
     ];
     let lifetime = Duration::from_hours(24 * args.days);
-    for (name, kind) in kinds {
+    for (name, role) in certificates {
         // An encoder node's certificate lists no hosts. These nodes accept no connections, and a certificate with host
         // names would let them impersonate the public endpoint.
-        let hosts = if kind == Some(PeerRole::Encoder) {
+        let hosts = if role == Some(PeerRole::Encoder) {
             &[][..]
         } else {
             &args.hosts
         };
         let identity = ca
-            .issue(name, kind, hosts, SystemTime::now(), lifetime)
+            .issue(name, role, hosts, SystemTime::now(), lifetime)
             .map_err(to_cli_error)?;
         // The key is written first: a server that watches the files sees a new certificate only after its key.
         write_atomically(&args.folder.join(format!("{name}.key")), &identity.key, KEY_FILE_MODE)?;

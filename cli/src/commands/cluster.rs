@@ -15,7 +15,7 @@ use super::status::node_address;
 use crate::exit::CliError;
 use crate::json;
 use crate::output::print_note;
-use crate::table::Table;
+use crate::table::{Column, Table};
 use crate::text::{duration_from_proto, format_count, format_duration, format_thousands};
 
 /// Interval between two status requests while waiting.
@@ -201,9 +201,9 @@ async fn drain_progress(omma: &Omma, node_id: u64) -> Result<Option<String>, Cli
 async fn reshard_progress(omma: &Omma, groups: u32) -> Result<Option<String>, CliError> {
     let status = omma.status().await?;
     if status.target_group_count != groups {
-        let other = status.target_group_count;
+        let current_target = status.target_group_count;
         return Err(CliError::Failed(format!(
-            "another command has set the number of shard groups to {other}"
+            "another command has set the number of shard groups to {current_target}"
         )));
     }
 
@@ -213,16 +213,18 @@ async fn reshard_progress(omma: &Omma, groups: u32) -> Result<Option<String>, Cl
         .filter(|group| group.group_id != METADATA_GROUP_ID)
         .map(|group| group.slot_count)
         .collect();
-    let is_balanced = slot_counts.iter().max().unwrap_or(&0) - slot_counts.iter().min().unwrap_or(&0) <= 1;
+    let max_slots = slot_counts.iter().max().unwrap_or(&0);
+    let min_slots = slot_counts.iter().min().unwrap_or(&0);
+    let is_balanced = max_slots - min_slots <= 1;
     let moves = omma.list_slot_moves().await?;
     if slot_counts.len() == groups as usize && is_balanced && moves.is_empty() {
         return Ok(None);
     }
 
     let moves = moves.iter().map(|slot_move| {
-        let groups = format!("group {} to {}", slot_move.from_group_id, slot_move.to_group_id);
+        let label = format!("group {} to {}", slot_move.from_group_id, slot_move.to_group_id);
         describe_move(
-            &groups,
+            &label,
             &json::enum_name(slot_move.phase()),
             slot_move.done,
             slot_move.total,
@@ -256,13 +258,13 @@ fn describe_move(label: &str, phase: &str, done: u64, total: u64, remaining: Opt
             format_thousands(total)
         ));
         if remaining.is_some() {
-            text.push_str(&format!(", about {} left", format_time(remaining)));
+            text.push_str(&format!(", about {} left", format_optional_duration(remaining)));
         }
     }
     text
 }
 
-fn format_time(value: Option<&prost_types::Duration>) -> String {
+fn format_optional_duration(value: Option<&prost_types::Duration>) -> String {
     value.map_or_else(String::new, |value| format_duration(duration_from_proto(Some(value))))
 }
 
@@ -272,14 +274,14 @@ fn slot_table(moves: &[SlotMove]) -> String {
     }
 
     let mut table = Table::new(&[
-        "from group",
-        "to",
-        ">slots",
-        "phase",
-        ">images",
-        ">total",
-        ">elapsed",
-        ">eta",
+        Column::left("from group"),
+        Column::left("to"),
+        Column::right("slots"),
+        Column::left("phase"),
+        Column::right("images"),
+        Column::right("total"),
+        Column::right("elapsed"),
+        Column::right("eta"),
     ]);
     for slot_move in moves {
         table.add_row([
@@ -289,8 +291,8 @@ fn slot_table(moves: &[SlotMove]) -> String {
             json::enum_name(slot_move.phase()),
             format_thousands(slot_move.done),
             format_thousands(slot_move.total),
-            format_time(slot_move.elapsed.as_ref()),
-            format_time(slot_move.remaining.as_ref()),
+            format_optional_duration(slot_move.elapsed.as_ref()),
+            format_optional_duration(slot_move.remaining.as_ref()),
         ]);
     }
     table.render()
@@ -298,7 +300,15 @@ fn slot_table(moves: &[SlotMove]) -> String {
 
 fn replica_table(moves: &[Move], paused: bool, status: &GetClusterStatusResponse) -> String {
     let mut table = Table::new(&[
-        "group", "from", "to", "reason", "phase", ">images", ">total", ">elapsed", ">eta",
+        Column::left("group"),
+        Column::left("from"),
+        Column::left("to"),
+        Column::left("reason"),
+        Column::left("phase"),
+        Column::right("images"),
+        Column::right("total"),
+        Column::right("elapsed"),
+        Column::right("eta"),
     ]);
     for replica_move in moves {
         table.add_row([
@@ -309,19 +319,19 @@ fn replica_table(moves: &[Move], paused: bool, status: &GetClusterStatusResponse
             json::enum_name(replica_move.phase()),
             format_thousands(replica_move.done),
             format_thousands(replica_move.total),
-            format_time(replica_move.elapsed.as_ref()),
-            format_time(replica_move.remaining.as_ref()),
+            format_optional_duration(replica_move.elapsed.as_ref()),
+            format_optional_duration(replica_move.remaining.as_ref()),
         ]);
     }
 
-    let state = if paused {
+    let pause_note = if paused {
         "Moves are paused. Run `omma cluster resume` to continue.\n"
     } else {
         ""
     };
     if moves.is_empty() {
-        format!("{state}No replica is moving.")
+        format!("{pause_note}No replica is moving.")
     } else {
-        format!("{state}{}", table.render())
+        format!("{pause_note}{}", table.render())
     }
 }

@@ -25,22 +25,25 @@ pub(crate) struct DeleteArgs {
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse, conflicts_with = "ids")]
     filter: Option<Filter>,
     #[command(flatten)]
-    scope: CollectionArg,
+    collection_arg: CollectionArg,
 }
 
 pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), CliError> {
     let omma = context.connect().await?;
-    let collection = &args.scope.collection;
+    let collection = &args.collection_arg.collection;
     let (deleted_count, not_found_count) = if let Some(filter) = args.filter {
         let response = omma.delete_matching_images(collection, filter.clone()).await?;
+        // Warn if the filter uses a computed value that some images do not have yet. The deletion may miss them.
         missing_counts::print_warnings(&response.missing_counts);
         let mut job = response.job.unwrap_or_default();
         if job.state() != JobState::Done {
             job = job_progress::follow_job(&omma, job.job_id).await?;
+            // The description is not needed, but this call returns an error if the job has failed or was canceled.
             job_progress::describe_job_result(&omma, &job).await?;
         }
         let deleted_count = job.done_count;
         if deleted_count == 0 {
+            // Nothing matched, so tell the user if the filter names an unknown attribute or uses the wrong type.
             // Ignore errors: the hint is optional, and an API key with write permission may lack read permission.
             let _ = print_attribute_hint(&omma, collection, required_attributes(&filter)).await;
         }

@@ -21,7 +21,7 @@ pub(crate) struct EmbedArgs {
     #[arg(long, short, group = "input", value_name = "TEXT")]
     text: Option<String>,
     #[command(flatten)]
-    scope: CollectionArg,
+    collection_arg: CollectionArg,
     /// Model or field to use. Defaults to the one that a search would use.
     #[arg(long = "model", visible_alias = "field", value_name = "NAME")]
     field: Option<String>,
@@ -37,12 +37,19 @@ pub(crate) async fn run(context: &Context, args: EmbedArgs) -> Result<(), CliErr
         input.image = scale_to_fit(content.into(), &ImageSizeLimits::default());
     }
 
+    // A collection stores each model's embeddings in a named field. An empty name lets the server choose the field. The
+    // response has the name of the field that was used, and one outcome for each input.
     let (field, mut outcomes) = context
         .connect()
         .await?
-        .embed(&args.scope.collection, vec![input], &args.field.unwrap_or_default())
+        .embed(
+            &args.collection_arg.collection,
+            vec![input],
+            &args.field.unwrap_or_default(),
+        )
         .await?;
     let result = outcomes.pop().transpose()?.unwrap_or_default();
+    // A successful result has no embedding if none of the text's words is in the model's vocabulary.
     let embedding = result
         .embedding
         .ok_or_else(|| CliError::Usage(format!("{field} does not know any of these words")))?;

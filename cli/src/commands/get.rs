@@ -14,8 +14,11 @@ use super::search::consistency_parser;
 use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::output::print_note;
-use crate::table::Table;
+use crate::table::{Column, Table};
 use crate::text::hex;
+
+/// The table shows only this many leading bytes of an image file's digest.
+const DIGEST_PREFIX_BYTES: usize = 8;
 
 #[derive(Debug, Args)]
 pub(crate) struct GetArgs {
@@ -23,7 +26,7 @@ pub(crate) struct GetArgs {
     #[arg(required = true, num_args = 1..=omma_common::limits::MAX_IDS)]
     ids: Vec<String>,
     #[command(flatten)]
-    scope: CollectionArg,
+    collection_arg: CollectionArg,
     /// Include the embeddings in the --json output, keyed by field name.
     #[arg(long, alias = "embedding")]
     embeddings: bool,
@@ -44,7 +47,7 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
         ..ReadOptions::default()
     };
     let images = omma
-        .batch_get_images(&args.scope.collection, args.ids.clone(), &options)
+        .batch_get_images(&args.collection_arg.collection, args.ids.clone(), &options)
         .await?;
     if let Some(file) = &args.thumbnail
         && let Some(image) = images.first()
@@ -55,13 +58,13 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
         std::fs::write(file, &image.thumbnail).map_err(CliError::write_error(file))?;
     }
 
-    let missing: Vec<&String> = args
+    let missing_ids: Vec<&String> = args
         .ids
         .iter()
         .filter(|id| !images.iter().any(|image| image.id == **id))
         .collect();
     context.output.print_result(
-        || json!({ "images": images, "missing": missing }),
+        || json!({ "images": images, "missing": missing_ids }),
         || {
             if images.is_empty() {
                 String::new()
@@ -70,19 +73,24 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
             }
         },
     )?;
+
+    // Omma stores only thumbnails. `needs_content` means that a value such as OCR text requires the original file.
     for Image { id, .. } in images.iter().filter(|image| image.needs_content) {
         print_note(format!(
             "omma: {id:?} is missing a field that cannot be computed from a thumbnail: index its file again"
         ));
     }
 
-    for id in &missing {
-        print_note(format!("omma: there is no image {id:?} in {}", args.scope.collection));
+    for id in &missing_ids {
+        print_note(format!(
+            "omma: there is no image {id:?} in {}",
+            args.collection_arg.collection
+        ));
     }
-    if missing.is_empty() {
+    if missing_ids.is_empty() {
         Ok(())
     } else {
-        Err(CliError::Incomplete(missing.len()))
+        Err(CliError::Incomplete(missing_ids.len()))
     }
 }
 
@@ -96,12 +104,15 @@ fn describe_file_metadata(images: &[Image]) -> String {
 }
 
 pub(super) fn image_table(images: &[Image]) -> String {
-    let mut table = Table::new(&["id", "BLAKE3", "attributes"]);
+    let mut table = Table::new(&[Column::left("id"), Column::left("BLAKE3"), Column::left("attributes")]);
     for image in images {
         let digest = match image.content_digest.as_slice() {
+            // The client stored a precomputed embedding, so there was no file to hash.
             [] => "(embedding only)".to_owned(),
-            digest => hex(&digest[..digest.len().min(8)]) + "…",
+            digest => hex(&digest[..digest.len().min(DIGEST_PREFIX_BYTES)]) + "…",
         };
+        // `fields` holds the values that the server has computed, such as tags. Show them together with the attributes,
+        // except for the built-in fields, whose names have a reserved prefix.
         let user_fields = image
             .fields
             .iter()

@@ -4,31 +4,31 @@ use omma_client::proto::{Hit, TextMatch};
 use omma_common::boxes;
 use serde_json::json;
 
-use crate::table::Table;
+use crate::table::{Column, Table};
 
 /// Renders the hits, omitting the columns for which no hit has a value.
 pub(super) fn hit_table(hits: &[Hit]) -> String {
+    // Relevance is the score on a calibrated scale from 0 to 1. Only some models are calibrated.
     let has_relevance = hits.iter().any(|hit| hit.relevance.is_some());
     // In recommendations, a hit's seed is the liked image that led to the hit.
     let has_seeds = hits.iter().any(|hit| !hit.seed_id.is_empty());
     let has_boxes = hits.iter().any(|hit| hit.r#box.is_some());
-    let has_matches = hits.iter().any(|hit| !hit.matches.is_empty());
+    let has_keyword_matches = hits.iter().any(|hit| !hit.matches.is_empty());
     let has_attributes = hits.iter().any(|hit| !hit.attributes.is_empty());
 
-    // A leading '>' right-aligns the column.
     let columns: Vec<_> = [
-        (">rank", true),
-        (">score", true),
-        (">relevance", has_relevance),
-        ("id", true),
-        ("because of", has_seeds),
-        ("box", has_boxes),
-        ("matched", has_matches),
-        ("attributes", has_attributes),
+        (Column::right("rank"), true),
+        (Column::right("score"), true),
+        (Column::right("relevance"), has_relevance),
+        (Column::left("id"), true),
+        (Column::left("because of"), has_seeds),
+        (Column::left("box"), has_boxes),
+        (Column::left("matched"), has_keyword_matches),
+        (Column::left("attributes"), has_attributes),
     ]
     .into_iter()
     .filter(|(_, is_visible)| *is_visible)
-    .map(|(name, _)| name)
+    .map(|(column, _)| column)
     .collect();
 
     let mut table = Table::new(&columns);
@@ -44,15 +44,17 @@ pub(super) fn hit_table(hits: &[Hit]) -> String {
         if has_boxes {
             cells.push(format_box(hit));
         }
-        if has_matches {
+        if has_keyword_matches {
             cells.push(format_matches(hit));
         }
+        // If the table has no attributes column, `add_row` drops this surplus cell.
         cells.push(json!(hit.attributes).to_string());
         table.add_row(cells);
     }
     table.render()
 }
 
+/// Lists the words that a keyword search matched in each attribute, such as "title: red car; caption: car".
 fn format_matches(hit: &Hit) -> String {
     let format_match = |text_match: &TextMatch| format!("{}: {}", text_match.attribute, text_match.words.join(" "));
     hit.matches
@@ -65,7 +67,8 @@ fn format_matches(hit: &Hit) -> String {
 
 /// Formats a hit's bounding box in the syntax of `--box`. Coordinates are rounded down to stay inside the image.
 ///
-/// The box is labeled "exactly" if geometric verification has located the match, and "around" otherwise.
+/// The box marks the part of the image that matches the query. It is labeled "exactly" if the server located it by
+/// aligning the two images (geometric verification), and "around" if it is only approximate.
 fn format_box(hit: &Hit) -> String {
     let Some(region) = hit.r#box else { return String::new() };
     // Adding 0.01 keeps floating-point error from turning a value such as 0.29 into 0.28.

@@ -1,4 +1,7 @@
 //! `omma jobs`: lists and controls background jobs.
+//!
+//! A job updates or deletes images by filter, finds duplicates, or backfills a field: it computes a value, such as a
+//! new model's embedding, for every image that is already stored.
 
 use clap::{Args, Subcommand};
 use omma_client::Omma;
@@ -11,7 +14,7 @@ use crate::job_progress::{
     describe_failure, describe_job_result, follow_job, format_throughput, format_time_left, stall_reason,
 };
 use crate::json;
-use crate::table::Table;
+use crate::table::{Column, Table};
 use crate::text::format_thousands;
 
 #[derive(Debug, Args)]
@@ -59,17 +62,17 @@ pub(crate) async fn run(context: &Context, args: JobsArgs) -> Result<(), CliErro
             };
             return context.output.print_result(|| json!({ "jobs": jobs }), render_text);
         }
-        Some(JobCommand::Wait(JobId { job })) => {
+        Some(JobCommand::Wait(JobId { job: job_id })) => {
             // Check first that the job exists. If `follow_job` failed on an unknown ID, it would wrongly tell the user
             // that the job continues in the background.
-            let job = follow_job(&omma, omma.get_job(job).await?.job_id).await?;
+            let job = follow_job(&omma, omma.get_job(job_id).await?.job_id).await?;
             let text = describe_job_result(&omma, &job).await?;
             return context.output.print_result(|| json!(job), || text);
         }
-        Some(JobCommand::Skipped(JobId { job })) => return list_skipped(context, &omma, job).await,
-        Some(JobCommand::Pause(JobId { job })) => omma.pause_job(job).await?,
-        Some(JobCommand::Resume(JobId { job })) => omma.resume_job(job).await?,
-        Some(JobCommand::Cancel(JobId { job })) => omma.cancel_job(job).await?,
+        Some(JobCommand::Skipped(JobId { job: job_id })) => return list_skipped(context, &omma, job_id).await,
+        Some(JobCommand::Pause(JobId { job: job_id })) => omma.pause_job(job_id).await?,
+        Some(JobCommand::Resume(JobId { job: job_id })) => omma.resume_job(job_id).await?,
+        Some(JobCommand::Cancel(JobId { job: job_id })) => omma.cancel_job(job_id).await?,
     };
     context
         .output
@@ -86,7 +89,7 @@ async fn list_skipped(context: &Context, omma: &Omma, job_id: u64) -> Result<(),
     }
 
     let render_text = || {
-        let mut table = Table::new(&["id", "reason"]);
+        let mut table = Table::new(&[Column::left("id"), Column::left("reason")]);
         for image in &images {
             table.add_row([image.id.clone(), json::enum_name(image.reason()).replace('_', " ")]);
         }
@@ -102,15 +105,15 @@ async fn list_skipped(context: &Context, omma: &Omma, job_id: u64) -> Result<(),
 /// Renders one row per job, followed by notes about jobs that are stalled or have failed.
 fn job_table(jobs: &[Job]) -> String {
     let mut table = Table::new(&[
-        ">job",
-        "collection",
-        "kind",
-        "state",
-        ">done",
-        ">remaining",
-        ">skipped",
-        ">rate",
-        ">time left",
+        Column::right("job"),
+        Column::left("collection"),
+        Column::left("kind"),
+        Column::left("state"),
+        Column::right("done"),
+        Column::right("remaining"),
+        Column::right("skipped"),
+        Column::right("rate"),
+        Column::right("time left"),
     ]);
 
     let mut notes = String::new();
@@ -146,10 +149,13 @@ fn job_table(jobs: &[Job]) -> String {
             format_throughput(job).unwrap_or_default(),
             format_time_left(job).unwrap_or_default(),
         ]);
+
+        // The cluster stores thumbnails, but no original files. A backfill has to skip an image without a thumbnail,
+        // until `omma index` uploads the file again.
         if !has_ended && job.skipped_count > 0 && job.kind() == JobKind::Backfill {
-            let skipped = format_thousands(job.skipped_count);
+            let skipped_count = format_thousands(job.skipped_count);
             notes += &format!(
-                "\nJob {job_id} needs files for images without a thumbnail ({skipped}): run `omma index` again."
+                "\nJob {job_id} needs files for images without a thumbnail ({skipped_count}): run `omma index` again."
             );
         }
         if job.state() == JobState::Failed {

@@ -45,7 +45,7 @@ pub(crate) fn run(context: &Context, command: KeysCommand) -> Result<(), CliErro
         None => Ok(key),
     });
     let api_key = api_key.map_err(|error| CliError::Usage(error.to_string()))?;
-    let text = || {
+    let render_text = || {
         format!(
             "API key (keep it secret; it cannot be shown again):\n  {}\n\nAdd this line to the --api-keys file, which \
              running coordinators reload automatically:\n  {}",
@@ -55,5 +55,5 @@ pub(crate) fn run(context: &Context, command: KeysCommand) -> Result<(), CliErro
 
     context
         .output
-        .print_result(|| json!({ "key": api_key.key, "line": api_key.line }), text)
+        .print_result(|| json!({ "key": api_key.key, "line": api_key.line }), render_text)
 }

@@ -1,7 +1,7 @@
 //! `omma learn`: trains a projection from labels to improve a collection's search results.
 //!
 //! The projection is a linear map that brings the embeddings of images with the same class closer together. The
-//! projected embeddings are stored in a new field of the collection.
+//! projected embeddings are stored in a new field of the collection, next to the model's original embeddings.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -17,8 +17,11 @@ use crate::eval::read_labels;
 use crate::exit::CliError;
 use crate::job_progress::{describe_job_result, follow_job};
 use crate::output::print_note;
-use crate::table::Table;
+use crate::table::{Column, Table};
 use crate::text::format_count;
+
+/// The response's `job_id` if no field was added, so that no job has to compute projected embeddings.
+const NO_JOB: u64 = 0;
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("labels").required(true).multiple(true))]
@@ -34,7 +37,7 @@ pub(crate) struct LearnArgs {
     #[arg(long, value_name = "PREFIX", default_value = "", requires = "file")]
     prefix: String,
     #[command(flatten)]
-    scope: CollectionArg,
+    collection_arg: CollectionArg,
     /// Model or field to learn from. Defaults to the collection's default field.
     #[arg(long = "model", visible_alias = "field", value_name = "NAME")]
     input: Option<String>,
@@ -54,6 +57,7 @@ pub(crate) struct LearnArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliError> {
+    // The request contains either the labels themselves, or the name of the attribute that the server reads them from.
     let (labels, label_attribute) = match args.file {
         Some(path) => (
             subsample(read_labels(path, args.label, &args.prefix).await?),
@@ -62,7 +66,7 @@ pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliErr
         None => (BTreeMap::new(), args.label.unwrap_or_default()),
     };
     let request = LearnProjectionRequest {
-        collection: args.scope.collection,
+        collection: args.collection_arg.collection,
         labels,
         label_attribute,
         input: args.input.unwrap_or_default(),
@@ -75,10 +79,9 @@ pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliErr
     let omma = context.connect().await?;
     let response = omma.learn_projection(request).await?;
     context.output.print_status(render_report(&response))?;
-    // A job ID of 0 means that no field was added.
     let message = match response.job_id {
-        0 if args.dry_run => "Nothing was added, as this is a dry run.".to_owned(),
-        0 => "Nothing was added.".to_owned(),
+        NO_JOB if args.dry_run => "Nothing was added, as this is a dry run.".to_owned(),
+        NO_JOB => "Nothing was added.".to_owned(),
         id if args.no_wait => format!(
             "Job {id} backfills {}. Run `omma jobs wait {id}` to follow its progress.",
             response.field
@@ -88,10 +91,13 @@ pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliErr
     context.output.print_result(|| json!(response), || message)
 }
 
-/// Returns all labels if they fit in one request, and an even sample across the classes otherwise.
+/// Returns all labels if they fit in one request, and an even sample across the classes otherwise. `labels` maps
+/// each image ID to its class.
 fn subsample(labels: HashMap<String, String>) -> BTreeMap<String, String> {
     /// Labels are sampled in chunks of this size, so that small classes are not reduced to single images.
     const CHUNK_SIZE: usize = 10;
+
+    // Every `step`-th chunk is kept. Rounding up to whole chunks can add up to one chunk, so leave room for that.
     let step = labels.len().div_ceil(MAX_LABELS - CHUNK_SIZE).max(1);
     if step > 1 {
         print_note(format!(
@@ -121,14 +127,16 @@ fn render_report(response: &LearnProjectionResponse) -> String {
         );
     }
 
+    // "Known classes" are measured on held-out images of the training classes, and "new classes" on classes that were
+    // held out entirely. mAP is the mean average precision.
     let mut table = Table::new(&[
-        "",
-        ">known classes: precision@1",
-        ">mAP",
-        ">new classes: precision@1",
-        ">mAP",
+        Column::left(""),
+        Column::right("known classes: precision@1"),
+        Column::right("mAP"),
+        Column::right("new classes: precision@1"),
+        Column::right("mAP"),
     ]);
-    let cells = |quality: Option<Quality>| match quality {
+    let quality_cells = |quality: Option<Quality>| match quality {
         Some(quality) => [quality.precision_at_1, quality.mean_average_precision].map(|value| format!("{value:.3}")),
         None => ["-", "-"].map(str::to_owned),
     };
@@ -136,18 +144,18 @@ fn render_report(response: &LearnProjectionResponse) -> String {
         table.add_row(
             [method_name(evaluation.method()).to_owned()]
                 .into_iter()
-                .chain(cells(evaluation.known_classes))
-                .chain(cells(evaluation.new_classes)),
+                .chain(quality_cells(evaluation.known_classes))
+                .chain(quality_cells(evaluation.new_classes)),
         );
     }
 
-    let choice = match response.method() {
+    let conclusion = match response.method() {
         LearningMethod::Whitening | LearningMethod::Lda => {
             format!("The best method is {}.", method_name(response.method()))
         }
         _ => "No method is clearly better without being worse for new classes.".to_owned(),
     };
-    format!("{out}\nResults on held-out images:\n{}\n{choice}", table.render())
+    format!("{out}\nResults on held-out images:\n{}\n{conclusion}", table.render())
 }
 
 fn method_name(method: LearningMethod) -> &'static str {

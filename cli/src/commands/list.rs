@@ -1,4 +1,4 @@
-//! `omma list` and `omma count`.
+//! `omma list` and `omma count`: list or count the images that match a filter.
 
 use clap::Args;
 use omma_client::proto::attribute_value::Kind;
@@ -14,7 +14,7 @@ use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::originals::print_paths;
 use crate::output::print_note;
-use crate::table::Table;
+use crate::table::{Column, Table};
 
 /// The maximum number of distinct values that the server returns per attribute.
 const MAX_FACET_VALUES: u32 = 1000;
@@ -22,7 +22,7 @@ const MAX_FACET_VALUES: u32 = 1000;
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
     #[command(flatten)]
-    scope: CollectionArg,
+    collection_arg: CollectionArg,
     /// Only list images that match this filter (see `omma search --help`).
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse)]
     filter: Option<Filter>,
@@ -53,7 +53,7 @@ pub(crate) struct ListArgs {
 #[derive(Debug, Args)]
 pub(crate) struct CountArgs {
     #[command(flatten)]
-    scope: CollectionArg,
+    collection_arg: CollectionArg,
     /// Only count images that match this filter (see `omma search --help`).
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse)]
     filter: Option<Filter>,
@@ -85,29 +85,38 @@ fn parse_order(text: &str) -> Result<ImageOrder, String> {
 pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliError> {
     let omma = context.connect().await?;
     let limit = if args.limit == 0 { usize::MAX } else { args.limit };
+
     let by_create_time = args.newest || args.oldest;
-    let shuffled = args.shuffled;
-    let built_in_order = ImageOrder {
-        attribute: String::new(),
-        descending: args.newest,
-        by_create_time,
-        shuffled,
+    let order = if args.order_by.is_some() {
+        args.order_by
+    } else if by_create_time || args.shuffled {
+        Some(ImageOrder {
+            attribute: String::new(),
+            descending: args.newest,
+            by_create_time,
+            shuffled: args.shuffled,
+        })
+    } else {
+        // The server sorts by ID.
+        None
     };
 
     let options = ListOptions {
         filter: args.filter,
         id_prefix: args.prefix,
-        order: args.order_by.or((by_create_time || shuffled).then_some(built_in_order)),
+        order,
         // Request one extra image to find out whether there are more than `limit`.
         page_size: limit.saturating_add(1).min(MAX_IDS) as u32,
         ..ListOptions::default()
     };
-    let collection = &args.scope.collection;
+    let collection = &args.collection_arg.collection;
     let mut images = Vec::<Image>::new();
     let mut page_token = String::new();
     loop {
         let page = omma.list_images(collection, &options, &page_token).await?;
-        if page_token.is_empty() {
+        let is_first_page = page_token.is_empty();
+        if is_first_page {
+            // Warn if the request depends on a value that the server has not computed for all images yet.
             missing_counts::print_warnings(&page.missing_counts);
         }
         images.extend(page.images);
@@ -120,11 +129,13 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
     images.truncate(limit);
 
     if images.is_empty() {
+        // Tell the user if the request names an attribute that no image has, or that has an unsuitable type.
         let attribute_order = options.order.iter().filter(|order| !order.attribute.is_empty());
-        // Without a filter, the result is empty if no image has the sort attribute, or if its type cannot be sorted.
-        // Pairing the attribute with an arbitrary number makes `print_attribute_hint` check the type as well.
-        let any_number = options.filter.is_none().then(|| omma_client::attributes::integer(0));
-        let sort_attribute = attribute_order.map(|order| (order.attribute.as_str(), any_number.as_ref()));
+        // `print_attribute_hint` takes each attribute with an optional example of the expected type. If there is no
+        // filter to explain the empty result, the sort attribute may have a type that cannot be sorted. In that case,
+        // pass a number as the example.
+        let example_number = options.filter.is_none().then(|| omma_client::attributes::integer(0));
+        let sort_attribute = attribute_order.map(|order| (order.attribute.as_str(), example_number.as_ref()));
         let filter_attributes = options.filter.iter().flat_map(required_attributes);
         print_attribute_hint(&omma, collection, sort_attribute.chain(filter_attributes).collect()).await?;
     }
@@ -148,7 +159,7 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
 
 pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliError> {
     let omma = context.connect().await?;
-    let collection = &args.scope.collection;
+    let collection = &args.collection_arg.collection;
     let period = args
         .per
         .and_then(|name| Period::from_str_name(&format!("PERIOD_{}", name.to_uppercase())))
@@ -193,7 +204,7 @@ pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliE
 
 /// Renders the image count for each value of an attribute. Time periods are sorted chronologically.
 fn value_table(counts: &AttributeCounts, period: Period) -> String {
-    let mut table = Table::new(&["value", ">images"]);
+    let mut table = Table::new(&[Column::left("value"), Column::right("images")]);
     // Timestamps are truncated to YYYY-MM-DD, YYYY-MM or YYYY.
     let format_value = |value: &ValueCount| match (value.value.as_ref().and_then(|value| value.kind.as_ref()), period) {
         (Some(Kind::TimestampValue(time)), Period::Day) => format!("{:.10}", time.to_string()),

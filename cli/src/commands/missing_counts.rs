@@ -1,4 +1,7 @@
 //! Warns that a result may be incomplete, because the request uses a field that some images have no value for yet.
+//!
+//! A field holds one value for each image, such as an embedding or recognized text. Background jobs compute the values
+//! of some fields after the images have been stored.
 
 use std::collections::BTreeMap;
 

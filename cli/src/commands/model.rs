@@ -13,7 +13,7 @@ use crate::exit::{CliError, run_blocking};
 use crate::hub::{self, DownloadRecord, Repository, ocr};
 use crate::model_upload::{self, MODEL_HELP};
 use crate::output::print_note;
-use crate::table::Table;
+use crate::table::{Column, Table};
 use crate::text::format_thousands;
 
 const OTHER_MODELS_HINT: &str =
@@ -90,12 +90,13 @@ pub(crate) async fn run(context: &Context, command: ModelCommand) -> Result<(), 
     }
 }
 
-/// Downloads the model named by `--model`, if it is one of the recommended models and is not cached yet.
+/// Downloads the model named by `--model`, if it is not cached yet and is a recommended model: one that
+/// `omma model list` shows under a short name, such as siglip2.
 ///
 /// Other models must be downloaded with `omma model get`. Downloading them automatically would turn a mistyped folder
 /// path into a request for a repository, because both have the form `a/b`.
 pub(crate) async fn fetch_if_recommended(model: &Path) -> Result<(), CliError> {
-    // A cached model is not verified here, because that happens when it is loaded.
+    // A cached model is not verified here, because its files are verified whenever it is loaded.
     if let Some(name) = model.to_str()
         && models::recommended(name).is_some()
         && !model.exists()
@@ -118,7 +119,8 @@ pub(crate) async fn fetch_model_by_name(name: &str) -> Result<PathBuf, CliError>
     if name == ocr::NAME {
         fetch_ocr(&args).await
     } else {
-        Ok(fetch(&args).await?.0)
+        let (folder, _record) = fetch(&args).await?;
+        Ok(folder)
     }
 }
 
@@ -137,7 +139,8 @@ async fn fetch_ocr(args: &GetArgs) -> Result<PathBuf, CliError> {
     Ok(folder)
 }
 
-/// Downloads the model, or verifies its files if it is already present. Returns its folder and its download record.
+/// Downloads the model, or verifies its files if it is already present. Returns its folder, and the record of the
+/// repository, commit and file digests that is stored in that folder.
 async fn fetch(args: &GetArgs) -> Result<(PathBuf, DownloadRecord), CliError> {
     let name = args.name.as_str();
     let repository = models::repository(name).ok_or_else(|| {
@@ -154,17 +157,17 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, DownloadRecord), CliError> {
     let open_repository = || Repository::new(&args.hub, repository, hub::cache_folder().as_deref());
 
     // Some recommended models, such as siglip2-160, use another model's weights with a smaller input size.
-    if let Some(input_size) = models::recommended(name)
-        .and_then(|model| model.input_size)
-        .filter(|_| !folder.exists())
+    // Fetch that base model, and derive the requested model from it.
+    if let Some(input_size) = models::recommended(name).and_then(|model| model.input_size)
+        && !folder.exists()
     {
-        let original = GetArgs {
+        let base_model_args = GetArgs {
             name: repository.to_owned(),
             to: None,
             ..args.clone()
         };
-        let (original, record) = Box::pin(fetch(&original)).await?;
-        return hub::create_resized(&original, record, input_size, &folder)
+        let (base_model_folder, record) = Box::pin(fetch(&base_model_args)).await?;
+        return hub::create_resized(&base_model_folder, record, input_size, &folder)
             .await
             .map(|record| (folder, record));
     }
@@ -178,6 +181,7 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, DownloadRecord), CliError> {
         return Ok((folder, record));
     }
 
+    // The folder already exists. Check that it holds the requested model, and that the files are intact.
     let commit = match &args.revision {
         Some(revision) => Some(open_repository()?.resolve_commit(revision).await?),
         None => None,
@@ -260,10 +264,10 @@ async fn list(context: &Context) -> Result<(), CliError> {
             .await?;
         tokio::try_join!(omma.list_models(), omma.list_collections())
     };
-    let cluster = tokio::time::timeout(CLUSTER_TIMEOUT, request).await.ok();
+    let cluster_response = tokio::time::timeout(CLUSTER_TIMEOUT, request).await.ok();
     let cached_folder = |model: &RecommendedModel| models::folder(model.name).filter(|folder| folder.is_dir());
     let json = || {
-        let model = |model: &RecommendedModel| {
+        let model_json = |model: &RecommendedModel| {
             json!({
                 "name": model.name,
                 "repository": model.repository,
@@ -275,22 +279,22 @@ async fn list(context: &Context) -> Result<(), CliError> {
                 "folder": cached_folder(model),
             })
         };
-        let cluster_models = cluster
+        let cluster_models = cluster_response
             .as_ref()
             .and_then(|response| response.as_ref().ok())
             .map(|(models, _)| models);
-        json!({ "models": RECOMMENDED.iter().map(model).collect::<Vec<_>>(), "cluster": cluster_models })
+        json!({ "models": RECOMMENDED.iter().map(model_json).collect::<Vec<_>>(), "cluster": cluster_models })
     };
 
     let render_text = || {
         let mut table = Table::new(&[
-            "name",
-            "purpose",
-            "repository",
-            ">MB",
-            "license",
-            "measured",
-            "downloaded",
+            Column::left("name"),
+            Column::left("purpose"),
+            Column::left("repository"),
+            Column::right("MB"),
+            Column::left("license"),
+            Column::left("measured"),
+            Column::left("downloaded"),
         ]);
         let yes_or_no = |value| if value { "yes" } else { "no" };
         for model in &RECOMMENDED {
@@ -308,10 +312,11 @@ async fn list(context: &Context) -> Result<(), CliError> {
             ];
             table.add_row(cells.map(str::to_owned));
         }
-        let built_in = "efficientnet-lite0 is built in. It finds objects by their English names, but not scenes.\n\
-                        efficientnet-lite0-512 is a variant whose embeddings use less than half the memory.\n\
-                        ocr (PP-OCR, 31 MB, Apache-2.0) makes the text in images searchable.";
-        let cluster_models = match &cluster {
+        let built_in_models_note = "\
+            efficientnet-lite0 is built in. It finds objects by their English names, but not scenes.\n\
+            efficientnet-lite0-512 is a variant whose embeddings use less than half the memory.\n\
+            ocr (PP-OCR, 31 MB, Apache-2.0) makes the text in images searchable.";
+        let cluster_models = match &cluster_response {
             Some(Ok((models, collections))) => format!("\n\nIn the cluster:\n{}", cluster_table(models, collections)),
             Some(Err(error)) if !omma_sync::is_unavailable(error) => {
                 format!("\n\nCannot list the cluster's models: {error}")
@@ -320,7 +325,7 @@ async fn list(context: &Context) -> Result<(), CliError> {
         };
         let hint = "`omma collection add-model COLLECTION NAME` adds a model to a collection.";
         format!(
-            "{}\n{OTHER_MODELS_HINT}.\n{built_in}\n{hint}{cluster_models}",
+            "{}\n{OTHER_MODELS_HINT}.\n{built_in_models_note}\n{hint}{cluster_models}",
             table.render()
         )
     };
@@ -328,7 +333,12 @@ async fn list(context: &Context) -> Result<(), CliError> {
 }
 
 fn cluster_table(response: &ListModelsResponse, collections: &[Collection]) -> String {
-    let mut table = Table::new(&["name", "vector space", ">dimension", "used by"]);
+    let mut table = Table::new(&[
+        Column::left("name"),
+        Column::left("vector space"),
+        Column::right("dimension"),
+        Column::left("used by"),
+    ]);
     for model in &response.models {
         let space = model.vector_space.clone().unwrap_or_default();
         let mut used_by: Vec<_> = collections

@@ -11,6 +11,8 @@ use crate::exit::CliError;
 use crate::output::print_note;
 use crate::text::describe_type;
 
+/// The lower end of the range of scores.
+const LOWEST_SCORE: f32 = -1.0;
 /// The maximum number of attributes to check.
 const MAX_ATTRIBUTES: usize = 8;
 /// The number of images that are sampled to check an attribute.
@@ -52,12 +54,14 @@ async fn diagnose_query(
             .await
             .map(|response| response.hits)
     };
+    // If the query has a hit without its thresholds, report the threshold that this hit misses. The score is the raw
+    // similarity. Relevance ranges from 0 to 1, and is comparable across models and queries.
     if (query.min_score.is_some() || query.min_relevance.is_some())
         && let Some(nearest) = search_without_thresholds(1, query.filter.clone()).await?.first()
     {
         let (metric, actual, minimum) = match nearest.relevance.zip(query.min_relevance) {
             Some((relevance, minimum)) if relevance < minimum => ("relevance", relevance, minimum),
-            _ => ("score", nearest.score, query.min_score.unwrap_or(-1.0)),
+            _ => ("score", nearest.score, query.min_score.unwrap_or(LOWEST_SCORE)),
         };
         let id = &nearest.id;
         return Ok(format!(
@@ -113,6 +117,8 @@ async fn diagnose_attributes(
         let images = sample_images(Some(filter::exists(attribute))).await?;
         if images.is_empty() {
             let collection_info = omma.get_collection(collection).await?;
+            // Some attributes, such as tags, come from a field of the collection's schema. A background job may still
+            // be computing them.
             if Schema::from(&collection_info).field_by_attribute(attribute).is_some() {
                 return Ok(Some(format!(
                     "No image has a value of {attribute} yet: see `omma jobs`."
@@ -152,7 +158,8 @@ pub(super) fn required_attributes(filter: &Filter) -> Vec<(&str, Option<&Attribu
         Some(Condition::AllOf(list) | Condition::AnyOf(list)) => {
             list.filters.iter().flat_map(required_attributes).collect()
         }
-        // `describe_missing_attribute` has a specific hint for GPS locations, which are not stored by default.
+        // A geographic condition needs GPS locations, which are not stored by default. Check for the latitude, so that
+        // `describe_missing_attribute` can tell the user how to store them.
         Some(Condition::Within(condition)) if condition.attribute == "place" => vec![(LOCATION_ATTRIBUTE, None)],
         Some(Condition::Not(_) | Condition::Text(_) | Condition::Within(_) | Condition::Ids(_)) | None => vec![],
     }

@@ -2,19 +2,23 @@
 
 use omma_client::proto::ParsedQuery;
 
-/// Returns a note about the query's date and a note about its negation, if it has them. Each starts with a blank line.
+/// Returns one note if the server has turned a date in the query into a filter, and another if the query contains a
+/// negation. Each note starts with a blank line.
 pub(super) fn explain(parsed_query: &ParsedQuery) -> String {
     let ParsedQuery {
-        date, filter, negated, ..
+        date,
+        filter,
+        negated: negated_words,
+        ..
     } = parsed_query;
 
     let mut text = String::new();
     if !date.is_empty() {
         text += &format!("\n{date:?} became the filter `{filter}`. To search for it as text, add --no-parse-dates.\n");
     }
-    if !negated.is_empty() {
+    if !negated_words.is_empty() {
         text += &format!(
-            "\nModels ignore negations. Remove it from the text, and use --negative-text {negated:?} instead.\n"
+            "\nModels ignore negations. Remove it from the text, and use --negative-text {negated_words:?} instead.\n"
         );
     }
     text

@@ -1,4 +1,6 @@
 //! `omma recommend`: recommends images based on likes and dislikes.
+//!
+//! A collection stores each model's embeddings in a named field, so `--model` and `--field` mean the same.
 
 use std::path::{Path, PathBuf};
 
@@ -30,7 +32,7 @@ pub(crate) struct RecommendArgs {
     #[arg(long = "dislikes", value_name = "FILE", id = "dislikes_file")]
     dislikes_file: Option<PathBuf>,
     #[command(flatten)]
-    scope: CollectionArg,
+    collection_arg: CollectionArg,
     /// Model or field to use. Defaults to the collection's default field.
     #[arg(long = "model", visible_alias = "field", value_name = "NAME")]
     field: Option<String>,
@@ -65,7 +67,7 @@ pub(crate) struct RecommendArgs {
 
 pub(crate) async fn run(context: &Context, args: RecommendArgs) -> Result<(), CliError> {
     let request = RecommendRequest {
-        collection: args.scope.collection,
+        collection: args.collection_arg.collection,
         likes: append_ids_from_file(args.likes, args.likes_file.as_deref()).await?,
         dislikes: append_ids_from_file(args.dislikes, args.dislikes_file.as_deref()).await?,
         k: args.k,
@@ -106,12 +108,14 @@ fn render_text(response: &RecommendResponse) -> String {
         out += &format!("No image has an attribute {name:?}.\n");
     }
     if let Some(first) = response.unknown_ids.first() {
-        let unknown = format_count(response.unknown_ids.len() as u64, "ID", "IDs");
+        let unknown_id_count = format_count(response.unknown_ids.len() as u64, "ID", "IDs");
         out += &format!(
-            "\nIgnored {unknown} without an embedding in {}, such as {first}.\n",
+            "\nIgnored {unknown_id_count} without an embedding in {}, such as {first}.\n",
             response.field
         );
     }
-    out.extend(super::missing_counts::warnings(&response.missing_counts).map(|warning| format!("\n{warning}\n")));
+    for warning in super::missing_counts::warnings(&response.missing_counts) {
+        out += &format!("\n{warning}\n");
+    }
     out
 }

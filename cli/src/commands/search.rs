@@ -2,6 +2,9 @@
 //!
 //! A query has one or more weighted targets: the images, texts or embeddings to search with. A target with a negative
 //! weight pushes similar images down the ranking.
+//!
+//! A collection stores each model's embeddings in a named field, so `--model` and `--field` mean the same. Hidden
+//! duplicates are images that searches normally omit, because a better copy is shown in their place.
 
 use std::path::{Path, PathBuf};
 
@@ -36,7 +39,7 @@ pub(crate) struct SearchArgs {
     #[command(flatten)]
     target: TargetArgs,
     #[command(flatten)]
-    scope: CollectionArg,
+    collection_arg: CollectionArg,
     /// Model or field to search. Defaults to the collection's default field.
     ///
     /// Several can be combined into one ranking, as in "siglip2,dinov2-small:2". Weights range from 0.001 to 100, and
@@ -210,7 +213,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     let mut targets = read_targets(args.target).await?;
     shrink_images(&mut targets, ImageSizeLimits::default()).await;
     if args.copies {
-        return duplicates::search_duplicates(context, &args.scope.collection, targets).await;
+        return duplicates::search_duplicates(context, &args.collection_arg.collection, targets).await;
     }
 
     let mut query = Query {
@@ -242,9 +245,9 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         attribute_names: args.page.attribute_names,
         include_thumbnail: args.page.thumbnails,
     };
-    let collection = &args.scope.collection;
-    let token = &args.page.page_token;
-    let mut response = omma.search_page(collection, query.clone(), &options, token).await;
+    let collection = &args.collection_arg.collection;
+    let page_token = &args.page.page_token;
+    let mut response = omma.search_page(collection, query.clone(), &options, page_token).await;
     if let Err(error) = &response
         && error.reason() == Some(Reason::ImageTooLarge)
     {
@@ -253,7 +256,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         let smaller_query = build_query(targets, args.crop, args.k)?;
         query.target = smaller_query.target;
         query.targets = smaller_query.targets;
-        response = omma.search_page(collection, query.clone(), &options, token).await;
+        response = omma.search_page(collection, query.clone(), &options, page_token).await;
     }
 
     let response = response?;
@@ -261,9 +264,10 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         return print_paths(&omma, collection, response.hits.into_iter().map(|hit| hit.id).collect()).await;
     }
     if response.hits.is_empty() {
-        let reason = if !token.is_empty() {
+        let reason = if !page_token.is_empty() {
             "There are no more hits.".to_owned()
         } else if response.fields.is_empty() && !response.unknown_words.is_empty() {
+            // No embeddings were searched, because all words of the query are outside the model's vocabulary.
             "The model does not know any of these words, and keyword search found no matches.".to_owned()
         } else {
             nothing_found::explain_empty_result(&omma, collection, &query, &options).await
@@ -278,6 +282,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         });
     }
 
+    // If no hit has the --group-by attribute, its name may be misspelled.
     if let Some(GroupBy { attribute, .. }) = &query.group_by
         && !response
             .hits
@@ -302,11 +307,18 @@ fn build_query(targets: Vec<(Target, f32)>, crop: Option<BoundingBox>, k: u32) -
         .filter(|index| is_positive_image(&targets[*index]))
         .collect();
     let mut query = query::targets(targets, k);
-    match &image_indexes[..] {
-        _ if crop.is_none() => {}
-        [index] if !query.targets.is_empty() => query.targets[*index].r#box = crop,
-        [_] => query.r#box = crop,
-        _ => return Err(CliError::Usage("--box needs exactly one image or --id".into())),
+    if crop.is_none() {
+        return Ok(query);
+    }
+
+    let [image_index] = image_indexes[..] else {
+        return Err(CliError::Usage("--box needs exactly one image or --id".into()));
+    };
+    // A query with a single target stores that target and its box directly, and leaves the `targets` list empty.
+    if query.targets.is_empty() {
+        query.r#box = crop;
+    } else {
+        query.targets[image_index].r#box = crop;
     }
     Ok(query)
 }
@@ -315,6 +327,7 @@ pub(super) fn parse_box(text: &str) -> Result<BoundingBox, String> {
     boxes::parse(text).map_err(|problem| format!("it {problem}"))
 }
 
+/// Reads the files that `args` names, and returns each target with its weight.
 async fn read_targets(args: TargetArgs) -> Result<Vec<(Target, f32)>, CliError> {
     let negative_weight = -args.negative_weight;
     let mut targets = Vec::new();
@@ -357,8 +370,8 @@ async fn shrink_images(targets: &mut [(Target, f32)], limits: ImageSizeLimits) {
         let Target::Image(image) = target else { continue };
         let original = image.clone();
         // If decoding fails, the file is sent unchanged, and the server reports the error.
-        if let Ok(smaller) = tokio::task::spawn_blocking(move || scale_to_fit(original, &limits)).await {
-            *image = smaller;
+        if let Ok(scaled_image) = tokio::task::spawn_blocking(move || scale_to_fit(original, &limits)).await {
+            *image = scaled_image;
         }
     }
 }
@@ -416,19 +429,23 @@ fn render_text(collection: &str, response: &SearchResponse, body: String) -> Str
         ));
     }
 
-    out.extend(response.parsed_query.as_ref().map(super::parsed_query::explain));
-    out.extend(super::missing_counts::warnings(&response.missing_counts).map(|warning| format!("\n{warning}\n")));
+    if let Some(parsed_query) = &response.parsed_query {
+        out.push_str(&super::parsed_query::explain(parsed_query));
+    }
+    for warning in super::missing_counts::warnings(&response.missing_counts) {
+        out.push_str(&format!("\n{warning}\n"));
+    }
     if let Some(timings) = &response.timings {
         out.push_str(&format!("\n{}\n", format_timings(timings)));
     }
-    if let Some(coverage) = response
-        .coverage
-        .as_ref()
-        .filter(|coverage| coverage.successful_groups < coverage.total_groups)
+    if let Some(coverage) = &response.coverage
+        && coverage.successful_groups < coverage.total_groups
     {
-        let successful = coverage.successful_groups;
+        let successful_groups = coverage.successful_groups;
         let total = coverage.total_groups;
-        out.push_str(&format!("Partial: {successful} of {total} shard groups responded.\n"));
+        out.push_str(&format!(
+            "Partial: {successful_groups} of {total} shard groups responded.\n"
+        ));
         for failure in &coverage.failures {
             out.push_str(&format!("  group {}: {}\n", failure.group_id, failure.message));
         }
@@ -438,7 +455,7 @@ fn render_text(collection: &str, response: &SearchResponse, body: String) -> Str
 
 /// Formats the total latency and its breakdown on one line. Steps with zero duration are omitted.
 pub(crate) fn format_timings(timings: &SearchTimings) -> String {
-    let step = |name: &str, value: &Option<prost_types::Duration>| {
+    let format_step = |name: &str, value: &Option<prost_types::Duration>| {
         let elapsed = duration_from_proto(value.as_ref());
         (!elapsed.is_zero()).then(|| format!("{name} {}", format_duration(elapsed)))
     };
@@ -452,17 +469,17 @@ pub(crate) fn format_timings(timings: &SearchTimings) -> String {
     };
 
     let encode_steps = [
-        step("decode", &timings.decode),
-        step("wait", &timings.encode_queue),
-        step("model", &timings.inference),
+        format_step("decode", &timings.decode),
+        format_step("wait", &timings.encode_queue),
+        format_step("model", &timings.inference),
     ];
-    let encode = step("encode", &timings.encode).map(|text| text + &join_steps(&encode_steps, " (", ")"));
+    let encode = format_step("encode", &timings.encode).map(|text| text + &join_steps(&encode_steps, " (", ")"));
     let steps = join_steps(
         &[
             encode,
-            step("shard groups", &timings.fan_out),
-            step("merge", &timings.merge),
-            step("verification", &timings.rerank),
+            format_step("shard groups", &timings.fan_out),
+            format_step("merge", &timings.merge),
+            format_step("verification", &timings.rerank),
         ],
         ": ",
         "",
@@ -478,7 +495,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn embeddings_are_read_in_either_form() {
+    fn embeddings_are_parsed_from_json_arrays_and_plain_numbers() {
         let path = Path::new("e.json");
         for text in ["[1, -2.5,3e-1]", "1 -2.5 0.3", "1\n-2.5\n0.3\n", " [ 1,-2.5 , 0.3 ] "] {
             assert_eq!(parse_embedding(text, path).unwrap(), [1.0, -2.5, 0.3], "{text:?}");

@@ -1,4 +1,7 @@
 //! `omma serve`: a coordinator and a shard node in one process, with all data in one folder.
+//!
+//! The coordinator serves the public API. The shard node stores and searches the images, in Raft groups that are called
+//! shard groups. One more Raft group, the metadata group, stores the list of nodes and collections.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -35,6 +38,9 @@ use crate::runtime_library;
 const SLOW_START_THRESHOLD: Duration = Duration::from_secs(30);
 const READINESS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const READINESS_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The `leader_node_id` of a Raft group without a leader.
+const NO_LEADER: u64 = 0;
 
 const DEFAULT_HTTP_ADDRESS: &str = "127.0.0.1:8080";
 
@@ -166,7 +172,7 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
 
     let encoder = tokio::select! {
         encoder = args.encoder.fetch_missing() => encoder?,
-        () = stdin_eof(), if args.exit_on_stdin_eof => return Ok(()),
+        () = wait_for_stdin_eof(), if args.exit_on_stdin_eof => return Ok(()),
     };
     let nodes = std::slice::from_ref(&args.shard_listen);
     let mut coordinator_args = coordinator_flags(&args.listen, nodes, &logging.log);
@@ -189,10 +195,10 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
         .map_err(|error| CliError::Usage(error.to_string()))?;
 
     let http = bind_http(args.http.as_deref()).await?;
-    let http_address = http.as_ref().and_then(|http| http.local_addr().ok());
+    let web_ui_address = http.as_ref().and_then(|http| http.local_addr().ok());
     let (stop_coordinator, coordinator_shutdown) = shutdown::channel();
     let (stop_shard, shard_shutdown) = shutdown::channel();
-    let in_process = InProcessChannel::new(&args.shard_listen);
+    let in_process_channel = InProcessChannel::new(&args.shard_listen);
     let originals = Some(Arc::new(OriginalsFolders(args.originals)) as Arc<_>);
     let servers = async {
         // If either server exits, stop the other one. On a signal, the coordinator stops first, because its in-flight
@@ -200,20 +206,20 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
         let shard = run_shard(
             shard_args,
             shard_probes.clone(),
-            Some(in_process.clone()),
+            Some(in_process_channel.clone()),
             shard_shutdown,
         );
         let coordinator = run_coordinator(
             coordinator_args,
             coordinator_probes,
-            Some(in_process),
+            Some(in_process_channel),
             originals,
             http,
             coordinator_shutdown.clone(),
         );
         let (shard_result, coordinator_result) = tokio::join!(
-            trigger_on_exit(shard, &stop_coordinator),
-            trigger_on_exit(coordinator, &stop_shard)
+            run_then_signal_stop(shard, &stop_coordinator),
+            run_then_signal_stop(coordinator, &stop_shard)
         );
         shard_result.and(coordinator_result)
     };
@@ -221,14 +227,14 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
     let signals = async {
         tokio::select! {
             () = Shutdown::on_signals().wait() => {}
-            () = stdin_eof(), if args.exit_on_stdin_eof => {}
+            () = wait_for_stdin_eof(), if args.exit_on_stdin_eof => {}
         }
         print_note("omma: stopping …");
         stop_coordinator.fire();
     };
     let ready_message = async {
         let scheme = args.security.public_tls.scheme();
-        let web_ui = http_address
+        let web_ui = web_ui_address
             .map(|address| format!(", with the web UI at {scheme}://{address}"))
             .unwrap_or_default();
         let text = format!(
@@ -239,7 +245,7 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
         print_when_ready(context.output, &text, &dialer, &args.shard_listen, &shard_probes).await;
     };
 
-    // The background tasks never complete, so the command runs until the servers have stopped.
+    // `pending` keeps the background tasks from ever completing, so `select!` only returns when the servers stop.
     let background_tasks = async { tokio::join!(signals, ready_message, std::future::pending::<()>()) };
     tokio::select! {
         result = servers => result,
@@ -247,7 +253,7 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
     }
 }
 
-async fn stdin_eof() {
+async fn wait_for_stdin_eof() {
     let (sender, receiver) = oneshot::channel();
     // Use a plain thread, because the runtime would wait for the blocking read when it shuts down.
     std::thread::spawn(move || {
@@ -276,7 +282,7 @@ async fn bind_http(address: Option<&str>) -> Result<Option<TcpListener>, CliErro
 }
 
 /// Runs `server`, and fires `stop` when it exits.
-async fn trigger_on_exit(
+async fn run_then_signal_stop(
     server: impl Future<Output = Result<(), CliError>>,
     stop: &shutdown::Trigger,
 ) -> Result<(), CliError> {
@@ -285,7 +291,8 @@ async fn trigger_on_exit(
     result
 }
 
-/// Prints `text` once the cluster is ready. Polls the shard node, because that does not require an API key.
+/// Prints `text` once the cluster is ready. Polls the shard node instead of the coordinator, because the coordinator
+/// may require an API key.
 async fn print_when_ready(output: Output, text: &str, dialer: &Dialer, shard: &str, probes: &Probes) {
     let start = Instant::now();
     let mut has_warned = false;
@@ -293,14 +300,14 @@ async fn print_when_ready(output: Output, text: &str, dialer: &Dialer, shard: &s
     let mut node = MetadataServiceClient::new(endpoint.connect_with_connector_lazy(dialer.clone()));
     loop {
         let request = Deadline::after(READINESS_REQUEST_TIMEOUT).wrap_request(GetMetadataRequest::default());
-        // Wait until the metadata group and at least one shard group exist, and all have a leader (0 means none).
+        // Wait until the metadata group and at least one shard group exist, and all have a leader.
         if let Ok(response) = node.get_metadata(request).await
             && let leaders = response.into_inner().leaders
             && leaders.len() > 1
-            && leaders.iter().all(|group| group.leader_node_id != 0)
+            && leaders.iter().all(|group| group.leader_node_id != NO_LEADER)
             && probes.not_ready_reason().is_none()
         {
-            // The servers run even if the output is closed.
+            // Ignore a failure to print, because the servers should keep running even if standard output is closed.
             let _ = output.print_status(text);
             return;
         }

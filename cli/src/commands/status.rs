@@ -2,6 +2,10 @@
 //!
 //! A shard group is a Raft group that owns some of the slots into which image IDs are hashed. Shard nodes host its
 //! replicas. Encoder nodes store nothing, and only compute embeddings.
+//!
+//! A vector space identifies a model together with its preprocessing. Embeddings are only comparable within one vector
+//! space. The epoch is the version of the cluster's topology, and a move transfers a replica to another node, or slots
+//! to another group.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,14 +20,14 @@ use super::Context;
 use super::collection::show;
 use crate::exit::CliError;
 use crate::json;
-use crate::table::Table;
+use crate::table::{Column, Table};
 use crate::text::{duration_from_proto, format_duration, format_thousands, hex};
 
 /// The maximum number of collections to show.
 const MAX_COLLECTIONS: usize = 20;
 /// The timeout for fetching collections. It is short, because `omma status` must also work on an unhealthy cluster.
 const COLLECTIONS_TIMEOUT: Duration = Duration::from_secs(1);
-/// The number of bytes to show of the digest of a replica's data.
+/// Each replica reports a digest of its data. The table shows only this many leading bytes.
 const DIGEST_PREFIX_BYTES: usize = 6;
 /// The ID of the Raft group that stores the cluster's metadata.
 const METADATA_GROUP_ID: u32 = 0;
@@ -53,7 +57,7 @@ async fn collection_table(omma: &Omma) -> String {
     };
     collections.truncate(MAX_COLLECTIONS);
 
-    // Only `get_collection` returns image counts.
+    // `list_collections` returns no image counts, so fetch each collection individually.
     let requests = collections
         .into_iter()
         .map(async |collection| omma.get_collection(&collection.name).await.unwrap_or(collection));
@@ -120,18 +124,18 @@ fn describe_text_encoders(nodes: &[NodeStatus]) -> String {
 
 fn node_table(status: &GetClusterStatusResponse) -> String {
     let mut columns = vec![
-        "node",
-        "address",
-        "state",
-        ">uptime",
-        "device",
-        "model",
-        ">images/s",
-        ">encoded",
-        ">thumbnails",
+        Column::left("node"),
+        Column::left("address"),
+        Column::left("state"),
+        Column::right("uptime"),
+        Column::left("device"),
+        Column::left("model"),
+        Column::right("images/s"),
+        Column::right("encoded"),
+        Column::right("thumbnails"),
     ];
     if status.nodes.iter().any(|node| !node.zone.is_empty()) {
-        columns.push("zone");
+        columns.push(Column::left("zone"));
     }
 
     let mut table = Table::new(&columns);
@@ -231,7 +235,14 @@ fn model_table(status: &GetClusterStatusResponse) -> String {
         .collect();
     instances.sort_by_key(|(model, _)| &model.name);
 
-    let mut table = Table::new(&["model", "node", "device", ">images/s", ">encoded", "state"]);
+    let mut table = Table::new(&[
+        Column::left("model"),
+        Column::left("node"),
+        Column::left("device"),
+        Column::right("images/s"),
+        Column::right("encoded"),
+        Column::left("state"),
+    ]);
     for (model, node) in instances {
         let state = match model.error.as_str() {
             _ if model.loaded => "loaded".to_owned(),
@@ -251,18 +262,20 @@ fn model_table(status: &GetClusterStatusResponse) -> String {
     table.render() + "\n"
 }
 
+/// Renders one row per replica. "Applied" is the index of the last applied Raft log entry. "Graph" counts the images in
+/// the HNSW graphs, and "unindexed" counts the images that are still waiting to be added to a graph.
 fn group_table(status: &GetClusterStatusResponse) -> String {
     let mut table = Table::new(&[
-        "group",
-        ">slots",
-        "replicas",
-        "replica",
-        "role",
-        ">applied",
-        ">images",
-        ">graph",
-        ">unindexed",
-        "digest",
+        Column::left("group"),
+        Column::right("slots"),
+        Column::left("replicas"),
+        Column::left("replica"),
+        Column::left("role"),
+        Column::right("applied"),
+        Column::right("images"),
+        Column::right("graph"),
+        Column::right("unindexed"),
+        Column::left("digest"),
     ]);
     for group in &status.groups {
         let name = if group.group_id == METADATA_GROUP_ID {
@@ -270,7 +283,7 @@ fn group_table(status: &GetClusterStatusResponse) -> String {
         } else {
             group.group_id.to_string()
         };
-        // These cells only appear in the group's first row.
+        // These cells only appear in the group's first row: `mem::take` leaves empty strings for the following rows.
         let mut group_cells = [name, group.slot_count.to_string(), describe_sync_state(group)];
         for replica in &group.replicas {
             let mut row = Vec::from(std::mem::take(&mut group_cells));

@@ -1,4 +1,7 @@
 //! `omma subscription`: manages saved queries, and streams the events for images that match them.
+//!
+//! A subscription's `field` names the embeddings that its query is compared with. It is empty if the subscription has
+//! only a filter, and no query image or text.
 
 use std::path::PathBuf;
 use std::pin::pin;
@@ -17,7 +20,7 @@ use super::search::{float_in_range, parse_box};
 use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::output::{print_line, print_note};
-use crate::table::Table;
+use crate::table::{Column, Table};
 use crate::text::duration_from_proto;
 
 #[derive(Debug, Subcommand)]
@@ -40,7 +43,7 @@ pub(crate) struct NameArgs {
     /// Name of the subscription. The rules for collection names apply.
     name: String,
     #[command(flatten)]
-    scope: CollectionArg,
+    collection_arg: CollectionArg,
 }
 
 #[derive(Debug, Args)]
@@ -104,12 +107,11 @@ pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Resu
     let omma = context.connect().await?;
     match command {
         SubscriptionCommand::Create(args) => {
-            let collection = args.subscription.scope.collection.clone();
+            let collection = args.subscription.collection_arg.collection.clone();
             let subscription = omma.create_subscription(build_create_request(*args).await?).await?;
             let name = &subscription.name;
             let min_score = subscription.min_score;
             let hint = format!("Run `omma subscription follow {name} -c {collection}` to stream its events");
-            // A subscription without a field compares no embeddings, and only has a filter.
             let criterion = if subscription.field.is_empty() {
                 "that satisfy the filter".to_owned()
             } else {
@@ -118,11 +120,11 @@ pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Resu
             let text = || format!("Created the subscription {name} for images {criterion}. {hint}.");
             context.output.print_result(|| json!(subscription), text)
         }
-        SubscriptionCommand::List(scope) => {
-            let subscriptions = omma.list_subscriptions(&scope.collection).await?;
+        SubscriptionCommand::List(collection_arg) => {
+            let subscriptions = omma.list_subscriptions(&collection_arg.collection).await?;
             let text = || {
                 if subscriptions.is_empty() {
-                    format!("{} has no subscriptions.", scope.collection)
+                    format!("{} has no subscriptions.", collection_arg.collection)
                 } else {
                     subscription_table(&subscriptions)
                 }
@@ -132,8 +134,8 @@ pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Resu
                 .print_result(|| json!({ "subscriptions": subscriptions }), text)
         }
         SubscriptionCommand::Follow(args) => follow(&omma, args).await,
-        SubscriptionCommand::Delete(NameArgs { name, scope }) => {
-            omma.delete_subscription(&scope.collection, &name).await?;
+        SubscriptionCommand::Delete(NameArgs { name, collection_arg }) => {
+            omma.delete_subscription(&collection_arg.collection, &name).await?;
             let text = || format!("Deleted the subscription {name} and its events.");
             context
                 .output
@@ -151,7 +153,7 @@ async fn build_create_request(args: CreateArgs) -> Result<CreateSubscriptionRequ
         None => Default::default(),
     };
     Ok(CreateSubscriptionRequest {
-        collection: args.subscription.scope.collection,
+        collection: args.subscription.collection_arg.collection,
         subscription: args.subscription.name,
         image,
         text: args.text.unwrap_or_default(),
@@ -167,7 +169,14 @@ async fn build_create_request(args: CreateArgs) -> Result<CreateSubscriptionRequ
 }
 
 fn subscription_table(subscriptions: &[Subscription]) -> String {
-    let mut table = Table::new(&["subscription", "query", "field", ">min score", "retention", "filter"]);
+    let mut table = Table::new(&[
+        Column::left("subscription"),
+        Column::left("query"),
+        Column::left("field"),
+        Column::right("min score"),
+        Column::left("retention"),
+        Column::left("filter"),
+    ]);
     for subscription in subscriptions {
         let target = match (subscription.text.as_str(), subscription.image_id.as_str()) {
             _ if subscription.field.is_empty() => "any image".to_owned(),
@@ -176,6 +185,7 @@ fn subscription_table(subscriptions: &[Subscription]) -> String {
             (text, _) => format!("{text:?}"),
         };
         let retention = humantime::format_duration(duration_from_proto(subscription.retention.as_ref())).to_string();
+        // A filter that was given as text, as with --where, serializes to that text.
         let filter = json!(subscription.filter).as_str().unwrap_or_default().to_owned();
         let min_score = if subscription.field.is_empty() {
             String::new()
@@ -196,13 +206,13 @@ fn subscription_table(subscriptions: &[Subscription]) -> String {
 
 async fn follow(omma: &Omma, args: FollowArgs) -> Result<(), CliError> {
     let FollowArgs {
-        subscription: NameArgs { name, scope },
+        subscription: NameArgs { name, collection_arg },
         cursor,
         only_new,
         no_wait,
         attributes,
     } = args;
-    let collection = scope.collection;
+    let collection = collection_arg.collection;
     let cursor = cursor.unwrap_or_default();
     let request = ListEventsRequest {
         collection,
@@ -212,6 +222,8 @@ async fn follow(omma: &Omma, args: FollowArgs) -> Result<(), CliError> {
         include_attributes: attributes,
         ..Default::default()
     };
+    // The `pages` stream waits for new events, and tracks its own cursor. With --no-wait, the stream is never polled:
+    // the loop requests each page with `cursor` instead, and stops at the first empty page.
     let mut pages = pin!(omma.follow_events(request.clone()));
     let mut cursor = request.cursor.clone();
 

@@ -48,7 +48,7 @@ pub(crate) struct UpdateArgs {
     )]
     if_match: Option<String>,
     #[command(flatten)]
-    scope: CollectionArg,
+    collection_arg: CollectionArg,
 }
 
 fn parse_assignment(text: &str) -> Result<(String, AttributeValue), &'static str> {
@@ -61,6 +61,7 @@ fn parse_assignment(text: &str) -> Result<(String, AttributeValue), &'static str
 
 pub(crate) async fn run(context: &Context, args: UpdateArgs) -> Result<(), CliError> {
     let omma = context.connect().await?;
+    // File attributes are metadata that the server extracts from the image file, such as a caption.
     for name in args.remove.iter().filter(|name| file_attributes::is_known(name)) {
         print_note(format!(
             "{name} is also a file attribute. --remove only removes a value that you have set: a value that comes from \
@@ -86,7 +87,7 @@ async fn update_by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Resu
     let mut unchanged_count = 0u64;
     let mut failures = Vec::new();
     for outcome in omma
-        .update_attributes(&args.scope.collection, args.ids.iter().map(update).collect())
+        .update_attributes(&args.collection_arg.collection, args.ids.iter().map(update).collect())
         .await?
     {
         match outcome.result {
@@ -122,7 +123,7 @@ async fn update_by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Resu
 
 async fn update_by_filter(context: &Context, omma: &Omma, args: UpdateArgs) -> Result<(), CliError> {
     let request = UpdateMatchingImagesRequest {
-        collection: args.scope.collection.clone(),
+        collection: args.collection_arg.collection.clone(),
         filter: args.filter.clone(),
         all_images: args.all,
         set: args.set.into_iter().collect(),
@@ -141,8 +142,9 @@ async fn update_by_filter(context: &Context, omma: &Omma, args: UpdateArgs) -> R
     if job.done_count == 0
         && let Some(filter) = args.filter
     {
-        // Ignore errors: the hint is optional, and an API key with write permission may lack read permission.
-        let _ = print_attribute_hint(omma, &args.scope.collection, required_attributes(&filter)).await;
+        // No image was updated, so check whether the filter names an unknown attribute or compares different types.
+        // Ignore errors, because this check reads images, and the API key may only have permission to write.
+        let _ = print_attribute_hint(omma, &args.collection_arg.collection, required_attributes(&filter)).await;
     }
 
     context

@@ -47,7 +47,7 @@ impl ServerProcess {
         let stderr_log = log.try_clone().map_err(CliError::write_error(&self.log))?;
         let child = Command::new(binary)
             .args(&self.arguments)
-            // The demo's own settings must not reach its servers.
+            // The demo chooses all addresses itself, so the servers must not inherit any from the user's environment.
             .env_remove("OMMA_ENDPOINT")
             .env_remove("OMMA_LISTEN")
             .env_remove("OMMA_ADMIN_LISTEN")

@@ -1,4 +1,6 @@
 //! The demo's local cluster: a coordinator and three shard nodes, each in a separate process.
+//!
+//! The nodes replicate several Raft groups: shard groups for the images, and one metadata group for the cluster state.
 
 use std::ffi::OsString;
 use std::net::TcpListener;
@@ -17,6 +19,8 @@ use crate::processes::{coordinator_flags, shard_flags};
 
 pub(super) const NODE_COUNT: usize = 3;
 pub(super) const GROUP_COUNT: u32 = 3;
+/// The `leader_node_id` of a group without a leader.
+const NO_LEADER: u64 = 0;
 /// Interval between two status requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -77,7 +81,8 @@ impl Cluster {
         })
     }
 
-    /// Polls the cluster status until `condition` holds. Returns that status and the elapsed time.
+    /// Polls the cluster status until `condition` holds. Returns that status and the elapsed time. `description`
+    /// states the condition in words, for the timeout error.
     pub(super) async fn wait_until(
         &mut self,
         description: &str,
@@ -95,7 +100,7 @@ impl Cluster {
             }
             let last_state = match client.status().await {
                 Ok(status) if condition(&status) => return Ok((status, start.elapsed())),
-                Ok(status) => summary(&status),
+                Ok(status) => summarize_status(&status),
                 Err(error) => error.to_string(),
             };
             if start.elapsed() > timeout {
@@ -134,7 +139,7 @@ pub(super) fn has_leaders(status: &GetClusterStatusResponse) -> bool {
         && status
             .groups
             .iter()
-            .all(|group| group.leader_node_id != 0 && reachable(group.leader_node_id))
+            .all(|group| group.leader_node_id != NO_LEADER && reachable(group.leader_node_id))
 }
 
 /// Returns whether all replicas of all groups are reachable and in sync.
@@ -147,9 +152,13 @@ pub(super) fn all_in_sync(status: &GetClusterStatusResponse) -> bool {
         })
 }
 
-fn summary(status: &GetClusterStatusResponse) -> String {
+fn summarize_status(status: &GetClusterStatusResponse) -> String {
     let node_count = status.nodes.iter().filter(|node| node.reachable).count();
-    let leader_count = status.groups.iter().filter(|group| group.leader_node_id != 0).count();
+    let leader_count = status
+        .groups
+        .iter()
+        .filter(|group| group.leader_node_id != NO_LEADER)
+        .count();
     let in_sync_count = status
         .groups
         .iter()
@@ -222,13 +231,17 @@ mod tests {
 
     #[test]
     fn in_sync_requires_all_replicas_of_all_groups() {
-        let mut behind = status();
-        behind.groups[2].sync_state = SyncState::CatchingUp.into();
-        let mut unreachable = status();
-        unreachable.groups[0].replicas[1].reachable = false;
-        let mut missing = status();
-        missing.groups.pop();
-        assert!(![behind, unreachable, missing].iter().any(all_in_sync));
+        let mut with_lagging_replica = status();
+        with_lagging_replica.groups[2].sync_state = SyncState::CatchingUp.into();
+        let mut with_unreachable_replica = status();
+        with_unreachable_replica.groups[0].replicas[1].reachable = false;
+        let mut with_missing_group = status();
+        with_missing_group.groups.pop();
+        assert!(
+            ![with_lagging_replica, with_unreachable_replica, with_missing_group]
+                .iter()
+                .any(all_in_sync)
+        );
     }
 
     #[test]

@@ -21,34 +21,35 @@ pub(super) async fn detect_altered_copies(
     stored_files: &[SourceFile],
     output: Output,
 ) -> Result<(Vec<DuplicateGroup>, String), CliError> {
-    let mut pairs = Vec::new();
+    let mut copy_and_original_ids = Vec::new();
     for (transform, index) in TRANSFORMS
         .iter()
         .zip(evenly_spaced_indexes(stored_files.len(), TRANSFORMS.len()))
     {
-        let Some((copy, _)) = alter_image(&stored_files[index], transform).await else {
+        let Some((copy, _thumbnail)) = alter_image(&stored_files[index], transform).await else {
             continue;
         };
         let id = format!("copies/{}.jpg", transform.label);
         omma.upsert_images(collection, vec![image_from_content(&id, copy)])
             .await?;
-        pairs.push([id, stored_files[index].id.clone()]);
+        copy_and_original_ids.push([id, stored_files[index].id.clone()]);
     }
 
     let job = omma
         .wait_for_job(omma.find_duplicates(collection).await?.job_id, |_| {})
         .await?;
+    // Return an error if the job has failed or was cancelled. The description of a successful job is not needed.
     describe_job_result(omma, &job).await?;
 
     let groups = list_groups(omma, collection, DuplicateKind::Unspecified).await?;
     let contains = |group: &DuplicateGroup, id: &String| group.images.iter().any(|image| image.id == *id);
-    let match_count = pairs
+    let match_count = copy_and_original_ids
         .iter()
         .filter(|pair| groups.iter().any(|group| pair.iter().all(|id| contains(group, id))))
         .count();
     let summary = format!(
         "`omma duplicates` grouped {match_count} of {} altered copies with their originals.",
-        pairs.len()
+        copy_and_original_ids.len()
     );
 
     let table = group_table(&groups[..groups.len().min(MAX_PRINTED_GROUPS)]);

@@ -10,7 +10,7 @@ use crate::commands::search::format_timings;
 use crate::exit::CliError;
 use crate::output::{Output, print_note};
 use crate::sheet::{Query, Row, Tile};
-use crate::table::Table;
+use crate::table::{Column, Table};
 use crate::text::{duration_from_proto, format_duration};
 
 /// The number of hits to show for each query.
@@ -20,6 +20,7 @@ pub(super) const TOP_K: u32 = 5;
 pub(super) struct SearchResults {
     /// One row for each query in the contact sheet, the demo's HTML report.
     pub(super) rows: Vec<Row>,
+    /// One object for each query in the `--json` output.
     pub(super) json: Vec<Value>,
     /// The number of queries whose top hit was the original image.
     pub(super) top_rank_count: usize,
@@ -53,7 +54,9 @@ pub(super) async fn search_altered_copies(
             .iter()
             .position(|hit| hit.id == original.id)
             .map(|i| i + 1);
-        results.top_rank_count += usize::from(rank == Some(1));
+        if rank == Some(1) {
+            results.top_rank_count += 1;
+        }
         let timings = response.timings.as_ref().map(format_timings).unwrap_or_default();
         let title = format!("{}, {}", original.id, transform.label);
         output.print_status(format!("\n{title}: {}  {timings}", describe_rank(rank, &response)))?;
@@ -78,8 +81,10 @@ pub(super) async fn search_altered_copies(
 
 /// Divides `0..count` into up to `limit` equal ranges, and returns the index in the middle of each.
 pub(super) fn evenly_spaced_indexes(count: usize, limit: usize) -> Vec<usize> {
-    let n = limit.min(count);
-    (0..n).map(|i| (2 * i + 1) * count / (2 * n)).collect()
+    let range_count = limit.min(count);
+    (0..range_count)
+        .map(|i| (2 * i + 1) * count / (2 * range_count))
+        .collect()
 }
 
 /// Applies `transform` to an image file. Returns the result and its thumbnail, both as JPEG.
@@ -127,7 +132,8 @@ fn describe_rank(rank: Option<usize>, response: &SearchResponse) -> String {
 }
 
 pub(super) fn hits_table(response: &SearchResponse) -> String {
-    let mut table = Table::new(&[">  rank", ">score", "id"]);
+    // The spaces in the first heading indent the table.
+    let mut table = Table::new(&[Column::right("  rank"), Column::right("score"), Column::left("id")]);
     for (i, hit) in response.hits.iter().enumerate() {
         table.add_row([(i + 1).to_string(), format!("{:.4}", hit.score), hit.id.clone()]);
     }

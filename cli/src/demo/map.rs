@@ -7,7 +7,10 @@ use omma_common::schema::source;
 use crate::exit::CliError;
 use crate::output::Output;
 
-/// Adds a map field, waits until it is computed, and prints the names of its clusters.
+/// Computes the map, and prints the names of its clusters.
+///
+/// The map is stored as a field of the collection, which holds one value for each image. The field's `source` tells the
+/// server how to compute the values, and adding the field starts a background job that does so.
 pub(super) async fn compute_and_print(omma: &Omma, collection: &str, output: Output) -> Result<(), CliError> {
     let response = omma
         .add_field(
@@ -20,12 +23,12 @@ pub(super) async fn compute_and_print(omma: &Omma, collection: &str, output: Out
         .await?;
     omma.wait_for_job(response.job_id, |_| {}).await?;
 
-    let names = response
+    // Fields are listed in order of creation, so the map is the last one.
+    let map_field = response
         .collection
         .and_then(|mut collection| collection.fields.pop())
-        .unwrap_or_default()
-        .class_names()
-        .join(", ");
+        .unwrap_or_default();
+    let names = map_field.class_names().join(", ");
     output.print_status(format!(
         "\nThe web UI shows all images under Map, in these clusters: {names}."
     ))

@@ -39,7 +39,8 @@ use crate::text::{format_count, format_duration};
 const COLLECTION: &str = "photos";
 /// The maximum time for the cluster to become ready. Loading the model takes most of the startup time.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(120);
-/// Every n-th image is held back from the initial ingestion, and written during the outage.
+/// Every n-th image is held back from the initial ingestion, and written during the outage: the step in which the demo
+/// kills a shard node.
 const HOLD_BACK_STRIDE: usize = 5;
 const TEXT_SEARCH_HINT: &str = "\nRun `omma demo --model siglip2` to also search with natural language (a one-time \
      1.5 GB download). To add that model to your own collection, run `omma collection add-model COLLECTION siglip2`.";
@@ -62,14 +63,16 @@ pub(crate) struct DemoArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: DemoArgs) -> Result<(), CliError> {
-    // The tuple's drop order kills the servers before their temporary folder is removed.
+    // Keep the tuple intact, because its elements are dropped in order: dropping the cluster kills the servers, and
+    // only then is their temporary folder removed.
     let cluster_and_folder = tokio::select! {
         result = run_steps(context, args) => result?,
         () = Shutdown::on_signals().wait() => return Err(CliError::Interrupted),
     };
     // Only keep the cluster running for the web UI in an interactive session.
     if std::io::stdout().is_terminal() && !context.output.json {
-        let url = format!("{}/?collection={COLLECTION}", cluster_and_folder.0.web_ui_url);
+        let (cluster, _) = &cluster_and_folder;
+        let url = format!("{}/?collection={COLLECTION}", cluster.web_ui_url);
         context.output.print_status(format!(
             "Browse your images at {url} while the demo is running. Press Ctrl-C to stop."
         ))?;
@@ -125,7 +128,7 @@ async fn run_steps(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDi
         encoder.device
     ))?;
 
-    let (mut stored_files, held_back) = split_off_outage_files(files);
+    let (mut stored_files, outage_files) = split_off_outage_files(files);
     let ingest_results = ingest(&cluster, stored_files.clone()).await?;
     let ingest_summary = describe_ingest(&ingest_results);
     output.print_status(&ingest_summary)?;
@@ -146,7 +149,7 @@ async fn run_steps(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDi
     let success_rate = format!("{} of {}", image_results.top_rank_count, image_results.rows.len());
     let search_summary = format!("{success_rate} altered copies were found at rank 1.");
     output.print_status(format!("\n{search_summary}"))?;
-    let outage = simulate_outage(&mut cluster, COLLECTION, query_file, held_back, output).await?;
+    let outage = simulate_outage(&mut cluster, COLLECTION, query_file, outage_files, output).await?;
 
     let (duplicates, duplicates_summary) =
         duplicates::detect_altered_copies(&cluster.omma, COLLECTION, &stored_files, output).await?;
@@ -284,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fifth_is_held_back() {
+    fn every_fifth_file_is_held_back_for_the_outage() {
         let files = |n: usize| {
             (0..n)
                 .map(|i| SourceFile {

@@ -17,6 +17,8 @@ use crate::exit::CliError;
 use crate::output::Output;
 use crate::text::{format_count, format_duration};
 
+/// The ID of the Raft group that stores the cluster's metadata. All other groups are shard groups, which store images.
+const METADATA_GROUP_ID: u32 = 0;
 /// The maximum time to wait for new leaders. Elections are normally much faster.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum time to wait for a restarted node to catch up.
@@ -28,6 +30,7 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct OutageReport {
+    /// Sentences that describe what happened, for the demo's HTML report.
     pub(super) observations: Vec<String>,
     pub(super) json: Value,
 }
@@ -41,7 +44,7 @@ struct Victim {
 }
 
 fn choose_victim(status: &GetClusterStatusResponse) -> Option<Victim> {
-    let victims = status.nodes.iter().filter(|node| node.reachable).map(|node| {
+    let candidates = status.nodes.iter().filter(|node| node.reachable).map(|node| {
         let led_groups = status
             .groups
             .iter()
@@ -54,13 +57,13 @@ fn choose_victim(status: &GetClusterStatusResponse) -> Option<Victim> {
             led_groups,
         }
     });
-    victims.max_by_key(|victim| (victim.led_groups.len(), victim.node_id))
+    candidates.max_by_key(|victim| (victim.led_groups.len(), victim.node_id))
 }
 
 /// Formats a list of groups, such as "the metadata group and shard group 3".
 fn format_groups(groups: &[u32]) -> String {
     let name = |id: &u32| {
-        if *id == 0 {
+        if *id == METADATA_GROUP_ID {
             "the metadata group".to_owned()
         } else {
             format!("shard group {id}")
@@ -75,11 +78,13 @@ fn format_groups(groups: &[u32]) -> String {
 }
 
 /// Kills a node, continues to search and write, restarts the node, and waits until all replicas are in sync.
+///
+/// The searches use the stored embedding of `query_file`. The writes upsert `files_to_write`.
 pub(super) async fn simulate_outage(
     cluster: &mut Cluster,
     collection: &str,
     query_file: &SourceFile,
-    held_back: Vec<SourceFile>,
+    files_to_write: Vec<SourceFile>,
     output: Output,
 ) -> Result<OutageReport, CliError> {
     let (status, _) = cluster
@@ -97,7 +102,7 @@ pub(super) async fn simulate_outage(
         .next()
         .map(|embedding| embedding.values)
         .unwrap_or_default();
-    let measurements = kill_and_measure(cluster, collection, &victim, vector, held_back, output).await?;
+    let measurements = kill_and_measure(cluster, collection, &victim, vector, files_to_write, output).await?;
     let lines = measurements.describe();
     output.print_status(lines.join("\n"))?;
 
@@ -109,7 +114,7 @@ pub(super) async fn simulate_outage(
     let (status, catch_up_time) = cluster
         .wait_until("all replicas are in sync", CATCH_UP_TIMEOUT, all_in_sync)
         .await?;
-    let missing = find_missing(&cluster.omma, collection, &measurements.writes.ids).await?;
+    let missing_ids = find_missing(&cluster.omma, collection, &measurements.writes.acknowledged_ids).await?;
     let images: u64 = status
         .groups
         .iter()
@@ -122,7 +127,7 @@ pub(super) async fn simulate_outage(
         format_count(images, "image", "images")
     );
 
-    let durability_summary = match missing.len() {
+    let durability_summary = match missing_ids.len() {
         0 => "Every image that was acknowledged during the outage is there.".into(),
         n => format!(
             "LOST: {} that had been acknowledged.",
@@ -134,14 +139,14 @@ pub(super) async fn simulate_outage(
     let json = json!({
         "killed": { "address": victim.address, "node_id": victim.node_id.to_string(), "led_groups": victim.led_groups },
         "seconds_until_all_groups_had_leaders": measurements.election_time.as_secs_f64(),
-        "search_any": measurements.any.to_json(),
-        "search_linearizable": measurements.linearizable.to_json(),
+        "search_any": measurements.any_replica_searches.to_json(),
+        "search_linearizable": measurements.linearizable_searches.to_json(),
         "writes": {
-            "acknowledged": measurements.writes.ids.len(),
+            "acknowledged": measurements.writes.acknowledged_ids.len(),
             "rejected": measurements.writes.errors,
             "longest_wait_seconds": measurements.writes.max_latency.as_secs_f64(),
         },
-        "acknowledged_but_missing": missing,
+        "acknowledged_but_missing": missing_ids,
         "seconds_until_replicas_were_in_sync": catch_up_time.as_secs_f64(),
     });
 
@@ -156,10 +161,10 @@ pub(super) async fn simulate_outage(
 /// The behavior of searches and writes during the failover.
 struct Measurements {
     election_time: Duration,
-    /// The searches with the consistency level `Any`.
-    any: ProbeStats,
+    /// The searches with the consistency level `Any`, which any replica can serve, even while there is no leader.
+    any_replica_searches: ProbeStats,
     /// The searches with the consistency level `Linearizable`.
-    linearizable: ProbeStats,
+    linearizable_searches: ProbeStats,
     writes: WriteStats,
 }
 
@@ -182,7 +187,7 @@ async fn kill_and_measure(
         .connect_lazily()?;
     let (stop, stop_signal) = shutdown::channel();
     let (start_writes, start_signal) = shutdown::channel();
-    let kill = async {
+    let kill_and_await_leaders = async {
         tokio::time::sleep(OBSERVATION_TIME).await;
         let process = cluster.server_at(&victim.address)?;
         let name = &process.name;
@@ -205,20 +210,21 @@ async fn kill_and_measure(
     };
 
     let outage = async {
-        let result = tokio::try_join!(kill, async {
+        let result = tokio::try_join!(kill_and_await_leaders, async {
             Ok::<_, CliError>(upsert_files(&writer, collection, files, start_signal).await)
         });
         stop.fire();
         result
     };
     let search = |consistency| probe(&searcher, collection, &vector, consistency, &stop_signal);
-    let (result, any, linearizable) = tokio::join!(outage, search(Consistency::Any), search(Consistency::Linearizable));
+    let (result, any_replica_searches, linearizable_searches) =
+        tokio::join!(outage, search(Consistency::Any), search(Consistency::Linearizable));
     let (election_time, writes) = result?;
 
     Ok(Measurements {
         election_time,
-        any,
-        linearizable,
+        any_replica_searches,
+        linearizable_searches,
         writes,
     })
 }
@@ -226,7 +232,7 @@ async fn kill_and_measure(
 #[derive(Debug, Default)]
 struct WriteStats {
     /// The IDs of the images whose writes were acknowledged.
-    ids: Vec<String>,
+    acknowledged_ids: Vec<String>,
     errors: Vec<String>,
     max_latency: Duration,
 }
@@ -238,7 +244,7 @@ async fn upsert_files(omma: &Omma, collection: &str, files: Vec<SourceFile>, sta
     for file in files {
         let start = Instant::now();
         match upsert_file(omma, collection, &file).await {
-            Ok(_) => writes.ids.push(file.id),
+            Ok(_) => writes.acknowledged_ids.push(file.id),
             Err(reason) => writes.errors.push(format!("{}: {reason}", file.id)),
         }
         writes.max_latency = writes.max_latency.max(start.elapsed());
@@ -260,19 +266,19 @@ async fn upsert_file(omma: &Omma, collection: &str, file: &SourceFile) -> Result
 
 /// Returns the `ids` that a linearizable read does not find.
 async fn find_missing(omma: &Omma, collection: &str, ids: &[String]) -> Result<Vec<String>, CliError> {
-    let mut missing = Vec::new();
+    let mut missing_ids = Vec::new();
     for batch in ids.chunks(MAX_IDS) {
         let images = omma
             .batch_get_images(collection, batch.to_vec(), &ReadOptions::default())
             .await?;
-        missing.extend(
+        missing_ids.extend(
             batch
                 .iter()
                 .filter(|id| !images.iter().any(|image| image.id == **id))
                 .cloned(),
         );
     }
-    Ok(missing)
+    Ok(missing_ids)
 }
 
 impl Measurements {
@@ -280,8 +286,8 @@ impl Measurements {
         let describe_searches = |name: &str, stats: &ProbeStats| {
             format!(
                 "{name} searches: {} succeeded, {} failed; the longest gap between responses was {}.",
-                stats.successes,
-                stats.failures,
+                stats.success_count,
+                stats.failure_count,
                 format_duration(stats.longest_gap)
             )
         };
@@ -289,13 +295,17 @@ impl Measurements {
         let election_time = format_duration(self.election_time);
         let mut lines = vec![
             format!("The status showed a leader for every group {election_time} after the kill."),
-            describe_searches("ANY", &self.any),
-            describe_searches("LINEARIZABLE", &self.linearizable),
+            describe_searches("ANY", &self.any_replica_searches),
+            describe_searches("LINEARIZABLE", &self.linearizable_searches),
         ];
-        if !writes.ids.is_empty() || !writes.errors.is_empty() {
+        if !writes.acknowledged_ids.is_empty() || !writes.errors.is_empty() {
             lines.push(format!(
                 "{} acknowledged after the kill, with a maximum latency of {}.",
-                format_count(writes.ids.len() as u64, "more image was", "more images were"),
+                format_count(
+                    writes.acknowledged_ids.len() as u64,
+                    "more image was",
+                    "more images were"
+                ),
                 format_duration(writes.max_latency)
             ));
         }
@@ -311,7 +321,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_node_that_leads_most_is_killed() {
+    fn the_node_that_leads_the_most_groups_is_killed() {
         let node = |node_id, reachable| NodeStatus {
             node_id,
             reachable,

@@ -1,4 +1,4 @@
-//! Repeats a search during the outage, and measures the longest time without a successful response.
+//! Repeats a search while the demo kills a node, and measures the longest time without a successful response.
 
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ use tokio::time::Instant;
 #[derive(Debug, Clone)]
 pub(super) struct ProbeStats {
     last_success: Instant,
-    pub(super) successes: u64,
-    pub(super) failures: u64,
+    pub(super) success_count: u64,
+    pub(super) failure_count: u64,
     /// The longest time from one success to the next.
     pub(super) longest_gap: Duration,
     last_error: Option<String>,
@@ -23,21 +23,21 @@ impl ProbeStats {
     fn new(now: Instant) -> Self {
         Self {
             last_success: now,
-            successes: 0,
-            failures: 0,
+            success_count: 0,
+            failure_count: 0,
             longest_gap: Duration::ZERO,
             last_error: None,
         }
     }
 
     fn record_success(&mut self, now: Instant) {
-        self.successes += 1;
+        self.success_count += 1;
         self.longest_gap = self.longest_gap.max(now - self.last_success);
         self.last_success = now;
     }
 
     fn record_failure(&mut self, error: &ClientError) {
-        self.failures += 1;
+        self.failure_count += 1;
         self.last_error = Some(error.to_string());
     }
 
@@ -49,8 +49,8 @@ impl ProbeStats {
 
     pub(super) fn to_json(&self) -> Value {
         json!({
-            "succeeded": self.successes,
-            "failed": self.failures,
+            "succeeded": self.success_count,
+            "failed": self.failure_count,
             "longest_gap_seconds": self.longest_gap.as_secs_f64(),
             "last_error": self.last_error,
         })
@@ -63,7 +63,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 const PROBE_INTERVAL: Duration = Duration::from_millis(2);
 const HITS_PER_SEARCH: u32 = 5;
 
-/// Repeats a search until `stop`.
+/// Repeats a search for `vector` until the `stop` signal fires.
 pub(super) async fn probe(
     omma: &Omma,
     collection: &str,
@@ -102,16 +102,16 @@ mod tests {
     #[test]
     fn the_longest_gap_is_between_successes() {
         let start = Instant::now();
-        let at = |ms| start + Duration::from_millis(ms);
+        let after_millis = |ms| start + Duration::from_millis(ms);
         let mut stats = ProbeStats::new(start);
-        stats.record_success(at(10));
+        stats.record_success(after_millis(10));
         stats.record_failure(&tonic::Status::unavailable("x").into());
-        stats.record_success(at(310));
-        stats.record_success(at(320));
+        stats.record_success(after_millis(310));
+        stats.record_success(after_millis(320));
         assert_eq!(
-            (stats.successes, stats.failures, stats.longest_gap),
+            (stats.success_count, stats.failure_count, stats.longest_gap),
             (3, 1, Duration::from_millis(300))
         );
-        assert_eq!(stats.finish(at(1320)).longest_gap, Duration::from_secs(1));
+        assert_eq!(stats.finish(after_millis(1320)).longest_gap, Duration::from_secs(1));
     }
 }

@@ -50,6 +50,8 @@ pub(super) async fn search_by_text(
             .search(collection, query::text(text, TOP_K), &SearchOptions::default())
             .await?;
         let timings = response.timings.as_ref().map(format_timings).unwrap_or_default();
+        // A search returns the nearest images even if none fits the text. The top hit's relevance, from 0 to 1, shows
+        // whether it is a real match. If the server reports no relevance, assume that it is.
         let has_match = response
             .hits
             .first()

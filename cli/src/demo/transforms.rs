@@ -9,12 +9,15 @@ use image::{DynamicImage, GenericImageView, ImageDecoder, ImageReader};
 
 /// Longest side of a thumbnail, in pixels.
 const THUMBNAIL_SIZE: u32 = 240;
+const THUMBNAIL_JPEG_QUALITY: u8 = 80;
+/// The JPEG quality for transforms that are not meant to add compression artifacts.
+const HIGH_JPEG_QUALITY: u8 = 90;
 
 pub(super) struct Transform {
     /// Description such as "mirrored".
     pub(super) label: &'static str,
     alter: fn(&DynamicImage) -> DynamicImage,
-    /// Quality of the JPEG.
+    /// The JPEG quality with which the altered image is encoded, from 1 to 100.
     quality: u8,
 }
 
@@ -23,23 +26,26 @@ const fn transform(label: &'static str, quality: u8, alter: fn(&DynamicImage) ->
 }
 
 pub(super) static TRANSFORMS: [Transform; 8] = [
-    transform("cropped to the middle 70 %", 90, |image| {
+    transform("cropped to the middle 70 %", HIGH_JPEG_QUALITY, |image| {
         crop(image, 70, |full_length, _| full_length * 15 / 100)
     }),
     transform("recompressed as JPEG of quality 25", 25, DynamicImage::clone),
-    transform("mirrored", 90, DynamicImage::fliph),
-    transform("shrunk to 160 pixels", 90, |image| {
+    transform("mirrored", HIGH_JPEG_QUALITY, DynamicImage::fliph),
+    transform("shrunk to 160 pixels", HIGH_JPEG_QUALITY, |image| {
         image.resize(160, 160, FilterType::Triangle)
     }),
-    transform("cropped to its lower right", 90, |image| {
+    transform("cropped to its lower right", HIGH_JPEG_QUALITY, |image| {
         crop(image, 75, |full_length, crop_length| full_length - crop_length)
     }),
-    transform("brightened, with less contrast", 90, |image| {
+    transform("brightened, with less contrast", HIGH_JPEG_QUALITY, |image| {
         image.brighten(35).adjust_contrast(-20.0)
     }),
-    transform("converted to grayscale", 90, DynamicImage::grayscale),
-    transform("blurred", 90, |image| {
-        image.fast_blur((image.width().min(image.height()) as f32 / 200.0).max(0.8))
+    transform("converted to grayscale", HIGH_JPEG_QUALITY, DynamicImage::grayscale),
+    transform("blurred", HIGH_JPEG_QUALITY, |image| {
+        // Scale the blur with the image, so that it looks equally strong at any resolution.
+        let shorter_side = image.width().min(image.height()) as f32;
+        let sigma_pixels = (shorter_side / 200.0).max(0.8);
+        image.fast_blur(sigma_pixels)
     }),
 ];
 
@@ -63,7 +69,7 @@ impl Transform {
 }
 
 pub(super) fn thumbnail(image: &DynamicImage) -> image::ImageResult<Vec<u8>> {
-    encode_jpeg(&image.thumbnail(THUMBNAIL_SIZE, THUMBNAIL_SIZE), 80)
+    encode_jpeg(&image.thumbnail(THUMBNAIL_SIZE, THUMBNAIL_SIZE), THUMBNAIL_JPEG_QUALITY)
 }
 
 /// Decodes a file and applies its EXIF orientation.

@@ -69,6 +69,7 @@ pub(super) async fn from_attribute(omma: &Omma, collection: &str, attribute: &st
     Ok(labels)
 }
 
+/// Returns the value of `attribute` as a class name. A value that the user has set overrides the file's own metadata.
 fn image_class(image: &Image, attribute: &str) -> Option<String> {
     let value = image
         .attributes

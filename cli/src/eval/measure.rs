@@ -32,12 +32,14 @@ pub(super) fn score_ranking<'a>(
     }
 
     let mut correct_count = 0;
-    let mut correct_in_top_k = 0;
+    let mut correct_in_top_k: usize = 0;
     let mut precision_sum = 0.0;
     for (rank, label) in (1..).zip(ranking.filter_map(|id| labels.get(id))) {
         if label == class {
             correct_count += 1;
-            correct_in_top_k += usize::from(rank <= k);
+            if rank <= k {
+                correct_in_top_k += 1;
+            }
             precision_sum += f64::from(correct_count) / f64::from(rank as u32);
         }
     }

@@ -1,7 +1,8 @@
 //! `omma eval`: measures how well a collection finds images of the same class.
 //!
 //! Each labeled image is used as a query. One run can compare several variants: search configurations that differ in
-//! the model, collection, server or accuracy.
+//! the model, collection, server or accuracy. A collection stores each model's embeddings in a named field. Accuracy is
+//! a multiplier for the number of candidates that the approximate search examines.
 
 mod labels;
 mod measure;
@@ -35,7 +36,7 @@ pub(crate) struct EvalArgs {
     #[arg(value_name = "LABELS", group = "labels")]
     file: Option<PathBuf>,
     #[command(flatten)]
-    scope: CollectionArg,
+    collection_arg: CollectionArg,
     /// Column that holds the class. Defaults to the column named label, class or category. Without a LABELS file, this
     /// names the attribute that holds the class.
     #[arg(long, value_name = "NAME", group = "labels")]
@@ -81,7 +82,7 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
         Some(path) => read_labels(path.clone(), args.label.clone(), &args.prefix).await?,
         None => {
             let attribute = args.label.as_deref().unwrap_or_default();
-            labels::from_attribute(&context.connect().await?, &args.scope.collection, attribute).await?
+            labels::from_attribute(&context.connect().await?, &args.collection_arg.collection, attribute).await?
         }
     };
     let k = args.k as usize;
@@ -140,18 +141,20 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
 
 /// Returns the configurations to compare. The first is the collection with its default model.
 async fn build_variants(context: &Context, args: &EvalArgs) -> Result<Vec<Variant>, CliError> {
-    let collection = &args.scope.collection;
+    let collection = &args.collection_arg.collection;
     let baseline = connect_variant(context, collection, None, args.accuracy).await?;
-    let has_comparison = args.against.is_some() || args.against_endpoint.is_some() || args.against_accuracy.is_some();
+    let has_against_flag = args.against.is_some() || args.against_endpoint.is_some() || args.against_accuracy.is_some();
     let collection_info = baseline.omma.get_collection(collection).await?;
+    let include_all_fields = !has_against_flag;
     let (combinations, warnings) =
-        models::choose_combinations(&collection_info, !has_comparison, &args.combinations).map_err(CliError::Usage)?;
+        models::choose_combinations(&collection_info, include_all_fields, &args.combinations)
+            .map_err(CliError::Usage)?;
     for warning in warnings {
         print_note(format!("omma: {warning}"));
     }
 
     let to_variant = |FieldCombination { name, fields }| {
-        let name = if has_comparison {
+        let name = if has_against_flag {
             format!("{}: {name}", baseline.name)
         } else {
             name
@@ -163,12 +166,13 @@ async fn build_variants(context: &Context, args: &EvalArgs) -> Result<Vec<Varian
         }
     };
 
+    // The first combination is the default field. If there is no other, the baseline already describes it.
     let mut variants = if combinations.len() > 1 {
         combinations.into_iter().map(to_variant).collect()
     } else {
         vec![baseline.clone()]
     };
-    if has_comparison {
+    if has_against_flag {
         let endpoint = args.against_endpoint.as_ref();
         let accuracy = args.against_accuracy.or(args.accuracy);
         variants.push(connect_variant(context, args.against.as_ref().unwrap_or(collection), endpoint, accuracy).await?);
@@ -209,15 +213,16 @@ fn warn_about_labels(
     variant_result: &VariantResult,
     previous: Option<&VariantResult>,
 ) {
-    let missing = labels.len() - variant_result.image_count;
-    if missing > 0 && previous.is_none_or(|previous| previous.image_count != variant_result.image_count) {
+    let missing_count = labels.len() - variant_result.image_count;
+    if missing_count > 0 && previous.is_none_or(|previous| previous.image_count != variant_result.image_count) {
+        // The warning should name the collection, but a variant with explicit fields is named after its models.
         let name = if variant.fields.is_empty() {
             &variant.name
         } else {
             &variant.collection
         };
         print_note(format!(
-            "omma: {name} is missing {missing} of {} labeled images",
+            "omma: {name} is missing {missing_count} of {} labeled images",
             labels.len()
         ));
     }

@@ -36,8 +36,8 @@ impl FieldCombination {
 
 /// Returns the combinations to evaluate, and a warning for each field that is missing for some images.
 ///
-/// The default field comes first. If `include_all` is set, all other fully backfilled fields follow. The `requested`
-/// combinations come last.
+/// The default field comes first. If `include_all` is set, it is followed by all other vector fields that the server
+/// has finished computing for the stored images. The `requested` combinations come last.
 pub(super) fn choose_combinations(
     collection: &Collection,
     include_all: bool,
@@ -47,16 +47,16 @@ pub(super) fn choose_combinations(
         .iter()
         .flat_map(|combination| &combination.fields)
         .map(|field| &field.name);
-    if let Some(unknown) = names.find(|name| collection.fields.iter().all(|field| field.name != **name)) {
+    if let Some(unknown_name) = names.find(|name| collection.fields.iter().all(|field| field.name != **name)) {
         let field_names: Vec<_> = collection.fields.iter().map(|field| field.name.as_str()).collect();
         return Err(format!(
-            "{} has no model {unknown}; it has {}",
+            "{} has no model {unknown_name}; it has {}",
             collection.name,
             field_names.join(", ")
         ));
     }
 
-    let (default, others): (Vec<_>, Vec<_>) = Schema::from(collection)
+    let (default_field, other_fields): (Vec<_>, Vec<_>) = Schema::from(collection)
         .user_fields()
         .filter(|field| field.is_vector())
         .partition(|field| field.name == collection.default_field);
@@ -66,9 +66,9 @@ pub(super) fn choose_combinations(
         let min_count = if field.has_model() { 1 } else { collection.image_count() };
         include_all && field.state() == FieldState::Ready && field.image_count() >= min_count
     };
-    let mut combinations: Vec<_> = default
+    let mut combinations: Vec<_> = default_field
         .into_iter()
-        .chain(others.into_iter().filter(is_usable))
+        .chain(other_fields.into_iter().filter(is_usable))
         .map(FieldCombination::from_field)
         .collect();
     for combination in requested {
@@ -77,7 +77,7 @@ pub(super) fn choose_combinations(
         }
     }
 
-    let warning = |field: FieldView| {
+    let warning_for_field = |field: FieldView| {
         let is_chosen = combinations
             .iter()
             .flat_map(|combination| &combination.fields)
@@ -87,11 +87,11 @@ pub(super) fn choose_combinations(
         } else {
             "it is skipped"
         };
-        let field_count = format_thousands(field.image_count());
+        let images_with_field = format_thousands(field.image_count());
         let total = format_thousands(collection.image_count());
         (field.image_count() < collection.image_count() && (include_all || is_chosen)).then(|| {
             format!(
-                "{} has only {field_count} of {total} images, so {consequence}",
+                "{} has only {images_with_field} of {total} images, so {consequence}",
                 field.name
             )
         })
@@ -100,7 +100,7 @@ pub(super) fn choose_combinations(
     let warnings = Schema::from(collection)
         .user_fields()
         .filter(|field| field.is_vector())
-        .filter_map(warning)
+        .filter_map(warning_for_field)
         .collect();
     Ok((combinations, warnings))
 }
@@ -111,6 +111,7 @@ pub(super) fn learned_fields(collection: &Collection, fields: &[WeightedField]) 
         [] => name == collection.default_field,
         _ => fields.iter().any(|field| field.name == name),
     };
+    // A vector field that is computed from another field's embeddings is a projection that `omma learn` has trained.
     let is_learned =
         |field: &FieldView| field.is_vector() && field.computed_from().is_some() && is_searched(&field.name);
     Schema::from(collection)
@@ -169,9 +170,9 @@ mod tests {
             ["new", "old", "next has only 4 of 9 images, so it is skipped"]
         );
 
-        let both = chosen_names(false, &["old,next:2"]).unwrap();
+        let with_combination = chosen_names(false, &["old,next:2"]).unwrap();
         assert_eq!(
-            both,
+            with_combination,
             [
                 "new",
                 "old,next:2",

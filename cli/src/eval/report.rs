@@ -1,19 +1,22 @@
 //! Formats the results of `omma eval`. A variant is one of the search configurations that are compared.
+//!
+//! A variant searches one or more fields, each of which holds an embedding for every image. A learned field holds
+//! embeddings that were transformed by a projection that `omma learn` has trained on labeled images.
 
 use omma_client::proto::WeightedField;
 use serde_json::{Map, Value, json};
 
 use super::measure::Quality;
 use super::run::{QueryResult, Variant, VariantResult};
-use crate::table::Table;
+use crate::table::{Column, Table};
 
 const TRAINING_SET_WARNING: &str = "This field was learned from labels, so its metrics are inflated on its training \
     images.\nEvaluate it on other images, or run `omma learn --dry-run`, which uses a held-out set.";
 
 pub(super) fn render_json(variant: &Variant, variant_result: &VariantResult) -> Value {
-    let quality_json = |(queries, quality): (usize, Quality)| {
+    let quality_json = |(query_count, quality): (usize, Quality)| {
         json!({
-            "queries": queries,
+            "queries": query_count,
             "precision": quality.precision,
             "recall": quality.recall,
             "mean_average_precision": quality.average_precision,
@@ -29,10 +32,10 @@ pub(super) fn render_json(variant: &Variant, variant_result: &VariantResult) -> 
         let average_precision = result.quality.average_precision;
         json!({ "id": result.id, "class": result.class, "average_precision": average_precision })
     };
-    let field = |field: &WeightedField| json!({ "name": field.name, "weight": field.weight.unwrap_or(1.0) });
+    let field_json = |field: &WeightedField| json!({ "name": field.name, "weight": field.weight.unwrap_or(1.0) });
     json!({
         "collection": variant.collection,
-        "fields": variant.fields.iter().map(field).collect::<Vec<_>>(),
+        "fields": variant.fields.iter().map(field_json).collect::<Vec<_>>(),
         "learned_fields": variant_result.learned_fields,
         "warning": (!variant_result.learned_fields.is_empty()).then_some(TRAINING_SET_WARNING),
         "accuracy": variant.accuracy,
@@ -46,30 +49,26 @@ pub(super) fn render_json(variant: &Variant, variant_result: &VariantResult) -> 
 /// Renders one row per class and variant, worst class first, followed by the means over all classes.
 pub(super) fn render_table(variants: &[Variant], variant_results: &[VariantResult], k: usize) -> String {
     let mut table = Table::new(&[
-        "class",
-        "variant",
-        ">queries",
-        ">precision",
-        ">recall",
-        ">average precision",
+        Column::left("class"),
+        Column::left("variant"),
+        Column::right("queries"),
+        Column::right("precision"),
+        Column::right("recall"),
+        Column::right("average precision"),
     ]);
     let mut classes: Vec<_> = variant_results[0].metrics.by_class().collect();
-    classes.sort_by(|(_, (_, a)), (_, (_, b))| a.average_precision.total_cmp(&b.average_precision));
+    classes.sort_by(|(_, (_, quality_a)), (_, (_, quality_b))| {
+        quality_a.average_precision.total_cmp(&quality_b.average_precision)
+    });
     // The final `None` stands for the mean over all classes.
     for class in classes.into_iter().map(|(class, _)| Some(class)).chain([None]) {
-        for (
-            variant,
-            VariantResult {
-                metrics,
-                learned_fields,
-                ..
-            },
-        ) in variants.iter().zip(variant_results)
-        {
+        for (variant, variant_result) in variants.iter().zip(variant_results) {
+            let metrics = &variant_result.metrics;
+            let learned_fields = &variant_result.learned_fields;
             let mean = class.map_or_else(|| Some(metrics.overall()), |class| metrics.for_class(class));
-            let (queries, quality) = mean.unwrap_or_default();
+            let (query_count, quality) = mean.unwrap_or_default();
             let format_metric = |value: f64| {
-                if queries == 0 {
+                if query_count == 0 {
                     "–".to_owned()
                 } else {
                     format!("{value:.3}")
@@ -83,7 +82,7 @@ pub(super) fn render_table(variants: &[Variant], variant_results: &[VariantResul
             table.add_row([
                 class.unwrap_or("all").to_owned(),
                 name,
-                queries.to_string(),
+                query_count.to_string(),
                 format_metric(quality.precision),
                 format_metric(quality.recall),
                 format_metric(quality.average_precision),

@@ -21,9 +21,9 @@ const CONCURRENT_REQUESTS: usize = 4;
 pub(super) struct Variant {
     pub(super) omma: Omma,
     pub(super) collection: String,
-    /// The search accuracy, or `None` for the server's default.
+    /// A multiplier for the number of candidates that a search examines, or `None` for the server's default.
     pub(super) accuracy: Option<f32>,
-    /// The fields to search. If empty, the collection's default field is used.
+    /// The fields to search, each of which holds one model's embeddings. If empty, the default field is used.
     pub(super) fields: Vec<WeightedField>,
     /// Name in the report.
     pub(super) name: String,
@@ -94,7 +94,7 @@ impl Variant {
         let query_images = sample_evenly(query_images, max_queries);
         let bar = progress::bar(query_images.len() as u64, "eval").with_message(self.name.clone());
         let requests = query_images.chunks(QUERIES_PER_REQUEST).map(|batch| {
-            let query = |(id, _): &(&String, &String)| {
+            let build_query = |(id, _): &(&String, &String)| {
                 let query = query::image_id((*id).clone(), MAX_K);
                 Query {
                     accuracy: self.accuracy,
@@ -102,7 +102,7 @@ impl Variant {
                     ..query
                 }
             };
-            let queries = batch.iter().map(query).collect();
+            let queries = batch.iter().map(build_query).collect();
             let bar = &bar;
             async move {
                 let responses = self
@@ -129,10 +129,11 @@ impl Variant {
         for ((id, class), response) in responses.into_iter().flatten() {
             let hits = match response {
                 Ok(response) => response.hits,
-                // The image was deleted after the lookup, or lacks the field.
+                // The query image was deleted after `existing_labels` ran, or has no embedding in the searched field.
                 Err(error) if error.reason() == Some(Reason::ImageNotFound) => continue,
                 Err(error) => return Err(error.into()),
             };
+            // All images of the class are relevant, except for the query image itself.
             let relevant_count = class_sizes
                 .get(class.as_str())
                 .copied()
@@ -144,7 +145,8 @@ impl Variant {
                 continue;
             };
             let labeled_count = hits.iter().filter(|hit| labels.contains_key(&hit.id)).count();
-            // Add 1 for the query image, which is excluded from its own hits.
+            // A search returns at most `MAX_K` hits. If it has reached that limit with too few labeled hits to score,
+            // unlabeled images have crowded them out. The query image is excluded from its own hits, so add 1 for it.
             let is_truncated = hits.len() + 1 >= MAX_K as usize;
             if is_truncated && labeled_count < relevant_count.min(k) {
                 variant_result.mostly_unlabeled_count += 1;

@@ -12,7 +12,7 @@ use crate::sheet::{ContactSheet, Query, Row, Tile};
 
 const MAX_HITS_PER_QUERY: usize = 10;
 
-/// Writes the sheet. Returns its full path.
+/// Writes the sheet for `variant`, one of the search configurations that `omma eval` compares. Returns its full path.
 pub(super) async fn write_contact_sheet(
     variant: &Variant,
     variant_result: &VariantResult,

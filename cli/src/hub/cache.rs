@@ -14,6 +14,7 @@ use super::listing::{HubFile, is_digest};
 
 /// Locates the cache from the same environment variables as the Hugging Face tools. The folder may not exist.
 pub(super) fn folder(get_env: impl Fn(&str) -> Option<OsString>) -> Option<PathBuf> {
+    // Environment variables in order of precedence, each with the cache's path relative to the variable's value.
     let candidates = [
         ("HF_HUB_CACHE", ""),
         ("HF_HOME", "hub"),
@@ -51,19 +52,17 @@ impl CachedRepository {
 
     /// Lists the cached files of `commit`. The list may be incomplete.
     pub(super) fn list_files(&self, commit: &str) -> Vec<HubFile> {
-        let file = |link: PathBuf| {
+        let file_from_link = |link: PathBuf| {
             let blob = link.read_link().ok()?;
-            HubFile::new(
-                link.file_name()?.to_str()?,
-                link.metadata().ok()?.len(),
-                blob.file_name()?.to_str()?,
-            )
+            let name = link.file_name()?.to_str()?;
+            let size = link.metadata().ok()?.len();
+            let digest = blob.file_name()?.to_str()?;
+            HubFile::new(name, size, digest)
         };
-        let entries = std::fs::read_dir(self.folder.join("snapshots").join(commit))
-            .into_iter()
-            .flatten()
-            .flatten();
-        entries.filter_map(|entry| file(entry.path())).collect()
+        let Ok(entries) = std::fs::read_dir(self.folder.join("snapshots").join(commit)) else {
+            return Vec::new();
+        };
+        entries.filter_map(|entry| file_from_link(entry.ok()?.path())).collect()
     }
 
     /// Returns the path of the cached copy of `file`, if there is one with the right size. Its content is not verified.
@@ -110,9 +109,9 @@ mod tests {
             ("HOME", "/d"),
         ];
         let expected = ["/a", "/b/hub", "/c/huggingface/hub", "/d/.cache/huggingface/hub"];
-        for (first, expected) in expected.into_iter().enumerate() {
+        for (unset_count, expected) in expected.into_iter().enumerate() {
             let value = |name: &str| {
-                variables[first..]
+                variables[unset_count..]
                     .iter()
                     .find(|(variable, _)| *variable == name)
                     .map_or("", |(_, value)| value)

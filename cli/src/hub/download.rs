@@ -19,25 +19,26 @@ const MAX_ATTEMPTS: u32 = 5;
 const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// Downloads `url` to `to`, unless that file already has the expected content. Partial downloads use a temporary name
-/// that contains the expected digest, so a later run only resumes a download of the same content.
+/// Downloads `url` to `destination`, unless that file already has the size and digest that the Hugging Face Hub lists
+/// in `file`. Partial downloads use a temporary name that contains the expected digest, so a later run only resumes a
+/// download of the same content.
 pub(super) async fn download(
     client: &HttpClient,
     url: &str,
     file: &HubFile,
-    to: &Path,
+    destination: &Path,
     progress: &ProgressBar,
 ) -> Result<(), CliError> {
     let start_position = progress.position();
-    if to.is_file() {
-        let (hasher, bytes) = hash_file(to, file).await?;
+    if destination.is_file() {
+        let (hasher, bytes) = hash_file(destination, file).await?;
         if bytes == file.size && file.matches_digest(hasher) {
             progress.set_position(start_position + bytes);
             return Ok(());
         }
     }
 
-    let partial_path = to.with_added_extension(format!("{}.part", file.short_digest()));
+    let partial_path = destination.with_added_extension(format!("{}.part", file.short_digest()));
     let mut backoff = INITIAL_BACKOFF;
     for attempt in 1.. {
         match resume_download(client, url, file, &partial_path, start_position, progress).await {
@@ -49,7 +50,7 @@ pub(super) async fn download(
             Err(error) => return Err(error),
         }
     }
-    std::fs::rename(&partial_path, to).map_err(CliError::write_error(to))
+    std::fs::rename(&partial_path, destination).map_err(CliError::write_error(destination))
 }
 
 /// Appends the missing bytes to `partial_path`, and verifies the whole file. `start_position` is the position of the
@@ -91,12 +92,13 @@ async fn resume_download(
             };
             bytes_written += bytes.len() as u64;
             if bytes_written > file.size {
+                // The response is longer than the file should be. The size check below reports the error.
                 break Ok(());
             }
             hasher.update(&bytes);
             out.write_all(&bytes).await.map_err(write_error())?;
         };
-        // Keeps the received bytes, even if the download failed.
+        // Flush before returning a connection error, so that the next attempt can resume after the received bytes.
         out.flush().await.map_err(write_error())?;
         result?;
         out.get_ref().sync_all().await.map_err(write_error())?;

@@ -33,7 +33,9 @@ pub(super) fn hub_digest(path: &str, bytes: &[u8]) -> String {
 pub(super) struct Faults {
     /// The number of responses to cut off halfway.
     pub(super) truncated_responses: usize,
+    /// Whether to send the whole file despite a Range header.
     pub(super) ignores_ranges: bool,
+    /// Whether to corrupt the first byte of each response.
     pub(super) flips_a_bit: bool,
 }
 
@@ -70,6 +72,8 @@ impl FakeHub {
     }
 }
 
+/// Builds the response of the Hub's `tree` endpoint, which lists a repository's files. The object IDs "x" and "y" are
+/// placeholders that the client must ignore.
 fn tree(files: &Files) -> Value {
     let entry = |(path, bytes): &(&str, Vec<u8>)| {
         let oid = hub_digest(path, bytes);
@@ -113,15 +117,17 @@ fn handle_request(mut stream: TcpStream, files: &Files, faults: &mut Faults, req
             .replace(source.commit, COMMIT);
     }
 
-    let api = path.strip_prefix(&format!("/api/models/{REPOSITORY}/"));
+    let api_path = path.strip_prefix(&format!("/api/models/{REPOSITORY}/"));
     let find_file = |prefix: &str| files.iter().find(|(name, _)| path.strip_prefix(prefix) == Some(name));
     let file = find_file(&format!("/{REPOSITORY}/resolve/{COMMIT}/"));
-    let weights = find_file("/elsewhere/");
-    let (status, mut body) = match (api, file, weights) {
+    let redirected_file = find_file("/elsewhere/");
+    let (status, mut body) = match (api_path, file, redirected_file) {
         (Some("revision/main" | "revision/refs%2Fpr%2F3"), ..) => {
             ("200 OK".into(), json!({ "sha": COMMIT }).to_string().into())
         }
-        (Some(api), ..) if api == format!("tree/{COMMIT}") => ("200 OK".into(), tree(files).to_string().into()),
+        (Some(api_path), ..) if api_path == format!("tree/{COMMIT}") => {
+            ("200 OK".into(), tree(files).to_string().into())
+        }
         (_, Some((name, _)), _) if name.ends_with(".safetensors") => {
             (format!("302 Found\r\nlocation: /elsewhere/{name}"), Vec::new())
         }
@@ -137,8 +143,10 @@ fn handle_request(mut stream: TcpStream, files: &Files, faults: &mut Faults, req
         body.len()
     )
     .unwrap();
-    if weights.is_some() {
-        body[0] ^= u8::from(faults.flips_a_bit);
+    if redirected_file.is_some() {
+        if faults.flips_a_bit {
+            body[0] ^= 1;
+        }
         if faults.truncated_responses > 0 {
             faults.truncated_responses -= 1;
             body.truncate(body.len() / 2);

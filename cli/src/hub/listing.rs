@@ -13,6 +13,9 @@ use crate::text::hex;
 /// The characters to percent-encode so that a revision such as `refs/pr/3` stays a single URL segment.
 const SEGMENT_ENCODE_SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
+const SHA1_HEX_DIGITS: usize = 40;
+const SHA256_HEX_DIGITS: usize = 64;
+
 #[derive(Debug, Clone)]
 pub(super) struct HubFile {
     pub(super) path: String,
@@ -33,9 +36,10 @@ impl HubFile {
     }
 
     fn is_lfs(&self) -> bool {
-        self.digest.len() == 2 * SHA256.output_len()
+        self.digest.len() == SHA256_HEX_DIGITS
     }
 
+    /// Returns a hasher that produces the file's digest once it has been given the file's content.
     pub(super) fn hasher(&self) -> Context {
         if self.is_lfs() {
             return Context::new(&SHA256);
@@ -61,6 +65,7 @@ impl HubFile {
         self.digest.get(..16).unwrap_or(&self.digest)
     }
 
+    /// Returns the digest with its kind in front: `sha256:DIGEST` or `git:DIGEST`.
     pub(super) fn prefixed_digest(&self) -> String {
         format!("{}:{}", if self.is_lfs() { "sha256" } else { "git" }, self.digest)
     }
@@ -78,6 +83,7 @@ struct Entry {
     path: String,
     #[serde(flatten)]
     git_blob: Blob,
+    /// The actual content of a Git LFS file. For such a file, `git_blob` has the object ID of the LFS pointer.
     lfs: Option<Blob>,
 }
 
@@ -138,7 +144,8 @@ pub(super) async fn list_files(
 
 /// Returns whether `text` is a hex SHA-1 or SHA-256 digest, which makes it safe to use in URLs and file names.
 pub(super) fn is_digest(text: &str) -> bool {
-    [40, 64].contains(&text.len()) && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
+    [SHA1_HEX_DIGITS, SHA256_HEX_DIGITS].contains(&text.len())
+        && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
 }
 
 async fn get_json<T: DeserializeOwned>(client: &HttpClient, url: &str) -> Result<T, CliError> {
@@ -151,7 +158,7 @@ mod tests {
 
     #[test]
     fn digests_match_git_and_sha256sum() {
-        // `printf 'hello\n' | git hash-object --stdin`, and `| sha256sum`.
+        // The outputs of `git hash-object --stdin` and `sha256sum` for the input "hello\n".
         let git = "ce013625030ba8dba906f756967f9e9ca394464a";
         let sha256 = "5891b5b522d5df086d0ff0b110fbd9d21bb4fc7163af34d08286a2e846f6be03";
         for digest in [git, sha256] {

@@ -38,23 +38,23 @@ pub(crate) fn cache_folder() -> Option<PathBuf> {
 #[derive(Debug)]
 pub(crate) struct Repository<'a> {
     client: HttpClient,
-    hub: &'a str,
+    hub_url: &'a str,
     name: &'a str,
-    cached: Option<CachedRepository>,
+    cached_repository: Option<CachedRepository>,
     /// The files to download. If empty, they are derived from the model's configuration.
     paths: &'a [&'a str],
 }
 
 impl<'a> Repository<'a> {
-    /// `hub` is a URL such as [`DEFAULT_URL`], and `name` has the form `OWNER/NAME`.
-    pub(crate) fn new(hub: &'a str, name: &'a str, cache: Option<&Path>) -> Result<Self, CliError> {
+    /// `hub_url` is a URL such as [`DEFAULT_URL`], and `name` has the form `OWNER/NAME`.
+    pub(crate) fn new(hub_url: &'a str, name: &'a str, cache: Option<&Path>) -> Result<Self, CliError> {
         let client = HttpClient::new(Settings::default()).map_err(|error| CliError::Failed(error.to_string()))?;
-        let cached = cache.and_then(|cache| CachedRepository::open(cache, name));
+        let cached_repository = cache.and_then(|cache| CachedRepository::open(cache, name));
         Ok(Self {
             client,
-            hub: hub.trim_end_matches('/'),
+            hub_url: hub_url.trim_end_matches('/'),
             name,
-            cached,
+            cached_repository,
             paths: &[],
         })
     }
@@ -67,7 +67,7 @@ impl<'a> Repository<'a> {
     /// Downloads the model at `revision` (a branch, tag or commit) into `folder`, which is created atomically at the
     /// end. Unsupported models are rejected before anything is written.
     pub(crate) async fn fetch(&self, revision: &str, folder: &Path) -> Result<DownloadRecord, CliError> {
-        // Resolve the commit first, so that all files come from the same one.
+        // Resolve the revision first, so that all files come from the same commit even if the branch moves.
         let commit = self.resolve_commit(revision).await?;
         let files = self.list_model_files(&commit).await?;
         let staging_folder = folder.with_added_extension("unfinished");
@@ -94,27 +94,27 @@ impl<'a> Repository<'a> {
         if listing::is_digest(revision) {
             return Ok(revision.to_owned());
         }
-        let result = listing::resolve_commit(&self.client, self.hub, self.name, revision).await;
+        let result = listing::resolve_commit(&self.client, self.hub_url, self.name, revision).await;
         result.or_else(|error| {
-            self.cached
+            self.cached_repository
                 .as_ref()
-                .and_then(|cached| cached.resolve_commit(revision))
+                .and_then(|cached_repository| cached_repository.resolve_commit(revision))
                 .ok_or(error)
         })
     }
 
     /// Lists the files that the model needs. The cache is only used if the request to the Hub fails, because the cache
-    /// cannot tell whether a file is truncated.
+    /// does not record the expected file sizes, so it would list a truncated file as if it were complete.
     async fn list_model_files(&self, commit: &str) -> Result<Vec<HubFile>, CliError> {
-        match listing::list_files(&self.client, self.hub, self.name, commit).await {
+        match listing::list_files(&self.client, self.hub_url, self.name, commit).await {
             Ok(listing) => self.select_files(commit, &listing).await,
             Err(error) => {
-                let cached = self
-                    .cached
+                let cached_files = self
+                    .cached_repository
                     .as_ref()
-                    .map(|cached| cached.list_files(commit))
+                    .map(|cached_repository| cached_repository.list_files(commit))
                     .unwrap_or_default();
-                self.select_files(commit, &cached).await.map_err(|_| error)
+                self.select_files(commit, &cached_files).await.map_err(|_| error)
             }
         }
     }
@@ -161,30 +161,31 @@ impl<'a> Repository<'a> {
     /// Links or downloads `files` into `folder`, and verifies them.
     async fn download_files(&self, folder: &Path, commit: &str, files: &[HubFile]) -> Result<(), CliError> {
         let name = self.name;
-        let hub = without_password(self.hub);
+        let hub_url = without_password(self.hub_url);
         match total_size(files.iter().filter(|file| self.cached_blob_path(file).is_none())) {
             0 => print_note(format!(
                 "{name} is in the local Hugging Face cache; checking its files …"
             )),
             bytes => print_note(format!(
-                "Fetching {} MB from {hub}/{name} …",
+                "Fetching {} MB from {hub_url}/{name} …",
                 format_thousands((bytes / 1_000_000).max(1))
             )),
         }
 
         let progress = progress::byte_bar(total_size(files.iter()));
         for file in files {
-            let to = folder.join(&file.path);
+            let destination = folder.join(&file.path);
             progress.set_message(file.path.clone());
             if let Some(blob) = self.cached_blob_path(file) {
-                cache::link_or_copy(&blob, &to)
+                cache::link_or_copy(&blob, &destination)
                     .await
-                    .map_err(CliError::write_error(&to))?;
+                    .map_err(CliError::write_error(&destination))?;
             }
-            download::download(&self.client, &self.url(commit, file), file, &to, &progress).await?;
-            if let Some(cached) = &self.cached {
-                // Sharing is best effort: the cache may be read-only, or already have the file.
-                let _ = cached.add(commit, file, &to).await;
+            // If an intact copy was just linked from the cache, `download` only verifies it.
+            download::download(&self.client, &self.url(commit, file), file, &destination, &progress).await?;
+            if let Some(cached_repository) = &self.cached_repository {
+                // Share the file with other tools. Ignore errors: the cache may be read-only, or already have the file.
+                let _ = cached_repository.add(commit, file, &destination).await;
             }
         }
         progress.finish_and_clear();
@@ -192,11 +193,11 @@ impl<'a> Repository<'a> {
     }
 
     fn cached_blob_path(&self, file: &HubFile) -> Option<PathBuf> {
-        self.cached.as_ref()?.blob_path(file)
+        self.cached_repository.as_ref()?.blob_path(file)
     }
 
     fn url(&self, commit: &str, file: &HubFile) -> String {
-        format!("{}/{}/resolve/{commit}/{}", self.hub, self.name, file.path)
+        format!("{}/{}/resolve/{commit}/{}", self.hub_url, self.name, file.path)
     }
 }
 

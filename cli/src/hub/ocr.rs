@@ -7,14 +7,15 @@ use crate::exit::{CliError, run_blocking};
 
 /// The model's name on the command line.
 pub(crate) const NAME: &str = "ocr";
-const FILES: [&str; 2] = ["inference.yml", "inference.onnx"];
+const FILES_PER_NETWORK: [&str; 2] = ["inference.yml", "inference.onnx"];
 
 /// Returns the model's default folder, which may not exist.
 pub(crate) fn folder() -> Option<PathBuf> {
     Some(omma_common::cache::folder()?.join("models/PaddlePaddle").join(NAME))
 }
 
-/// Downloads the networks that are missing from `folder`, and verifies the others. `cache` is the Hugging Face cache.
+/// Downloads the networks that are missing from `folder`, and verifies the networks that are already there. `hub` is
+/// the URL of the Hugging Face Hub, and `cache` is the local Hugging Face cache.
 pub(crate) async fn fetch(hub: &str, cache: Option<&Path>, folder: &Path) -> Result<(), CliError> {
     for source in omma_ocr::DEFAULT_MODEL_SOURCES {
         let subfolder = folder.join(source.subfolder);
@@ -24,7 +25,7 @@ pub(crate) async fn fetch(hub: &str, cache: Option<&Path>, folder: &Path) -> Res
             run_blocking("checking the model's files", check).await??;
         } else {
             Repository::new(hub, source.repository, cache)?
-                .with_files(&FILES)
+                .with_files(&FILES_PER_NETWORK)
                 .fetch(source.commit, &subfolder)
                 .await?;
         }

@@ -61,7 +61,7 @@ pub(super) async fn get_from_offset(client: &HttpClient, url: &str, offset: u64)
     }
 
     let is_transient = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
-    let error = if is_transient {
+    let error_variant = if is_transient {
         CliError::Unavailable
     } else {
         CliError::Failed
@@ -74,7 +74,7 @@ pub(super) async fn get_from_offset(client: &HttpClient, url: &str, offset: u64)
         }
         _ => "",
     };
-    Err(error(format!(
+    Err(error_variant(format!(
         "{} returned {status}{}{advice}",
         without_password(final_url.as_str()),
         client.describe_proxy(final_url)

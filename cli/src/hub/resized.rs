@@ -12,7 +12,7 @@ const PREPROCESSOR_CONFIG: &str = "preprocessor_config.json";
 /// Creates `folder` as a copy of the model in `original`, with an input size of `side` × `side` pixels.
 ///
 /// `record` lists the original's files and their digests. Returns the record of the copy, which omits the modified
-/// preprocessor configuration.
+/// preprocessor configuration, because that file no longer matches its published digest.
 pub(crate) async fn create_resized(
     original: &Path,
     mut record: DownloadRecord,
@@ -23,18 +23,20 @@ pub(crate) async fn create_resized(
     let _lock = create_and_lock_folder(&staging_folder)?;
     record.files.remove(PREPROCESSOR_CONFIG);
     for file in record.files.keys() {
-        let to = staging_folder.join(file);
-        cache::link_or_copy(&original.join(file), &to)
+        let destination = staging_folder.join(file);
+        cache::link_or_copy(&original.join(file), &destination)
             .await
-            .map_err(CliError::write_error(&to))?;
+            .map_err(CliError::write_error(&destination))?;
     }
 
-    let from = original.join(PREPROCESSOR_CONFIG);
-    let to = staging_folder.join(PREPROCESSOR_CONFIG);
-    let parsed = std::fs::read(&from).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
-    let mut config: serde_json::Map<String, Value> = parsed.map_err(CliError::read_error(&from))?;
+    let original_config_path = original.join(PREPROCESSOR_CONFIG);
+    let destination = staging_folder.join(PREPROCESSOR_CONFIG);
+    let parse_result = std::fs::read(&original_config_path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+    let mut config: serde_json::Map<String, Value> =
+        parse_result.map_err(CliError::read_error(&original_config_path))?;
     config.insert("size".into(), json!({ "height": side, "width": side }));
-    std::fs::write(&to, format!("{:#}\n", Value::Object(config))).map_err(CliError::write_error(&to))?;
+    std::fs::write(&destination, format!("{:#}\n", Value::Object(config)))
+        .map_err(CliError::write_error(&destination))?;
     record.write(&staging_folder)?;
     std::fs::rename(&staging_folder, folder).map_err(CliError::write_error(folder))?;
     Ok(record)

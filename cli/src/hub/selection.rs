@@ -1,4 +1,6 @@
 //! Selects the files of a Hugging Face model repository that Omma needs.
+//!
+//! Error messages continue the sentence "REPOSITORY cannot be used: …", so "it" refers to the repository.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,9 +29,11 @@ pub(super) fn find_file<'a>(listing: &'a [HubFile], path: &str) -> Result<&'a Hu
 
 /// Returns the safetensors index file, if the weights are split into several files.
 pub(super) fn find_weights_index(listing: &[HubFile]) -> Option<&HubFile> {
-    find_file(listing, INDEX_FILE)
-        .ok()
-        .filter(|_| find_file(listing, WEIGHTS_FILE).is_err())
+    let has_single_weights_file = find_file(listing, WEIGHTS_FILE).is_ok();
+    if has_single_weights_file {
+        return None;
+    }
+    find_file(listing, INDEX_FILE).ok()
 }
 
 /// Returns the files that the model needs, with the weights last. The error says why the model is unsupported.
@@ -42,6 +46,7 @@ pub(super) fn select_model_files(
 ) -> Result<Vec<HubFile>, String> {
     omma_encoder::check_architecture(config)?;
     let mut paths = vec![CONFIG_FILE, "preprocessor_config.json"];
+    // A model with a text encoder also needs its tokenizer.
     if serde_json::from_str::<Value>(config).is_ok_and(|config| config.get("text_config").is_some()) {
         paths.extend(["tokenizer_config.json", "tokenizer.json"]);
     }

@@ -28,7 +28,7 @@ pub enum SyncError {
     /// The run was stopped.
     #[error("interrupted")]
     Interrupted,
-    /// The observer returned an error.
+    /// The [`crate::Observer`], which reports progress to the user, returned an error.
     #[error(transparent)]
     Observer(#[from] Box<dyn std::error::Error + Send + Sync>),
 }

@@ -84,6 +84,8 @@ fn with_slashes(relative: &Path) -> String {
     parts.join("/")
 }
 
+/// Returns `prefix` followed by `path` if that is a valid ID of at most `max_bytes`, and a shortened ID otherwise.
+/// `path` is the text form of `relative`, which may not be valid UTF-8.
 fn make_id(prefix: &str, path: &str, relative: &Path, max_bytes: usize) -> String {
     let id = format!("{prefix}{path}");
     if relative.to_str().is_some() && id.len() <= max_bytes && check_image_id(&id).is_ok() {
@@ -92,6 +94,7 @@ fn make_id(prefix: &str, path: &str, relative: &Path, max_bytes: usize) -> Strin
     id_with_digest(prefix, path, relative, max_bytes)
 }
 
+/// Builds a shortened ID from `prefix`, a digest of `relative`, and as much of the end of `path` as fits.
 fn id_with_digest(prefix: &str, path: &str, relative: &Path, max_bytes: usize) -> String {
     let digest = blake3::hash(relative.as_os_str().as_encoded_bytes()).to_hex();
     let id_prefix = format!("{}{}/", shortened_id_prefix(prefix), &digest[..16]);

@@ -144,7 +144,8 @@ pub(super) fn classify_reader<R: Read>(
 
 /// Classifies a file by its lowercase `extension` and its `header` of up to [`SNIFFED_BYTES`].
 fn classify(extension: &str, header: &[u8]) -> FileKind {
-    // An MPEG transport stream starts with the sync byte 0x47 and a low packet ID, which is not printable text.
+    // A .ts file is either an MPEG transport stream or TypeScript. A stream starts with the sync byte 0x47 ("G"), and
+    // its third byte is a small packet ID, which would be a control character in text.
     if extension == "ts" && header.first() == Some(&0x47) && header.get(2).is_some_and(|byte| *byte < 0x20) {
         return FileKind::Video;
     }

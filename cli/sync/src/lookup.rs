@@ -10,12 +10,12 @@ pub(crate) const MAX_LOOKUP_IMAGES: usize = 250;
 pub(crate) const MAX_CONCURRENT_LOOKUPS: usize = 4;
 
 /// Indexes images by their IDs.
-pub(crate) fn images_by_id(stored: Vec<Image>) -> HashMap<String, Image> {
-    stored.into_iter().map(|image| (image.id.clone(), image)).collect()
+pub(crate) fn images_by_id(images: Vec<Image>) -> HashMap<String, Image> {
+    images.into_iter().map(|image| (image.id.clone(), image)).collect()
 }
 
-/// Returns whether an image was stored as an embedding only, and a model now needs the image file. Such an image has no
-/// stored content, so uploading the file cannot overwrite any.
+/// Returns whether a client stored this image as a precomputed embedding without a file, and the server now needs the
+/// file to run a model on it. Uploading the file is always safe, because there is no earlier content to overwrite.
 pub(crate) fn needs_first_upload(image: &Image) -> bool {
     image.needs_content && image.content_digest.is_empty()
 }

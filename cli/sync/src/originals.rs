@@ -35,6 +35,7 @@ pub fn render<'a>(folders: impl Iterator<Item = &'a Path>, image: &Image, size: 
     let bytes = bytes.ok_or("its file has changed, or is not in any folder of `omma serve --originals`")?;
 
     let mut renderer = Renderer::default();
+    // `content_digest` is the hash of the bytes that the server received.
     let was_uploaded_unchanged = original_digest(image).is_some_and(|digest| digest == image.content_digest[..]);
     if page > 0 || !was_uploaded_unchanged {
         let is_file_cached = false;
@@ -55,7 +56,8 @@ pub fn render<'a>(folders: impl Iterator<Item = &'a Path>, image: &Image, size: 
 fn read_original(folder: &Path, image: &Image) -> Option<Vec<u8>> {
     let file = source_file_id(&image.id);
     let digest = original_digest(image)?;
-    // The ID prefix is unknown, so try every suffix of the ID. The digest check rejects wrong guesses.
+    // An ID is a user-chosen prefix followed by the file's relative path. The prefix is unknown here, so try every
+    // suffix of the ID as the path. The digest check rejects wrong guesses.
     let names = file
         .char_indices()
         .map(|(index, _)| Path::new(&file[index..]))
@@ -63,23 +65,20 @@ fn read_original(folder: &Path, image: &Image) -> Option<Vec<u8>> {
     let paths = names.filter_map(|name| folder.join(name).canonicalize().ok());
     paths
         .filter(|path| path.starts_with(folder))
-        .filter_map(|path| read(&path))
+        .filter_map(|path| read_file_within_limit(&path))
         .find(|bytes| blake3::hash(bytes) == digest)
 }
 
-fn read(path: &Path) -> Option<Vec<u8>> {
+fn read_file_within_limit(path: &Path) -> Option<Vec<u8>> {
     let size = path
         .metadata()
         .ok()
         .filter(|metadata| metadata.is_file() && metadata.len() <= MAX_FILE_BYTES)?
         .len();
     let mut bytes = Vec::with_capacity(size as usize);
-    std::fs::File::open(path)
-        .ok()?
-        .take(size)
-        .read_to_end(&mut bytes)
-        .ok()
-        .map(|_| bytes)
+    let file = std::fs::File::open(path).ok()?;
+    file.take(size).read_to_end(&mut bytes).ok()?;
+    Some(bytes)
 }
 
 /// Returns the digest of the original file, even if only a downscaled copy or a part of it was uploaded.
@@ -142,7 +141,7 @@ mod tests {
         symlink(outside.join("secret"), folder.join("link")).unwrap();
         symlink(&outside, folder.join("up")).unwrap();
         symlink(folder.join("2024/cat.jpg"), folder.join("inner")).unwrap();
-        let finds = |id: &str, bytes: &str| {
+        let is_found = |id: &str, bytes: &str| {
             let content_digest = blake3::hash(bytes.as_bytes()).as_bytes().to_vec();
             read_original(
                 &folder,
@@ -157,7 +156,7 @@ mod tests {
         assert!(
             ["2024/cat.jpg", "phone-2024/cat.jpg", "inner"]
                 .iter()
-                .all(|id| finds(id, "cat") && !finds(id, "dog"))
+                .all(|id| is_found(id, "cat") && !is_found(id, "dog"))
         );
         let absolute = outside.join("secret").display().to_string();
         for id in [
@@ -169,7 +168,7 @@ mod tests {
             "secret\0",
             &absolute,
         ] {
-            assert!(!finds(id, "secret"), "{id}");
+            assert!(!is_found(id, "secret"), "{id}");
         }
         assert_eq!(
             read_original(

@@ -1,6 +1,9 @@
 //! The results of a pass, in which `omma index` lists a source once and uploads its new and changed files.
 //!
 //! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
+//!
+//! A *container* is a video, an archive or a multi-page file, and the images in it are its *parts*. An image has
+//! *expired* if the server has deleted it at the end of its time to live.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
@@ -21,7 +24,8 @@ use crate::state::indexed_file::IndexedFile;
 pub struct ContainerOutcome {
     /// The kind of container.
     pub kind: ContainerKind,
-    /// The number of images in the container, not counting the first page of a multi-page file.
+    /// The number of images in the container. The first page of a multi-page file is not counted, because it is indexed
+    /// as an ordinary image.
     pub part_count: u64,
     /// The file's size and modification time, if this pass decoded it.
     pub(crate) stat_when_decoded: Option<FileStat>,
@@ -87,13 +91,14 @@ pub struct PassResults {
     /// Images whose attributes changed while their content stayed the same.
     pub updated: CountWithExample,
     /// The IDs of the images that were sent only to update their attributes.
-    pub(crate) attribute_updates: HashSet<String>,
+    pub(crate) attribute_update_ids: HashSet<String>,
     /// The number of unchanged images that got new embeddings, because of a new model or `--reencode`.
     pub reencoded_count: u64,
     /// The IDs of the images that were sent only to be encoded again.
-    pub(crate) to_reencode: HashSet<String>,
-    /// The IDs of the images that were uploaded again because a new model must encode them and they have no thumbnail.
-    pub(crate) content_needed: HashSet<String>,
+    pub(crate) reencode_ids: HashSet<String>,
+    /// The IDs of the images whose files were uploaded again because a new model must encode them, and the server has
+    /// no thumbnail to encode instead.
+    pub(crate) reuploaded_ids: HashSet<String>,
     /// The IDs of the parts that were deleted because their container changed.
     pub deleted_parts: Vec<String>,
     /// Images that are no longer in their archives, but were kept because `--prune` is not set.
@@ -114,12 +119,12 @@ pub struct PassResults {
     pub(crate) transient_failure_ids: Vec<String>,
     /// Images in formats that Omma cannot decode.
     pub unsupported_files: Vec<UnsupportedFile>,
-    /// Files whose images are stored or have expired, by ID.
+    /// The new entries for the sync state: the ID and details of each file whose image is stored or has expired.
     pub(crate) indexed: Vec<(String, IndexedFile)>,
     /// Files that were sent, but have no response yet.
     pub(crate) unacknowledged: HashMap<String, IndexedFile>,
     /// The IDs and errors of images to retry, because they were too large or another client changed them.
-    pub(crate) to_retry: Vec<(String, ClientError)>,
+    pub(crate) pending_retries: Vec<(String, ClientError)>,
     /// The duration of the pass.
     pub elapsed: Duration,
     /// The error that ended the run early.
@@ -150,23 +155,25 @@ impl PassResults {
         // After a timeout the image may or may not be stored, so it stays unacknowledged.
         if !result.as_ref().is_err_and(is_unavailable) {
             let entry = self.unacknowledged.remove_entry(&id);
-            if result.is_ok() {
-                self.indexed.extend(entry);
+            if let Some(entry) = entry
+                && result.is_ok()
+            {
+                self.indexed.push(entry);
             }
         }
 
         match result {
-            Ok(WriteEffect::Unchanged) if self.content_needed.contains(&id) => self.reencoded_count += 1,
+            Ok(WriteEffect::Unchanged) if self.reuploaded_ids.contains(&id) => self.reencoded_count += 1,
             Ok(WriteEffect::Unchanged) => self.unchanged_count += 1,
-            Ok(WriteEffect::Updated) if self.to_reencode.contains(&id) => self.reencoded_count += 1,
-            Ok(WriteEffect::Updated) if self.attribute_updates.contains(&id) => self.updated.add(&id),
+            Ok(WriteEffect::Updated) if self.reencode_ids.contains(&id) => self.reencoded_count += 1,
+            Ok(WriteEffect::Updated) if self.attribute_update_ids.contains(&id) => self.updated.add(&id),
             Ok(WriteEffect::Updated) => self.replaced.add(&id),
             Ok(WriteEffect::Created | WriteEffect::Unspecified) => self.created_count += 1,
             Err(error) if is_fatal(&error) => return Err(error),
             Err(error) if matches!(error.reason(), Some(Reason::ImageTooLarge | Reason::ImageChanged)) => {
-                self.attribute_updates.remove(&id);
-                self.to_reencode.remove(&id);
-                self.to_retry.push((id, error));
+                self.attribute_update_ids.remove(&id);
+                self.reencode_ids.remove(&id);
+                self.pending_retries.push((id, error));
             }
             Err(error) => self.failures.push(Failure {
                 id,
@@ -225,13 +232,17 @@ mod tests {
         assert!(results.record_result("b".into(), error(Reason::InvalidImage)).is_ok());
         assert!(results.record_result("c".into(), error(Reason::ImageTooLarge)).is_ok());
         assert!(results.record_result("d".into(), Ok(WriteEffect::Updated)).is_ok());
-        results.attribute_updates.insert("e".into());
+        results.attribute_update_ids.insert("e".into());
         assert!(results.record_result("e".into(), Ok(WriteEffect::Updated)).is_ok());
-        results.to_reencode.insert("f".into());
+        results.reencode_ids.insert("f".into());
         assert!(results.record_result("f".into(), Ok(WriteEffect::Updated)).is_ok());
         assert!(results.record_result("g".into(), error(Reason::ImageChanged)).is_ok());
         assert_eq!(
-            (results.failures.len(), results.to_retry.len(), results.stored_count()),
+            (
+                results.failures.len(),
+                results.pending_retries.len(),
+                results.stored_count()
+            ),
             (1, 2, 3)
         );
         assert_eq!(

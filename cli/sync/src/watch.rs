@@ -8,6 +8,9 @@
 //!
 //! If a changed or deleted file may have been renamed, its image is left alone until the new file stops changing. The
 //! new file can then inherit the image's attributes.
+//!
+//! A *pass* indexes the changes that one listing has found. With `--prune`, it then deletes the images whose files are
+//! missing. A *container* is a file with several images, such as a video or an archive.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::{Duration, Instant, SystemTime};
@@ -34,19 +37,21 @@ const MIN_FILE_AGE_NANOS: u64 = 5_000_000_000;
 #[derive(Debug, Default)]
 pub(crate) struct FolderHistory {
     /// The files in the previous listing.
-    listed: HashMap<String, FileStat>,
+    listed_files: HashMap<String, FileStat>,
     /// The size and modification time of each file when it was indexed or failed.
-    processed: HashMap<String, FileStat>,
+    processed_files: HashMap<String, FileStat>,
     /// The IDs of files that could not be opened, or changed while they were read.
     transient_failure_ids: HashSet<String>,
     /// The IDs of files that are absent from the previous listing, but do not count as deleted yet.
     recently_removed: Vec<String>,
+    /// Detects possible renames, and reports the old IDs whose update or deletion must be postponed.
     moves: MoveTracker,
-    /// Folders that were empty or unreadable in the previous listing, which protects their images from pruning. When
-    /// this list changes, the check for missing files must run again.
+    /// Folders that were empty or unreadable in the previous listing. Their images are not pruned, because the files
+    /// may still exist, for example on an unmounted drive. When this list changes, the check for missing files must
+    /// run again.
     uncertain_folders: Vec<String>,
     /// Whether the next pass must check for images whose files are missing.
-    has_missing_files: bool,
+    must_check_missing_files: bool,
     /// The IDs of files that were already reported as unsupported.
     reported_unsupported_ids: BTreeSet<String>,
 }
@@ -56,16 +61,16 @@ impl FolderHistory {
     pub(crate) fn record_first_listing(&mut self, listing: &mut Listing, inputs: &mut InputFiles) {
         let now = unix_nanos(SystemTime::now());
         for files in [&mut inputs.files, &mut inputs.containers] {
-            let growing = files.extract_if(.., |file| {
+            let recently_modified_files = files.extract_if(.., |file| {
                 file.stat.mtime_nanos.saturating_add(MIN_FILE_AGE_NANOS) >= now
             });
-            for file in growing {
+            for file in recently_modified_files {
                 listing.skipped.add(SkipReason::JustChanged, &file.id);
             }
         }
 
-        self.listed = file_stats(&listing.inputs());
-        self.processed = file_stats(inputs);
+        self.listed_files = file_stats(&listing.inputs());
+        self.processed_files = file_stats(inputs);
         self.uncertain_folders = uncertain_folders(listing);
         self.reported_unsupported_ids = listing.unsupported_files.iter().map(|file| file.id.clone()).collect();
     }
@@ -73,27 +78,34 @@ impl FolderHistory {
     /// Compares a listing with the earlier ones, and returns the new or changed files that are ready to index.
     fn compare(&mut self, listing: &mut Listing) -> InputFiles {
         let mut inputs = listing.inputs();
-        let listed = file_stats(&inputs);
-        let postponed_ids = self.moves.update(&self.processed, &self.listed, &listed);
+        let listed_files = file_stats(&inputs);
+        let postponed_ids = self
+            .moves
+            .update(&self.processed_files, &self.listed_files, &listed_files);
         let is_ready = |file: &SourceFile| {
-            let is_stable = self.listed.get(&file.id) == Some(&file.stat);
-            is_stable && self.processed.get(&file.id) != Some(&file.stat) && !postponed_ids.contains(&file.id)
+            let is_stable = self.listed_files.get(&file.id) == Some(&file.stat);
+            is_stable && self.processed_files.get(&file.id) != Some(&file.stat) && !postponed_ids.contains(&file.id)
         };
         inputs.files.retain(is_ready);
         inputs.containers.retain(is_ready);
 
-        self.recently_removed.retain(|id| !listed.contains_key(id));
+        // A file that was absent from the previous listing has either reappeared, or now counts as deleted.
+        self.recently_removed.retain(|id| !listed_files.contains_key(id));
         for id in self.recently_removed.extract_if(.., |id| !postponed_ids.contains(id)) {
-            self.processed.remove(&id);
+            self.processed_files.remove(&id);
             self.transient_failure_ids.remove(&id);
-            self.has_missing_files = true;
+            self.must_check_missing_files = true;
         }
-        self.has_missing_files |= self.uncertain_folders != uncertain_folders(listing);
+        self.must_check_missing_files |= self.uncertain_folders != uncertain_folders(listing);
 
-        self.recently_removed
-            .extend(self.listed.keys().filter(|id| !listed.contains_key(*id)).cloned());
+        self.recently_removed.extend(
+            self.listed_files
+                .keys()
+                .filter(|id| !listed_files.contains_key(*id))
+                .cloned(),
+        );
         listing.recently_removed.clone_from(&self.recently_removed);
-        self.listed = listed;
+        self.listed_files = listed_files;
         self.uncertain_folders = uncertain_folders(listing);
         inputs
     }
@@ -116,17 +128,18 @@ impl FolderHistory {
     }
 
     /// Records the files that a pass has processed.
-    fn record_pass(&mut self, processed: HashMap<String, FileStat>, results: &PassResults) {
-        self.transient_failure_ids.retain(|id| !processed.contains_key(id));
-        self.processed.extend(processed);
+    fn record_pass(&mut self, processed_files: HashMap<String, FileStat>, results: &PassResults) {
+        self.transient_failure_ids
+            .retain(|id| !processed_files.contains_key(id));
+        self.processed_files.extend(processed_files);
         self.schedule_retries(results);
-        self.has_missing_files = false;
+        self.must_check_missing_files = false;
     }
 
     /// Schedules the files with transient failures for the next pass.
     pub(crate) fn schedule_retries(&mut self, results: &PassResults) {
         for id in &results.transient_failure_ids {
-            self.processed.remove(id);
+            self.processed_files.remove(id);
             self.transient_failure_ids.insert(id.clone());
         }
     }
@@ -165,8 +178,10 @@ pub(crate) async fn watch(
         let next_listing = async {
             sleep(pause).await;
             job.started_at = Instant::now();
-            if job.refresh_collection().await? {
-                history.processed.clear();
+            let must_recheck_all_files = job.refresh_collection().await?;
+            // The collection has been replaced, or has a new model.
+            if must_recheck_all_files {
+                history.processed_files.clear();
             }
             let listing_start = Instant::now();
             let listing = job.list_source().await;
@@ -180,7 +195,7 @@ pub(crate) async fn watch(
 
         let outcome = async { index_changes(job, listing?, &mut history, &mut last_problem, &stop).await };
         let (results, prune_result) = match outcome.await {
-            Ok(Some(indexed)) => indexed,
+            Ok(Some(pass_outcome)) => pass_outcome,
             Ok(None) => continue,
             Err(SyncError::Client(error)) if is_unavailable(&error) => {
                 report_once(job, &mut last_problem, format!("{error}; trying again"));
@@ -200,7 +215,7 @@ pub(crate) async fn watch(
         match prune_result {
             Err(SyncError::Failed(rejection)) => report_once(job, &mut last_problem, rejection),
             Err(SyncError::Client(error)) if is_unavailable(&error) => {
-                history.has_missing_files = true;
+                history.must_check_missing_files = true;
                 report_once(job, &mut last_problem, format!("{error}; trying again"));
             }
             prune_result => prune_result?,
@@ -231,6 +246,7 @@ async fn index_changes(
     if let Some(failure) = listing.failures.drain(..).next() {
         report_once(job, last_problem, format!("{}: {}", failure.id, failure.reason));
     }
+    // Report each unsupported file only once.
     listing
         .unsupported_files
         .retain(|file| history.reported_unsupported_ids.insert(file.id.clone()));
@@ -239,34 +255,41 @@ async fn index_changes(
     history.skip_unavailable(&mut inputs).await?;
     if inputs.files.is_empty()
         && inputs.containers.is_empty()
-        && !history.has_missing_files
+        && !history.must_check_missing_files
         && listing.unsupported_files.is_empty()
     {
         return Ok(None);
     }
 
-    let processed = file_stats(&inputs);
+    let processed_files = file_stats(&inputs);
+    // `DigestsOnly` reuses the recorded hashes of unchanged files, but still checks that their images are stored.
     let (mut results, prune_result) = job.run_pass(listing, inputs, SyncStateTrust::DigestsOnly, stop).await;
     if let Some(error) = results.fatal_error.take() {
         return Err(error.into());
     }
-    history.record_pass(processed, &results);
+    history.record_pass(processed_files, &results);
     Ok(Some((results, prune_result)))
 }
 
 /// Reports a problem, unless it is the same as the last one.
-fn report_once(job: &IndexJob<'_>, last: &mut String, problem: String) {
-    if *last != problem {
+fn report_once(job: &IndexJob<'_>, last_problem: &mut String, problem: String) {
+    if *last_problem != problem {
         job.observer.note(&problem);
-        *last = problem;
+        *last_problem = problem;
     }
 }
 
+/// Returns whether a pass deserves a summary: it changed the collection, found files missing, or had a problem.
 fn should_report(results: &PassResults) -> bool {
-    let missing = &results.missing_images;
-    let changes = results.stored_count() + results.deleted_count.unwrap_or(0) + missing.kept_count() as u64;
-    let changes = changes + results.deleted_parts.len() as u64 + results.missing_members.count;
-    results.interrupted || changes > 0 || results.failure_count() > 0 || !missing.ids.is_empty()
+    let has_deleted_images = results.deleted_count.unwrap_or(0) > 0 || !results.deleted_parts.is_empty();
+    let has_changed_collection = results.stored_count() > 0 || has_deleted_images;
+
+    let missing_images = &results.missing_images;
+    let found_missing_files = missing_images.kept_count() > 0 || !missing_images.ids.is_empty();
+    let found_missing_archive_members = results.missing_members.count > 0;
+
+    let had_problem = results.interrupted || results.failure_count() > 0;
+    has_changed_collection || found_missing_files || found_missing_archive_members || had_problem
 }
 
 #[cfg(test)]
@@ -291,49 +314,52 @@ mod tests {
         }
     }
 
+    /// Simulates a pass over `files`, given as IDs and sizes. Returns the IDs that are ready to index, and whether a
+    /// deletion was detected.
     fn next_changes(history: &mut FolderHistory, files: &[(&str, u64)]) -> (Vec<String>, bool) {
         let inputs = history.compare(&mut listing(files));
-        let has_missing_files = history.has_missing_files;
+        let must_check_missing_files = history.must_check_missing_files;
         history.record_pass(file_stats(&inputs), &PassResults::default());
         (
             inputs.files.into_iter().map(|file| file.id).collect(),
-            has_missing_files,
+            must_check_missing_files,
         )
     }
 
     #[test]
     fn file_is_indexed_once_it_stops_changing() {
         let mut history = FolderHistory::default();
-        let mut first = listing(&[("a", 1)]);
-        let mut inputs = first.inputs();
-        history.record_first_listing(&mut first, &mut inputs);
-        let nothing = (vec![], false);
-        assert_eq!(next_changes(&mut history, &[("a", 1), ("b", 1)]), nothing);
+        let mut first_listing = listing(&[("a", 1)]);
+        let mut inputs = first_listing.inputs();
+        history.record_first_listing(&mut first_listing, &mut inputs);
+        let no_changes = (vec![], false);
+        assert_eq!(next_changes(&mut history, &[("a", 1), ("b", 1)]), no_changes);
         assert_eq!(
             next_changes(&mut history, &[("a", 1), ("b", 2)]),
-            nothing,
-            "it still grows"
+            no_changes,
+            "the file b is still growing"
         );
         assert_eq!(
             next_changes(&mut history, &[("a", 1), ("b", 2)]),
             (vec!["b".into()], false)
         );
-        assert_eq!(next_changes(&mut history, &[("a", 1), ("b", 2)]), nothing);
+        assert_eq!(next_changes(&mut history, &[("a", 1), ("b", 2)]), no_changes);
         // Programs that save a file may delete it for a moment.
-        assert_eq!(next_changes(&mut history, &[("a", 1)]), nothing);
-        assert_eq!(next_changes(&mut history, &[("a", 1), ("b", 2)]), nothing);
-        assert_eq!(next_changes(&mut history, &[("b", 2)]), nothing);
+        assert_eq!(next_changes(&mut history, &[("a", 1)]), no_changes);
+        assert_eq!(next_changes(&mut history, &[("a", 1), ("b", 2)]), no_changes);
+        assert_eq!(next_changes(&mut history, &[("b", 2)]), no_changes);
         assert_eq!(next_changes(&mut history, &[("b", 2)]), (vec![], true));
-        assert_eq!(next_changes(&mut history, &[("b", 2)]), nothing);
+        assert_eq!(next_changes(&mut history, &[("b", 2)]), no_changes);
     }
 
     /// Starts with the files `a` and `b`, of sizes 1 and 2, and returns the IDs that are ready after each of
-    /// `listings`. Each file is an ID, a size and a modification time. A "-" in the result indicates deletions.
+    /// `listings`. Each file is an ID, a size and a modification time. The result has one string per listing: the
+    /// concatenated IDs, followed by "-" if a deletion was detected.
     fn ready_ids_per_pass(listings: impl Iterator<Item = Vec<(String, u64, u64)>>) -> Vec<String> {
         let mut history = FolderHistory::default();
-        let mut first = listing(&[("a", 1), ("b", 2)]);
-        let mut inputs = first.inputs();
-        history.record_first_listing(&mut first, &mut inputs);
+        let mut first_listing = listing(&[("a", 1), ("b", 2)]);
+        let mut inputs = first_listing.inputs();
+        history.record_first_listing(&mut first_listing, &mut inputs);
         let file = |(id, bytes, mtime_nanos)| SourceFile {
             id,
             stat: FileStat { bytes, mtime_nanos },
@@ -344,7 +370,7 @@ mod tests {
                 files: files.into_iter().map(file).collect(),
                 ..listing(&[])
             });
-            let deletions = history.has_missing_files.then_some("-");
+            let deletions = history.must_check_missing_files.then_some("-");
             history.record_pass(file_stats(&inputs), &PassResults::default());
             inputs
                 .files
@@ -357,7 +383,8 @@ mod tests {
     }
 
     #[test]
-    fn old_names_wait_for_renamed_files_that_still_change() {
+    fn changes_to_old_ids_are_postponed_until_renamed_files_are_stable() {
+        // `a` is overwritten and `b` disappears. `x` and `y` have their old sizes, so they may be the renamed files.
         let listings =
             [8, 9, 10, 10].map(|time| vec![("a".into(), 3, 8), ("x".into(), 1, time), ("y".into(), 2, time)]);
         assert_eq!(ready_ids_per_pass(listings.into_iter()), ["", "", "", "axy-"]);
@@ -365,6 +392,7 @@ mod tests {
 
     #[test]
     fn stream_of_equally_sized_files_does_not_delay_deletions_forever() {
+        // `b` disappears, and each listing adds another file of the same size, which could be `b` under a new name.
         let list = |pass: u64| {
             (0..=pass)
                 .map(|n| (n.to_string(), 2, 8))

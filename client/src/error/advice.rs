@@ -1,4 +1,6 @@
-//! Suggestions that are appended to error messages.
+//! Suggestions that are appended to error messages, as in "the queue is full [OVERLOADED]: slow down and try again".
+//!
+//! A suggestion continues the message, so "it" refers to the collection, model or image that the message names.
 
 use omma_common::error::Reason;
 use tonic::Code;
@@ -70,7 +72,8 @@ pub(super) fn advice_for_failure(failure: TransportFailure) -> &'static str {
     }
 }
 
-/// Returns whether an attempt that failed with `reason` is the likely cause of a later timeout.
+/// Returns whether `reason` means that the cluster lacks capacity. If a request times out while it is retried after
+/// such an error, the advice for `reason` is shown instead of the generic advice for timeouts.
 pub(super) fn explains_timeout(reason: Option<Reason>) -> bool {
     matches!(
         reason,

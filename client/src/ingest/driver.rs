@@ -29,17 +29,19 @@ const MIN_RESEND_DELAY: Duration = Duration::from_millis(10);
 const MAX_RESEND_DELAY: Duration = Duration::from_secs(2);
 const MAX_RESEND_DOUBLINGS: u32 = 5;
 
+/// The state of one bulk ingestion, which outlives the individual gRPC streams.
 pub(super) struct Driver {
     omma: Omma,
     collection: String,
     options: IngestOptions,
     window: Window,
     outcomes: mpsc::Sender<Result<IngestOutcome, ClientError>>,
+    /// Whether the caller's stream of images has ended.
     has_source_ended: bool,
     /// The start of the response timeout. It is reset by each response, and when an image is added to an empty window.
     last_activity: Instant,
     /// The number of streams that have failed since the last response.
-    failures: u32,
+    failed_stream_count: u32,
     backoff: Backoff,
 }
 
@@ -59,7 +61,7 @@ impl Driver {
             outcomes,
             has_source_ended: false,
             last_activity: Instant::now(),
-            failures: 0,
+            failed_stream_count: 0,
             backoff: reconnect_backoff(),
         }
     }
@@ -81,13 +83,13 @@ impl Driver {
             span.end(result.as_ref().err().map(|error| (error.code(), error.reason())));
             drop(span);
             let Err(error) = result else { return };
-            self.failures += 1;
-            if self.failures > self.options.reconnects || !is_retryable(&error) {
+            self.failed_stream_count += 1;
+            if self.failed_stream_count > self.options.reconnects || !is_retryable(&error) {
                 return self.give_up(error).await;
             }
-            let wait = error.retry_after().unwrap_or_default().max(self.backoff.next_delay());
+            let delay = error.retry_after().unwrap_or_default().max(self.backoff.next_delay());
             tokio::select! {
-                () = tokio::time::sleep(wait) => {}
+                () = tokio::time::sleep(delay) => {}
                 () = self.outcomes.closed() => return,
             }
         }
@@ -106,7 +108,7 @@ impl Driver {
     async fn run_stream(&mut self, images: &mut BoxStream<'static, NewImage>) -> Result<(), ClientError> {
         // The channel has room for the whole window. Each image is in it at most once, so sending never waits.
         let (requests, outgoing) = mpsc::channel(self.options.window_images.max(1));
-        // Sending only fails if the stream has broken, which the response stream reports.
+        // Ignore send errors. They mean that the stream has broken, and reading the next response then fails too.
         let send = |request: IngestImagesRequest| drop(requests.try_send(request));
         for request in self.window.requests_to_resend() {
             send(request);
@@ -154,8 +156,9 @@ impl Driver {
     async fn handle_response(&mut self, response: IngestImagesResponse) {
         let now = Instant::now();
         self.last_activity = now;
-        self.failures = 0;
+        self.failed_stream_count = 0;
         self.backoff = reconnect_backoff();
+        // Keep writing to the same collection, even if its name is an alias that is switched during the ingestion.
         self.window.pin_collection(response.collection_uid);
 
         let Some(pending) = self.window.get_mut(response.sequence) else {
@@ -174,10 +177,10 @@ impl Driver {
         let age = now.saturating_duration_since(pending.first_sent_at);
         if let Err(error) = &outcome
             && (self.options.retry_when_full || !matches!(error.reason(), Some(Reason::DiskFull | Reason::MemoryFull)))
-            && let Some(wait) = resend_delay(error, pending.rejections, age, self.options.response_timeout)
+            && let Some(delay) = resend_delay(error, pending.rejection_count, age, self.options.response_timeout)
         {
-            pending.rejections += 1;
-            pending.retry_at = Some(now + wait);
+            pending.rejection_count += 1;
+            pending.retry_at = Some(now + delay);
             return;
         }
 
@@ -234,7 +237,9 @@ fn is_retryable(error: &ClientError) -> bool {
     use tonic::Code::{Aborted, Cancelled, DeadlineExceeded, Internal, ResourceExhausted, Unavailable, Unknown};
     match (error.origin(), error.reason()) {
         (Origin::Transport, _) => true,
+        // An error with a reason comes from Omma itself, which says whether a retry can help.
         (_, Some(_)) if error.code() != DeadlineExceeded => min_retry_delay(error).is_some(),
+        // For timeouts and for errors without a reason, decide by the status code.
         _ => matches!(
             error.code(),
             Aborted | Cancelled | DeadlineExceeded | Internal | ResourceExhausted | Unavailable | Unknown
@@ -243,15 +248,15 @@ fn is_retryable(error: &ClientError) -> bool {
 }
 
 /// Returns the delay before a rejected image is resent, or `None` if its error is permanent or it has been retried for
-/// too long. The delay doubles with each rejection.
-fn resend_delay(error: &ClientError, rejections: u32, age: Duration, timeout: Duration) -> Option<Duration> {
+/// too long. The delay doubles with each rejection. `age` is the time since the image was first sent.
+fn resend_delay(error: &ClientError, rejection_count: u32, age: Duration, timeout: Duration) -> Option<Duration> {
     if error.origin() != Origin::Server {
         return None;
     }
     let base_delay = min_retry_delay(error)?.max(MIN_RESEND_DELAY);
-    let factor = 1 << rejections.min(MAX_RESEND_DOUBLINGS);
-    let wait = base_delay.saturating_mul(factor).min(MAX_RESEND_DELAY);
-    (age + wait < timeout).then_some(wait)
+    let factor = 1 << rejection_count.min(MAX_RESEND_DOUBLINGS);
+    let delay = base_delay.saturating_mul(factor).min(MAX_RESEND_DELAY);
+    (age + delay < timeout).then_some(delay)
 }
 
 #[cfg(test)]
@@ -264,11 +269,11 @@ mod tests {
     fn resend_delay_grows_until_the_timeout() {
         let error = ClientError::from(ApiError::new(Reason::Overloaded, "full").to_status());
         let timeout = Duration::from_secs(10);
-        let wait = |rejections, age| resend_delay(&error, rejections, Duration::from_secs(age), timeout);
-        assert_eq!(wait(0, 0), Some(Duration::from_millis(100)));
-        assert_eq!(wait(2, 0), Some(Duration::from_millis(400)));
-        assert_eq!(wait(40, 0), Some(Duration::from_secs(2)));
-        assert_eq!(wait(0, 10), None);
+        let delay = |rejection_count, age| resend_delay(&error, rejection_count, Duration::from_secs(age), timeout);
+        assert_eq!(delay(0, 0), Some(Duration::from_millis(100)));
+        assert_eq!(delay(2, 0), Some(Duration::from_millis(400)));
+        assert_eq!(delay(40, 0), Some(Duration::from_secs(2)));
+        assert_eq!(delay(0, 10), None);
         let bad = ClientError::from(ApiError::new(Reason::InvalidImage, "not an image").to_status());
         assert_eq!(resend_delay(&bad, 0, Duration::ZERO, timeout), None);
     }

@@ -1,9 +1,9 @@
 //! Streaming bulk ingestion.
 //!
-//! One task owns the bidirectional gRPC stream. It tracks the images in flight in a bounded window, and only reads from
-//! the source while the window has room, so memory stays bounded even if the cluster is slow. If the stream breaks, the
-//! task reconnects and resends the pending images with their original request IDs, so that each write takes effect
-//! once.
+//! One task owns the bidirectional gRPC stream. As in TCP, a *window* limits the images that have been sent but not
+//! acknowledged. The task only takes images from the caller's stream (the *source*) while the window has room, so
+//! memory stays bounded even if the cluster is slow. If the gRPC stream breaks, the task reconnects and resends the
+//! pending images with their original request IDs, so that each write takes effect once.
 
 mod driver;
 mod window;
@@ -25,7 +25,7 @@ use driver::Driver;
 pub struct IngestOptions {
     /// The maximum number of images in flight.
     pub window_images: usize,
-    /// The approximate maximum number of bytes in flight. The last image may exceed it.
+    /// The approximate maximum number of bytes in flight. The total can exceed it by the size of one image.
     pub window_bytes: usize,
     /// The maximum number of consecutive reconnection attempts without any response.
     pub reconnects: u32,
@@ -57,7 +57,7 @@ pub struct IngestOutcome {
     pub id: String,
     /// The effect of the write, or the error that prevented it from being confirmed.
     pub result: Result<WriteEffect, ClientError>,
-    /// See [`crate::UpsertOutcome::dropped_fields`].
+    /// The fields that lost their values because the image file was replaced, such as client-supplied embeddings.
     pub dropped_fields: Vec<String>,
 }
 

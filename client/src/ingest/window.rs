@@ -15,7 +15,7 @@ pub(super) struct PendingImage {
     bytes: usize,
     pub(super) first_sent_at: Instant,
     /// The number of transient errors so far.
-    pub(super) rejections: u32,
+    pub(super) rejection_count: u32,
     /// The time of the next attempt, if a retry is scheduled.
     pub(super) retry_at: Option<Instant>,
 }
@@ -45,8 +45,9 @@ impl Window {
         }
     }
 
-    /// Adds the collection UID from the first response to all requests. If the stream writes to an alias, this keeps a
-    /// reconnect from following the alias to a different collection.
+    /// Sets the collection's unique ID, from the first response, on all pending and future requests. The collection
+    /// name may be an alias that is switched in the meantime. Without the UID, the remaining images would go to the
+    /// alias's new target after a reconnect.
     pub(super) fn pin_collection(&mut self, collection_uid: u64) {
         if self.collection_uid == 0 {
             self.collection_uid = collection_uid;
@@ -57,7 +58,7 @@ impl Window {
     }
 
     /// Whether there is room for another image. An empty window always has room, so that an image larger than the
-    /// window can pass.
+    /// byte limit can still be sent.
     pub(super) fn has_room(&self) -> bool {
         self.pending.is_empty() || (self.pending.len() < self.max_images && self.bytes < self.max_bytes)
     }
@@ -96,7 +97,7 @@ impl Window {
             request: request.clone(),
             bytes,
             first_sent_at: now,
-            rejections: 0,
+            rejection_count: 0,
             retry_at: None,
         };
         self.pending.insert(sequence, pending);

@@ -39,7 +39,9 @@ struct OpenConnection {
 }
 
 /// Serves requests until the future is dropped. At the connection limit, it closes the oldest connection that has not
-/// sent a request, or else the oldest of all, so that idle connections cannot block probes.
+/// sent a request, or else the oldest of all, so that idle connections cannot block health probes.
+///
+/// `probes` has one entry for each server that runs in this process.
 pub(super) async fn serve(listener: TcpListener, probes: Vec<Probes>) {
     let probes = Arc::new(probes);
     let mut connections = VecDeque::<OpenConnection>::new();
@@ -88,7 +90,7 @@ async fn serve_connection(stream: TcpStream, probes: Arc<Vec<Probes>>, has_reque
         .max_buf_size(MAX_REQUEST_BYTES)
         .keep_alive(false)
         .serve_connection(TokioIo::new(stream), service);
-    // Errors are caused by the client, which disconnected or did not speak HTTP.
+    // Ignore errors: they only mean that the client disconnected or did not speak HTTP.
     let _ = connection.await;
 }
 
@@ -155,6 +157,7 @@ crate::metrics! {
 /// Measures how late the event loop wakes a timer, five times per second.
 pub(super) async fn watch_event_loop() {
     const INTERVAL: Duration = Duration::from_millis(200);
+    // Register the histogram. The `metrics!` macro above generates `init`.
     init();
     let mut ticks = tokio::time::interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

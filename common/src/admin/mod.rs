@@ -36,7 +36,7 @@ pub struct Admin {
 
 impl Admin {
     /// Serves the health checks and metrics of `probes` at the address `listen`. Port 0 selects a free port. Returns
-    /// `None` if `listen` is [`OFF`] or empty.
+    /// `None` if `listen` is [`OFF`] or empty. `probes` has one entry for each server that runs in this process.
     ///
     /// # Errors
     /// Fails if the address cannot be bound.

@@ -24,10 +24,11 @@ pub struct Probes(Arc<Inner>);
 
 #[derive(Default)]
 struct Inner {
+    /// The startup step to report while there is no `source` yet.
     step: RwLock<String>,
     source: RwLock<Option<Weak<dyn HealthSource>>>,
-    started: AtomicBool,
-    stopping: AtomicBool,
+    has_started: AtomicBool,
+    is_stopping: AtomicBool,
 }
 
 impl std::fmt::Debug for Probes {
@@ -52,7 +53,7 @@ impl Probes {
 
     /// Marks the server as shutting down, which fails the readiness probe.
     pub fn mark_stopping(&self) {
-        self.0.stopping.store(true, Ordering::Release);
+        self.0.is_stopping.store(true, Ordering::Release);
     }
 
     fn source(&self) -> Option<Arc<dyn HealthSource>> {
@@ -61,27 +62,28 @@ impl Probes {
 
     /// Describes the current startup step. Once startup has completed, this always returns `None`.
     pub fn startup_step(&self) -> Option<String> {
-        if self.0.started.load(Ordering::Acquire) {
+        if self.0.has_started.load(Ordering::Acquire) {
             return None;
         }
         let Some(source) = self.source() else {
             return Some(self.0.step.read().clone());
         };
 
-        let starting = source.startup_step();
-        if starting.is_none() {
-            self.0.started.store(true, Ordering::Release);
+        let current_step = source.startup_step();
+        if current_step.is_none() {
+            self.0.has_started.store(true, Ordering::Release);
         }
-        starting
+        current_step
     }
 
     /// Returns why the server can neither serve nor forward requests, or `None` if it is ready.
     pub fn not_ready_reason(&self) -> Option<String> {
-        if self.0.stopping.load(Ordering::Acquire) {
+        if self.0.is_stopping.load(Ordering::Acquire) {
             return Some("shutting down".to_owned());
         }
         match self.source() {
             Some(source) => self.startup_step().or_else(|| source.not_ready_reason()),
+            // The server has either not been created yet, or has already been dropped.
             None => Some(self.startup_step().unwrap_or_else(|| "stopped".to_owned())),
         }
     }
@@ -98,16 +100,16 @@ mod tests {
     use super::*;
 
     struct Server {
-        starting: AtomicBool,
-        ready: bool,
+        is_starting: AtomicBool,
+        is_ready: bool,
     }
 
     impl HealthSource for Server {
         fn startup_step(&self) -> Option<String> {
-            self.starting.load(Ordering::Relaxed).then(|| "3 of 5".to_owned())
+            self.is_starting.load(Ordering::Relaxed).then(|| "3 of 5".to_owned())
         }
         fn not_ready_reason(&self) -> Option<String> {
-            (!self.ready).then(|| "no map".to_owned())
+            (!self.is_ready).then(|| "no leader".to_owned())
         }
         fn scrape(&self, _: &mut Scrape) {}
     }
@@ -119,17 +121,17 @@ mod tests {
         assert_eq!(probes.startup_step().as_deref(), Some("opening"));
 
         let server = Arc::new(Server {
-            starting: AtomicBool::new(true),
-            ready: true,
+            is_starting: AtomicBool::new(true),
+            is_ready: true,
         });
         let source: Arc<dyn HealthSource> = server.clone();
         probes.set_health_source(&source);
         assert_eq!(probes.not_ready_reason().as_deref(), Some("3 of 5"));
 
-        server.starting.store(false, Ordering::Relaxed);
+        server.is_starting.store(false, Ordering::Relaxed);
         assert_eq!((probes.startup_step(), probes.not_ready_reason()), (None, None));
 
-        server.starting.store(true, Ordering::Relaxed);
+        server.is_starting.store(true, Ordering::Relaxed);
         assert_eq!(probes.startup_step(), None, "a completed startup stays complete");
 
         probes.mark_stopping();
@@ -143,11 +145,11 @@ mod tests {
     fn a_stopped_server_is_not_ready() {
         let probes = Probes::default();
         let source: Arc<dyn HealthSource> = Arc::new(Server {
-            starting: AtomicBool::new(false),
-            ready: false,
+            is_starting: AtomicBool::new(false),
+            is_ready: false,
         });
         probes.set_health_source(&source);
-        assert_eq!(probes.not_ready_reason().as_deref(), Some("no map"));
+        assert_eq!(probes.not_ready_reason().as_deref(), Some("no leader"));
         drop(source);
         assert_eq!(probes.not_ready_reason().as_deref(), Some("stopped"));
     }

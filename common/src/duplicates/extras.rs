@@ -1,5 +1,9 @@
 //! Finds the data that would be lost by deleting a duplicate file. Throughout this module, `copy` is the file that may
 //! be deleted, and `kept` is the file that stays.
+//!
+//! The files are compared by their metadata attributes: `taken` is the capture time, `place` is the GPS location, and
+//! `traits` lists properties such as `animation`. Metadata may also come from *sidecars*, XMP or JSON files next to the
+//! image.
 
 use super::FileAttributesView;
 use crate::file_attributes::{
@@ -8,7 +12,8 @@ use crate::file_attributes::{
 
 /// String attributes that count as lost unless the kept file has the same value.
 const STRING_ATTRIBUTES: [&str; 4] = ["title", "caption", "camera", "exposure"];
-/// Values of the attribute `traits` that indicate content beyond the pixels that duplicate detection compares.
+/// Values of the attribute `traits` for content that duplicate detection cannot see, because it only compares one
+/// still image of each file.
 const UNCOMPARED_CONTENT: [&str; 6] = [
     "animation",
     "document",
@@ -42,37 +47,40 @@ pub fn find_extra_data<'a>(
         ("rating", rating.is_some() && rating != kept.integer("rating")),
         // A document, such as a PDF, that contains a photo is no substitute for the photo's own file.
         ("format", kept.has_trait("document") && !copy.has_trait("document")),
+        // Only one page was compared, so the other pages of a multi-page file may differ.
         ("pages", !is_identical && copy.integer("page").is_some()),
     ];
-    let mut lost: Vec<&str> = checks
+    let mut lost_names: Vec<&str> = checks
         .into_iter()
         .filter_map(|(name, is_lost)| is_lost.then_some(name))
         .collect();
 
     for name in STRING_ATTRIBUTES {
         if copy.string(name).is_some() && copy.string(name) != kept.string(name) {
-            lost.push(name);
+            lost_names.push(name);
         }
     }
 
     // Two animations, for example, may share only their first frame. Such content therefore counts as lost even if the
     // kept file has the same trait.
     if !is_identical {
-        lost.extend(UNCOMPARED_CONTENT.into_iter().filter(|name| copy.has_trait(name)));
+        lost_names.extend(UNCOMPARED_CONTENT.into_iter().filter(|name| copy.has_trait(name)));
     }
 
+    // Other metadata is compared by its `NAME=DIGEST` entries. Report the name of each entry that the kept file lacks.
     for digest in metadata_digests(copy) {
         if !metadata_digests(kept).any(|kept_digest| kept_digest == digest) {
-            lost.push(digest.rsplit_once('=').map_or(digest.as_str(), |(name, _)| name));
+            lost_names.push(digest.rsplit_once('=').map_or(digest.as_str(), |(name, _)| name));
         }
     }
 
-    lost.sort_unstable();
-    lost.dedup();
-    lost
+    lost_names.sort_unstable();
+    lost_names.dedup();
+    lost_names
 }
 
-/// Counts the items of metadata in `file` that another copy could lack.
+/// Counts the items of metadata in `file` that another copy could lack, by comparing `file` with a file that has no
+/// metadata. Each keyword counts as an additional item.
 pub fn metadata_item_count(file: FileAttributesView<'_>) -> usize {
     let empty = Attributes::new();
     let is_identical = false;
@@ -98,6 +106,8 @@ fn loses_location(copy: FileAttributesView<'_>, kept: FileAttributesView<'_>) ->
         || loses_coordinate("place.longitude")
 }
 
+/// Whether `copy` has a capture time that `kept` lacks. The attribute `TAKEN_SOURCE` says where a time comes from, and
+/// is absent for a time from the camera's local clock.
 fn loses_capture_time(copy: FileAttributesView<'_>, kept: FileAttributesView<'_>) -> bool {
     let Some(copy_time) = copy.capture_time() else {
         return false;
@@ -106,7 +116,8 @@ fn loses_capture_time(copy: FileAttributesView<'_>, kept: FileAttributesView<'_>
         return true;
     };
 
-    // A UTC time adds nothing if the kept file has the same moment in any time zone.
+    // The kept file may record the same moment in local time, so a UTC time is not lost if the two times differ only
+    // by a time zone offset.
     if copy.string(TAKEN_SOURCE) == Some(SOURCE_UTC) {
         return !differ_only_by_time_zone(copy_time.seconds, kept_time.seconds);
     }
@@ -115,10 +126,11 @@ fn loses_capture_time(copy: FileAttributesView<'_>, kept: FileAttributesView<'_>
     if copy.string(TAKEN_SOURCE).is_some() && copy_time.seconds >= kept_time.seconds {
         return false;
     }
-    // A date from the file name only matters if the kept file has no recorded date either.
+    // A date that was guessed from the file name only matters if the kept file's date was guessed too.
     if !copy.has_recorded_date() {
         return !kept.has_recorded_date() && copy_time.seconds != kept_time.seconds;
     }
+    // Compare fractions of a second only if the copy records them.
     copy_time.seconds != kept_time.seconds || (copy_time.nanos != 0 && copy_time.nanos != kept_time.nanos)
 }
 

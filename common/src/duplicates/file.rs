@@ -5,8 +5,8 @@ use prost_types::Timestamp;
 
 use crate::file_attributes::{Attributes, SOURCE_FILE_NAME, TAKEN_ATTRIBUTE, TAKEN_SOURCE};
 
-/// Substrings that identify an image editor in the attribute `software`. The presence of that attribute alone proves
-/// nothing, because cameras store their firmware version in it.
+/// Substrings that identify an image editor in the attribute `software`. The presence of that attribute alone does not
+/// mean that the file was edited, because cameras store their firmware version in it.
 const EDITORS: [&str; 16] = [
     "photoshop",
     "lightroom",
@@ -96,8 +96,9 @@ impl<'a> FileAttributesView<'a> {
         EDITORS.iter().any(|editor| software.contains(editor))
     }
 
-    /// Whether the image is a frame or a page after the first. The first one represents the whole file.
+    /// Whether the image is the second or a later page of a document, or such a frame of a video. Each page or frame is
+    /// stored as a separate image, and the first of them stands for the file as a whole.
     pub fn is_later_page(self) -> bool {
-        self.integer("page") > Some(1)
+        self.integer("page").is_some_and(|page| page > 1)
     }
 }

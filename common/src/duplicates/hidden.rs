@@ -6,6 +6,11 @@
 //! A read only omits a marked image if the same read can return the kept copy. The two images are usually in different
 //! shard groups, so each group reports the keys that its marked images refer to, and the keys of its visible images.
 //! Keys that are referred to, but belong to no visible image, are [`OrphanedKeys`].
+//!
+//! For example, `small.jpg` is marked as hidden in favor of `large.jpg`. If a search's filter matches only `small.jpg`,
+//! the key of `large.jpg` is orphaned in that search, and `small.jpg` is returned despite its mark.
+//!
+//! The *hidden mark* is the boolean attribute `omma.duplicates.hidden`, which filters can test like any other.
 
 use std::collections::BTreeSet;
 
@@ -25,11 +30,12 @@ pub struct OrphanedKeys(BTreeSet<i64>);
 impl OrphanedKeys {
     /// Combines the responses of all shard groups to one request.
     ///
-    /// A response covers several *selections* of images: one for the filter, and one for each keyword of the query. A
-    /// key is orphaned if an image in a selection refers to it, but no group has its kept copy in the same selection.
-    /// If a group did not respond, its kept copies count as missing.
+    /// A response reports keys separately for several sets of images, called *selections*: the images that match the
+    /// filter, and those that match each keyword of the query. A key is orphaned if an image in a selection refers to
+    /// it, but no group has its kept copy in the same selection. If a group did not respond, its kept copies count as
+    /// missing.
     pub fn from_responses(responses: &[GetKeptCopiesResponse]) -> Self {
-        let is_kept = |selection: usize, key: i64| {
+        let has_kept_copy = |selection: usize, key: i64| {
             responses
                 .iter()
                 .filter_map(|response| response.selections.get(selection))
@@ -39,7 +45,7 @@ impl OrphanedKeys {
         let mut orphans = BTreeSet::new();
         for response in responses {
             for (selection, keys) in response.selections.iter().enumerate() {
-                orphans.extend(keys.referenced.iter().filter(|key| !is_kept(selection, **key)));
+                orphans.extend(keys.referenced.iter().filter(|key| !has_kept_copy(selection, **key)));
             }
         }
         Self(orphans)
@@ -64,7 +70,8 @@ impl OrphanedKeys {
         filter
     }
 
-    /// Restricts a condition on the hidden mark to the images that have a kept copy.
+    /// Rewrites a `condition` on the hidden mark to `condition and not (kept_copy in ORPHANED_KEYS)`, so that a marked
+    /// image without a kept copy does not count as hidden.
     pub fn exclude_orphans_from(&self, condition: &mut Filter) {
         if self.0.is_empty() {
             return;
@@ -81,8 +88,8 @@ pub struct HiddenCondition<'a> {
     pub condition: &'a mut Filter,
     /// Whether the condition is inside an odd number of negations, so that it excludes hidden images.
     pub is_negated: bool,
-    /// The filter that a kept copy must satisfy, or `None` if there is no such requirement. For `not hidden and x and y`
-    /// it is `x and y`, because a duplicate may only be left out of results that include its kept copy.
+    /// The filter that a kept copy must satisfy, or `None` if there is no such requirement. For `not hidden and x and
+    /// y` it is `x and y`, because a duplicate may only be left out of results that include its kept copy.
     pub kept_copy_filter: Option<Filter>,
 }
 
@@ -94,31 +101,34 @@ pub fn hidden_conditions(filter: &mut Filter) -> Vec<HiddenCondition<'_>> {
     conditions
 }
 
+/// Recursively adds the conditions on the hidden mark in `filter` to `conditions`. `is_negated` and `kept_copy_filter`
+/// describe the enclosing filters, and become the fields of the same names in [`HiddenCondition`].
 fn collect_conditions<'a>(
     filter: &'a mut Filter,
     is_negated: bool,
-    scope: Option<Filter>,
+    kept_copy_filter: Option<Filter>,
     conditions: &mut Vec<HiddenCondition<'a>>,
 ) {
     if is_hidden_condition(filter) {
         conditions.push(HiddenCondition {
             condition: filter,
             is_negated,
-            kept_copy_filter: scope,
+            kept_copy_filter,
         });
         return;
     }
 
     match &mut filter.condition {
-        Some(Condition::Not(inner)) => collect_conditions(inner, !is_negated, scope, conditions),
+        Some(Condition::Not(inner)) => collect_conditions(inner, !is_negated, kept_copy_filter, conditions),
         Some(Condition::AllOf(list)) => {
-            let mut scope = None;
+            // In `not hidden and x and y`, the kept copy must satisfy the sibling conditions `x and y`.
+            let mut siblings = None;
             if !is_negated && list.filters.iter().any(excludes_hidden) {
-                scope = conjunction_without_hidden(&list.filters);
+                siblings = conjunction_without_hidden(&list.filters);
             }
             for part in &mut list.filters {
-                let scope = if excludes_hidden(part) { scope.clone() } else { None };
-                collect_conditions(part, is_negated, scope, conditions);
+                let kept_copy_filter = if excludes_hidden(part) { siblings.clone() } else { None };
+                collect_conditions(part, is_negated, kept_copy_filter, conditions);
             }
         }
         Some(Condition::AnyOf(list)) => {
@@ -132,8 +142,8 @@ fn collect_conditions<'a>(
 
 /// Joins the `parts` that do not mention the hidden mark by `and`. Returns `None` if there are none.
 fn conjunction_without_hidden(parts: &[Filter]) -> Option<Filter> {
-    let others: Vec<Filter> = parts.iter().filter(|part| !mentions_hidden(part)).cloned().collect();
-    (!others.is_empty()).then(|| all_of(others))
+    let other_parts: Vec<Filter> = parts.iter().filter(|part| !mentions_hidden(part)).cloned().collect();
+    (!other_parts.is_empty()).then(|| all_of(other_parts))
 }
 
 /// Whether a parsed filter has a condition on the hidden mark.
@@ -159,11 +169,12 @@ pub fn count_hidden_conditions(filter: &Filter) -> usize {
     }
 }
 
+/// Whether `filter` has exactly the form `not hidden`.
 fn excludes_hidden(filter: &Filter) -> bool {
     matches!(&filter.condition, Some(Condition::Not(inner)) if is_hidden_condition(inner))
 }
 
-/// The mark is a boolean, so only these three kinds of condition can match it.
+/// Whether `filter` itself tests the hidden mark. The mark is a boolean, so only `=`, `in` and `exists` can match it.
 fn is_hidden_condition(filter: &Filter) -> bool {
     match &filter.condition {
         Some(
@@ -228,8 +239,8 @@ mod tests {
     }
 
     #[test]
-    fn only_the_conditions_next_to_not_hidden_are_its_scope() {
-        for (text, is_negated, scope) in [
+    fn kept_copy_filter_consists_of_the_siblings_of_not_hidden() {
+        for (text, is_negated, kept_copy_filter) in [
             ("not HIDDEN", true, None),
             ("a = 1 and not HIDDEN and b = 2", true, Some("a = 1 and b = 2")),
             (
@@ -248,7 +259,7 @@ mod tests {
             let conditions = hidden_conditions(&mut parsed);
             assert_eq!(conditions.len(), 1, "{text}");
             assert_eq!(conditions[0].is_negated, is_negated, "{text}");
-            assert_eq!(conditions[0].kept_copy_filter, scope.map(filter), "{text}");
+            assert_eq!(conditions[0].kept_copy_filter, kept_copy_filter.map(filter), "{text}");
         }
     }
 }

@@ -17,15 +17,16 @@ use crate::file_attributes::{Attributes, MISSING_FLAG};
 
 /// The JPEG quality that is assumed for lossy formats that do not record one.
 const ASSUMED_QUALITY: u8 = 60;
-/// Compression shifts a mean color by up to this value divided by the JPEG quality, plus one level for rounding.
+/// Bounds how far JPEG compression shifts the mean of a color channel, on a scale from 0 to 255. The bound is
+/// `COMPRESSION_COLOR_SHIFT / quality`, plus 1 for rounding.
 const COMPRESSION_COLOR_SHIFT: f32 = 75.0;
 /// The additional tolerance for the mean saturation, as a fraction of its value.
 const RELATIVE_SATURATION_TOLERANCE: f32 = 0.06;
 
 /// The properties of a file that decide which of several copies to keep.
 ///
-/// The derived order is only a preference for sorting: greater is better, and earlier fields count first. It never makes a file
-/// redundant; see [`FileQuality::makes_redundant`].
+/// The derived `Ord` compares the fields from top to bottom, and the greater file is the better one to keep. Ranking
+/// lower does not make a file safe to delete: only [`FileQuality::makes_redundant`] decides that.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileQuality {
     /// The file is neither missing nor damaged.
@@ -38,12 +39,14 @@ pub struct FileQuality {
     pub has_camera_data: bool,
     /// The file's `software` attribute is not a known image editor.
     pub is_unedited: bool,
-    /// The file has an orientation tag. Programs that rotate the pixels remove it.
+    /// The file has an Exif orientation tag. That suggests an original, because programs that rotate the pixels remove
+    /// the tag.
     pub has_orientation: bool,
     /// The JPEG quality from 1 to 100. It is 100 for lossless formats, and `None` for other lossy formats.
     pub jpeg_quality: Option<u8>,
     /// A hash of the format and the pixels.
     pixel_hash: Option<i64>,
+    /// Measurements of the image's fine detail, which reveal whether it was upscaled or downscaled.
     detail: Detail,
     /// The mean red, green, blue and saturation, packed into 16 bits each. See `omma_forensics::mean_color`.
     mean_color: Option<i64>,
@@ -54,8 +57,10 @@ impl FileQuality {
     pub fn new(id: &str, attributes: &Attributes) -> Self {
         let file = FileAttributesView(attributes);
         let side = |name| file.integer(name).map_or(0, i64::unsigned_abs);
+        // The ID of a video frame ends in its time, as in "clip.mp4#t=2.0".
         let is_video_frame = id.contains("#t=");
 
+        // The "evidence.*" attributes are internal measurements that serve to tell an original from its copies.
         Self {
             is_intact: !file.flag(MISSING_FLAG) && !file.has_trait("damage"),
             is_whole_file: file.integer("page").is_none() && !is_video_frame,
@@ -70,7 +75,8 @@ impl FileQuality {
         }
     }
 
-    /// Whether this file makes the pixels of `copy` redundant. The caller must have verified that both show the same image.
+    /// Whether this file makes the pixels of `copy` redundant. The caller must have verified that both show the same
+    /// image.
     pub fn makes_redundant(&self, copy: &Self) -> bool {
         self.has_same_pixels(copy) || self.advantage_over(copy) == Some(KeepReason::MorePixels)
     }
@@ -81,13 +87,15 @@ impl FileQuality {
             && self.pixel_hash == other.pixel_hash
             && self.pixel_count == other.pixel_count
             && self.jpeg_quality == other.jpeg_quality
-            // The same stored values show different colors under different color profiles.
+            // Also compare the mean colors, because equal pixel values look different under different color profiles.
             && self.mean_color == other.mean_color
     }
 
-    /// Returns why this file is preferred to `other`, which shows the same image, or `None` if there is no clear reason.
+    /// Returns why this file is preferred to `other`, which shows the same image, or `None` if there is no clear
+    /// reason.
     ///
-    /// Only [`KeepReason::MorePixels`] makes `other` redundant. The other reasons choose which file to suggest in a review.
+    /// Only [`KeepReason::MorePixels`] makes `other` redundant. The other reasons only choose which file to suggest
+    /// when the user reviews the duplicates.
     pub fn advantage_over(&self, other: &Self) -> Option<KeepReason> {
         if self.is_intact != other.is_intact {
             return self.is_intact.then_some(KeepReason::NotDamaged);
@@ -111,7 +119,8 @@ impl FileQuality {
 
     /// Whether the mean colors of both files differ by more than compression explains.
     ///
-    /// This detects changes of brightness, white balance and saturation that are too slight for the comparison of thumbnails.
+    /// This detects changes of brightness, white balance and saturation that are too slight for the comparison of
+    /// thumbnails.
     pub fn has_different_colors(&self, other: &Self) -> bool {
         let (Some(left), Some(right)) = (self.mean_color, other.mean_color) else {
             return false;
@@ -128,7 +137,8 @@ impl FileQuality {
     }
 }
 
-/// Unpacks the means of red, green, blue and saturation into levels from 0 to 255. They are stored in 1/64 of a level.
+/// Unpacks the means of red, green, blue and saturation into values from 0 to 255. Each is stored as a 16-bit
+/// fixed-point number with 6 fractional bits, with red in the highest 16 bits.
 fn unpack_means(packed: i64) -> [f32; 4] {
     [48, 32, 16, 0].map(|shift| f32::from((packed >> shift) as u16) / 64.0)
 }

@@ -1,4 +1,8 @@
 //! Classifies and reverses the geometric relations between two images.
+//!
+//! A [`Relation`] is the result of aligning and comparing two images. It has the kind of duplicate, the visible
+//! differences, and the affine transform from the first image to the other one. Coordinates range from 0 to 1. A
+//! *similar shot* is a separate photo of the same scene, rather than a copy.
 
 use omma_proto::v1::{Difference, DuplicateKind, Relation};
 
@@ -21,19 +25,19 @@ pub fn is_copy(kind: DuplicateKind) -> bool {
 
 /// Whether two images differ only in size and compression.
 pub fn is_unedited_copy(relation: &Relation) -> bool {
-    // The precision of thumbnail alignment, as a fraction of the image size.
+    // The transform is estimated from thumbnails, so it is only this precise, as a fraction of the image size.
     const TOLERANCE: f32 = 0.015;
     let is_aligned = relation
         .transform
         .iter()
         .zip(identical().transform)
         .all(|(actual, identity)| (actual - identity).abs() <= TOLERANCE);
-    let is_unchanged = relation
+    let differs_only_in_sharpness = relation
         .differences()
         .all(|difference| difference == Difference::Sharpness);
     matches!(relation.kind(), DuplicateKind::Identical | DuplicateKind::SameImage)
         && is_aligned
-        && is_unchanged
+        && differs_only_in_sharpness
         && !(relation.is_edited || relation.other_is_edited)
 }
 
@@ -41,7 +45,7 @@ pub fn is_unedited_copy(relation: &Relation) -> bool {
 /// This excludes, for example, two products that only share a logo.
 pub fn can_share_group(relation: &Relation) -> bool {
     const AREA_RATIOS: std::ops::RangeInclusive<f32> = 0.5..=2.0;
-    // As a fraction of the image size.
+    // How far the transform may move the image's center, as a fraction of the image size.
     const MAX_CENTER_SHIFT: f32 = 0.25;
 
     // The transform maps (x, y) to (ax + cy + e, bx + dy + f). The image's center is (0.5, 0.5).

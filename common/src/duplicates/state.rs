@@ -3,6 +3,9 @@
 //!
 //! A duplicate group consists of a *representative* image and its duplicates. A user can hide a member, so that another
 //! member, its *kept copy*, is shown in its place. A *separation* is a user's decision that images are not duplicates.
+//!
+//! Groups are formed by a background job, the *duplicates job*. It first stores each image's *matches*, the other
+//! images that it has verified to be duplicates, and then builds the groups from those matches.
 
 use bytes::Bytes;
 use omma_proto::attributes::{boolean, integer, string, strings};
@@ -32,7 +35,8 @@ pub const HAS_MATCHES_ATTRIBUTE: &str = "omma.duplicates.matched";
 /// The numeric [`SkipReason`] for which a job skipped the image. The next job processes it again.
 pub const SKIP_REASON_ATTRIBUTE: &str = "omma.duplicates.skipped";
 
-/// The maximum length of `Membership.unedited_copies`.
+/// The maximum length of `Membership.unedited_copies`, which lists the group members that differ from an image only in
+/// size and compression.
 pub const MAX_UNEDITED_COPIES: usize = 8;
 
 /// Whether an attribute holds a result of the last duplicates job. Such results may refer to deleted images.
@@ -63,6 +67,7 @@ pub fn encode_state(state: &DuplicateState) -> Bytes {
         add(KEPT_COPY_ATTRIBUTE, integer(state.kept_copy_key));
     }
     if let Some(membership) = &state.membership {
+        // `relation` says how the image relates to the representative, so it is `None` for the representative itself.
         match &membership.relation {
             Some(_) if membership.has_identical_copy => {
                 add(KIND_ATTRIBUTE, string(kind_name(DuplicateKind::Identical)))
@@ -101,6 +106,7 @@ pub fn encode_matches(matches: &Matches) -> Bytes {
 
 /// Applies `change` to `state`, and returns the new state.
 pub fn apply_change(mut state: DuplicateState, change: &DuplicateChange) -> DuplicateState {
+    // A reset clears the user's decisions and separations, but the image stays in its group.
     if change.reset {
         state = DuplicateState {
             membership: state.membership,
@@ -108,9 +114,15 @@ pub fn apply_change(mut state: DuplicateState, change: &DuplicateChange) -> Dupl
         };
     }
     if let Some(membership) = &change.membership {
-        state.membership = Some(membership.clone()).filter(|membership| !membership.group_id.is_empty());
+        // An empty group ID removes the image from its group.
+        state.membership = if membership.group_id.is_empty() {
+            None
+        } else {
+            Some(membership.clone())
+        };
     }
 
+    // Only a group member can be marked as kept or hidden. Clearing the decision (`Unspecified`) is always allowed.
     if let Some(decision) = change.decision
         && (state.membership.is_some() || change.decision() == Decision::Unspecified)
     {
@@ -129,7 +141,8 @@ pub fn apply_change(mut state: DuplicateState, change: &DuplicateChange) -> Dupl
         }
     }
 
-    // An image without a group must not stay hidden. It may have been hidden after the job read its state.
+    // An image without a group must not stay hidden. This case arises if a user hides the image after the duplicates
+    // job has read its state, and the job then removes the image from its group.
     if state.membership.is_none() && state.decision() == Decision::Hidden {
         state.set_decision(Decision::Unspecified);
     }
@@ -146,7 +159,7 @@ mod tests {
     use super::*;
     use crate::duplicates::relation::identical;
 
-    fn member() -> DuplicateChange {
+    fn join_group() -> DuplicateChange {
         let membership = Membership {
             group_id: "a".into(),
             relation: Some(identical()),
@@ -181,11 +194,11 @@ mod tests {
     fn only_group_members_can_be_hidden_and_hidden_images_are_not_kept_copies() {
         assert!(attributes(&[hide()]).is_empty());
         assert_eq!(
-            attributes(&[member()]),
+            attributes(&[join_group()]),
             [CONTENT_KEY_ATTRIBUTE, GROUP_ATTRIBUTE, KIND_ATTRIBUTE]
         );
         assert_eq!(
-            attributes(&[member(), hide()]),
+            attributes(&[join_group(), hide()]),
             [GROUP_ATTRIBUTE, HIDDEN_ATTRIBUTE, KEPT_COPY_ATTRIBUTE, KIND_ATTRIBUTE]
         );
         let leave = DuplicateChange {
@@ -196,12 +209,12 @@ mod tests {
             separation: "s".into(),
             ..Default::default()
         };
-        for last in [leave, separate] {
-            assert!(attributes(&[member(), hide(), last]).is_empty());
+        for last_change in [leave, separate] {
+            assert!(attributes(&[join_group(), hide(), last_change]).is_empty());
         }
         assert_eq!(
             attributes(&[
-                member(),
+                join_group(),
                 hide(),
                 DuplicateChange {
                     reset: true,

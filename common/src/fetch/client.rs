@@ -11,14 +11,14 @@ use super::{FetchError, PinnedPackage};
 /// Timeout for one run of a package manager.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Formats the pin as `name==version`, for pip and for error messages.
+/// Formats the package as `name==version`, for pip and for error messages.
 pub(super) fn spec(pin: &PinnedPackage) -> String {
     format!("{}=={}", pin.name, pin.version)
 }
 
 /// Runs `pip download` for one wheel into `folder`.
-pub(super) fn pip_download(pin: &PinnedPackage, folder: &Path, log: &Path) -> Result<(), FetchError> {
-    let clients = ["python3 -m pip", "pip3", "pip", "python -m pip"];
+pub(super) fn pip_download(pin: &PinnedPackage, folder: &Path, log_path: &Path) -> Result<(), FetchError> {
+    let package_managers = ["python3 -m pip", "pip3", "pip", "python -m pip"];
     let mut arguments: Vec<String> = [
         "download",
         "--no-deps",
@@ -40,11 +40,11 @@ pub(super) fn pip_download(pin: &PinnedPackage, folder: &Path, log: &Path) -> Re
         arguments.extend(tag.platforms.iter().map(|platform| format!("--platform={platform}")));
     }
     arguments.push(spec(pin));
-    run_first_installed(pin, &clients, &arguments, folder, log)
+    run_first_installed(pin, &package_managers, &arguments, folder, log_path)
 }
 
 /// Runs `npm pack` for one package into `folder`, without the package's scripts.
-pub(super) fn npm_pack(pin: &PinnedPackage, folder: &Path, log: &Path) -> Result<(), FetchError> {
+pub(super) fn npm_pack(pin: &PinnedPackage, folder: &Path, log_path: &Path) -> Result<(), FetchError> {
     let package = format!("{}@{}", pin.name, pin.version);
     let arguments = [
         "pack",
@@ -55,48 +55,48 @@ pub(super) fn npm_pack(pin: &PinnedPackage, folder: &Path, log: &Path) -> Result
         "--fetch-timeout=20000",
     ]
     .map(String::from);
-    run_first_installed(pin, &["npm"], &arguments, folder, log)
+    run_first_installed(pin, &["npm"], &arguments, folder, log_path)
 }
 
-/// Tries each of the package manager commands in `clients`, and runs the first one that is installed. A Python without
+/// Tries each of the commands in `package_managers`, and runs the first one that is installed. A Python without
 /// pip counts as not installed.
 fn run_first_installed(
     pin: &PinnedPackage,
-    clients: &[&str],
+    package_managers: &[&str],
     arguments: &[String],
     folder: &Path,
-    log: &Path,
+    log_path: &Path,
 ) -> Result<(), FetchError> {
-    for client in clients {
-        let mut words = client.split(' ');
+    for package_manager in package_managers {
+        let mut words = package_manager.split(' ');
         let mut command = Command::new(words.next().unwrap_or_default());
         command.args(words).args(arguments).current_dir(folder);
-        match run(&mut command, log, TIMEOUT) {
+        match run(&mut command, log_path, TIMEOUT) {
             Ok(None) => return Ok(()),
-            Ok(Some(output)) if output.contains("No module named pip") => {}
-            Ok(Some(output)) => {
+            Ok(Some(failure)) if failure.contains("No module named pip") => {}
+            Ok(Some(failure)) => {
                 let package = spec(pin);
                 let arguments = arguments.join(" ");
                 return Err(FetchError(format!(
-                    "`{client} {arguments}` failed to download {package}: {output}"
+                    "`{package_manager} {arguments}` failed to download {package}: {failure}"
                 )));
             }
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) => {}
-            Err(error) => return Err(FetchError::io(log)(error)),
+            Err(error) => return Err(FetchError::io(log_path)(error)),
         }
     }
 
     let package = spec(pin);
-    let tried = clients.join("`, `");
+    let tried = package_managers.join("`, `");
     Err(FetchError(format!(
         "{package} is needed and none of these could be run to get it: `{tried}`. Install one of them"
     )))
 }
 
 /// Runs a command. Returns `None` on success, and otherwise its exit status and the last 1 KiB of its output. The
-/// output goes to the file `log`, because a pipe would have to be drained while the process runs.
-fn run(command: &mut Command, log: &Path, timeout: Duration) -> std::io::Result<Option<String>> {
-    let output = fs::File::create(log)?;
+/// output goes to the file `log_path`, because a pipe would have to be drained while the process runs.
+fn run(command: &mut Command, log_path: &Path, timeout: Duration) -> std::io::Result<Option<String>> {
+    let output = fs::File::create(log_path)?;
     let mut child = command
         .stdin(Stdio::null())
         .stdout(output.try_clone()?)
@@ -117,7 +117,7 @@ fn run(command: &mut Command, log: &Path, timeout: Duration) -> std::io::Result<
         }
     };
 
-    let output = fs::read(log)?;
+    let output = fs::read(log_path)?;
     let output_tail = String::from_utf8_lossy(&output[output.len().saturating_sub(1024)..]);
     Ok(Some(format!("{failure}; {}", output_tail.trim())))
 }
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_error_names_the_missing_client() {
+    fn the_error_names_the_missing_package_manager() {
         let folder = tempfile::tempdir().unwrap();
         let pin = PinnedPackage {
             name: "x",
@@ -160,8 +160,9 @@ mod tests {
             sha256: "",
             wheel: None,
         };
-        let clients = ["omma-no-such-client -m"];
-        let error = run_first_installed(&pin, &clients, &[], folder.path(), &folder.path().join("log")).unwrap_err();
+        let package_managers = ["omma-no-such-client -m"];
+        let error =
+            run_first_installed(&pin, &package_managers, &[], folder.path(), &folder.path().join("log")).unwrap_err();
         assert!(
             error
                 .to_string()

@@ -56,7 +56,8 @@ pub(super) fn unpack_tgz(
     let archive_error = |problem: String| FetchError::archive(archive, problem);
     let file = fs::File::open(archive).map_err(FetchError::io(archive))?;
 
-    // Also limits headers and skipped files, which the extractor does not see.
+    // `Extractor` only counts the bytes of the files that it writes. Limit the decompressed stream as well, so that tar
+    // headers and skipped files cannot be arbitrarily large.
     let stream = flate2::read::GzDecoder::new(std::io::BufReader::new(file)).take(2 * MAX_BYTES);
     let mut tar = tar::Archive::new(stream);
 
@@ -66,9 +67,9 @@ pub(super) fn unpack_tgz(
         remaining_bytes: MAX_BYTES,
         files: Vec::new(),
     };
-    for (count, entry) in tar.entries().map_err(|e| archive_error(e.to_string()))?.enumerate() {
+    for (index, entry) in tar.entries().map_err(|e| archive_error(e.to_string()))?.enumerate() {
         let mut entry = entry.map_err(|e| archive_error(e.to_string()))?;
-        if count >= MAX_FILES {
+        if index >= MAX_FILES {
             return Err(archive_error(format!("it holds more than {MAX_FILES} files")));
         }
         let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
@@ -100,11 +101,11 @@ impl Extractor<'_> {
         let mut file = fs::File::create_new(&path).map_err(FetchError::io(&path))?;
 
         // Sizes in headers may be wrong. Reading one byte more than allowed shows whether the file is too large.
-        let written = std::io::copy(&mut content.take(self.remaining_bytes + 1), &mut file)
+        let written_bytes = std::io::copy(&mut content.take(self.remaining_bytes + 1), &mut file)
             .map_err(|e| archive_error(format!("{name:?}: {e}")))?;
         self.remaining_bytes = self
             .remaining_bytes
-            .checked_sub(written)
+            .checked_sub(written_bytes)
             .ok_or_else(|| archive_error(format!("it unpacks to more than {MAX_BYTES} bytes")))?;
         self.files.push(path);
         Ok(())

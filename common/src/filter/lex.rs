@@ -14,7 +14,7 @@ pub(super) enum Token {
     /// A name or a keyword.
     Word(String),
     /// A name in back-quotes, which is never a keyword.
-    Name(String),
+    QuotedName(String),
     /// A string, number or timestamp.
     Value(AttributeValue),
     /// The values of a parameter that is a list.
@@ -30,7 +30,8 @@ pub(super) enum Token {
 /// Longer symbols come first, so that `<=` is not read as `<`.
 const SYMBOLS: [&str; 11] = ["!=", "<>", "<=", ">=", "==", "=", "<", ">", "(", ")", ","];
 
-/// An upper bound on the tokens of a filter that is within the limits. Each value of a list counts as one token.
+/// The maximum number of tokens in a filter. Each value in a list needs two tokens, itself and a comma, and the rest
+/// leaves room for names and operators. A list parameter counts as one token for each of its values.
 const MAX_TOKENS: usize = 3 * MAX_FILTER_VALUES;
 
 /// Returns all tokens with their byte offsets, ending with [`Token::End`]. Each `$name` becomes one token, whose value
@@ -40,18 +41,17 @@ pub(super) fn tokenize(text: &str, bindings: &Filter) -> Result<Vec<(usize, Toke
     let mut list_value_count = 0;
     let mut value_bytes = 0;
     let mut offset = 0;
-    while let Some(first) = text[offset..].chars().next() {
+    while let Some(first_char) = text[offset..].chars().next() {
         let rest = &text[offset..];
-        let (token, len) = match first {
+        let (token, len) = match first_char {
             c if c.is_whitespace() => {
                 offset += c.len_utf8();
                 continue;
             }
-            '"' | '\'' => {
-                read_quoted(rest, first, offset).map(|(text, len)| (Token::Value(attributes::string(text)), len))?
-            }
+            '"' | '\'' => read_quoted(rest, first_char, offset)
+                .map(|(text, len)| (Token::Value(attributes::string(text)), len))?,
             '$' => read_parameter(rest, offset, bindings)?,
-            '`' => read_quoted(rest, first, offset).map(|(name, len)| (Token::Name(name), len))?,
+            '`' => read_quoted(rest, first_char, offset).map(|(name, len)| (Token::QuotedName(name), len))?,
             c if c.is_ascii_digit() || c == '-' || c == '+' || c == '.' => read_number_or_time(rest, offset)?,
             c if c.is_alphabetic() || c == '_' => {
                 let len = rest.find(|c: char| !c.is_alphanumeric() && !matches!(c, '_' | '-' | '.' | ':'));
@@ -148,6 +148,7 @@ pub(super) fn read_number_or_time(rest: &str, offset: usize) -> Result<(Token, u
     } else if let Some(x) = word.parse::<f64>().ok().filter(|x| x.is_finite()) {
         attributes::float(x)
     } else if let Some(timestamp) = attributes::parse_timestamp(word) {
+        // A date without a time stands for the whole day.
         if len == "2024-05-01".len() {
             return Ok((Token::Day(timestamp), len));
         }

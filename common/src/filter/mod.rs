@@ -5,8 +5,8 @@
 //! use omma_proto::attributes;
 //!
 //! let cheap = filter::less_than("price", attributes::integer(10));
-//! let wanted = filter::all_of([filter::equals("color", attributes::string("red")), cheap]);
-//! assert_eq!(filter::parse("color = 'red' and price < 10").unwrap(), wanted);
+//! let red_and_cheap = filter::all_of([filter::equals("color", attributes::string("red")), cheap]);
+//! assert_eq!(filter::parse("color = 'red' and price < 10").unwrap(), red_and_cheap);
 //! ```
 //!
 //! The documentation of [`Filter`] says which types of values can be compared.
@@ -105,7 +105,8 @@ pub fn exists(attribute: impl Into<String>) -> Filter {
     }))
 }
 
-/// Matches if the attribute's strings have all words of `text`, in any order. An empty name means the image's ID.
+/// Matches if the attribute's strings have all words of `text`, in any order. If `attribute` is empty, the
+/// image's ID is tested instead.
 pub fn has_words(attribute: impl Into<String>, text: impl Into<String>) -> Filter {
     Filter::from(Condition::HasWords(TextCondition {
         attribute: attribute.into(),
@@ -118,7 +119,8 @@ pub fn any_has_words(attributes: &[String], words: &str) -> Filter {
     any_of(attributes.iter().map(|name| has_words(name, words)))
 }
 
-/// Matches if one of the attribute's strings begins with `text`. An empty name means the image's ID.
+/// Matches if one of the attribute's strings begins with `text`. If `attribute` is empty, the
+/// image's ID is tested instead.
 pub fn begins_with(attribute: impl Into<String>, text: impl Into<String>) -> Filter {
     Filter::from(Condition::BeginsWith(TextCondition {
         attribute: attribute.into(),
@@ -126,8 +128,8 @@ pub fn begins_with(attribute: impl Into<String>, text: impl Into<String>) -> Fil
     }))
 }
 
-/// Matches if the location in the attributes `NAME.latitude` and `NAME.longitude` is within `meters` of a point, which
-/// is given in degrees.
+/// Matches if the location in the attributes `<attribute>.latitude` and `<attribute>.longitude` is within `meters` of a
+/// point, which is given in degrees.
 pub fn within(attribute: impl Into<String>, meters: f64, (latitude, longitude): (f64, f64)) -> Filter {
     Filter::from(Condition::Within(WithinCondition {
         attribute: attribute.into(),

@@ -109,16 +109,16 @@ fn parse_tokens(text: &str, bindings: &Filter) -> Result<Filter, SyntaxError> {
         next: 0,
         depth: 0,
     };
-    let filter = parser.filter()?;
+    let filter = parser.parse_disjunction()?;
     match parser.peek() {
         Token::End => Ok(filter),
-        _ => Err(parser.expected("\"and\", \"or\" or the end")),
+        _ => Err(parser.unexpected_token_error("\"and\", \"or\" or the end")),
     }
 }
 
 /// A literal, as `(value, day_end)`. For a date, `value` is the start of that day, and `day_end` is the start of the
 /// next day. Other literals have no `day_end`.
-type Value = (AttributeValue, Option<AttributeValue>);
+type Literal = (AttributeValue, Option<AttributeValue>);
 
 /// Matches values from `start` (inclusive) to `end` (exclusive).
 fn half_open_range(name: String, start: AttributeValue, end: AttributeValue) -> Filter {
@@ -136,7 +136,7 @@ fn is_time(value: &AttributeValue) -> bool {
     matches!(value.kind, Some(Kind::TimestampValue(_)))
 }
 
-fn equals_any(name: String, values: Vec<Value>) -> Filter {
+fn equals_any(name: String, values: Vec<Literal>) -> Filter {
     if values.iter().any(|(_, day_end)| day_end.is_some()) {
         any_of(
             values
@@ -168,14 +168,22 @@ fn to_id_filter(filter: Filter) -> Option<Filter> {
 }
 
 struct Parser {
+    /// Each token, with its byte offset in the filter's text.
     tokens: Vec<(usize, Token)>,
+    /// The index of the next token to consume.
     next: usize,
+    /// How deeply the current condition is nested.
     depth: usize,
 }
 
 impl Parser {
     fn peek(&self) -> &Token {
         &self.tokens[self.next].1
+    }
+
+    /// Returns the byte offset of the next token in the filter's text.
+    fn next_offset(&self) -> usize {
+        self.tokens[self.next].0
     }
 
     fn is_word(&self, word: &str) -> bool {
@@ -189,87 +197,88 @@ impl Parser {
 
     fn consume_word(&mut self, word: &str) -> bool {
         let is_match = self.is_word(word);
-        self.next += usize::from(is_match);
+        if is_match {
+            self.next += 1;
+        }
         is_match
     }
 
     fn consume_symbol(&mut self, symbol: &str) -> bool {
         let is_match = matches!(self.peek(), Token::Symbol(actual) if *actual == symbol);
-        self.next += usize::from(is_match);
+        if is_match {
+            self.next += 1;
+        }
         is_match
     }
 
-    fn expected(&self, expectation: &str) -> SyntaxError {
+    fn unexpected_token_error(&self, expectation: &str) -> SyntaxError {
         let found = match self.peek() {
-            Token::Word(word) | Token::Name(word) => format!("{word:?}"),
+            Token::Word(word) | Token::QuotedName(word) => format!("{word:?}"),
             Token::Value(_) | Token::Day(_) => "a value".to_owned(),
             Token::List(_) => "a list".to_owned(),
             Token::Symbol(symbol) => format!("{symbol:?}"),
             Token::End => "the end".to_owned(),
         };
-        SyntaxError::new(
-            self.tokens[self.next].0,
-            format!("expected {expectation}, found {found}"),
-        )
+        SyntaxError::new(self.next_offset(), format!("expected {expectation}, found {found}"))
     }
 
     fn expect_symbol(&mut self, symbol: &str) -> Result<(), SyntaxError> {
         if self.consume_symbol(symbol) {
             Ok(())
         } else {
-            Err(self.expected(&format!("{symbol:?}")))
+            Err(self.unexpected_token_error(&format!("{symbol:?}")))
         }
     }
 
-    fn filter(&mut self) -> Result<Filter, SyntaxError> {
-        let mut parts = vec![self.conjunction()?];
+    fn parse_disjunction(&mut self) -> Result<Filter, SyntaxError> {
+        let mut parts = vec![self.parse_conjunction()?];
         while self.consume_word("or") {
-            parts.push(self.conjunction()?);
+            parts.push(self.parse_conjunction()?);
         }
         Ok(combine(parts, any_of))
     }
 
-    fn conjunction(&mut self) -> Result<Filter, SyntaxError> {
-        let mut conditions = vec![self.condition()?];
+    fn parse_conjunction(&mut self) -> Result<Filter, SyntaxError> {
+        let mut conditions = vec![self.parse_condition()?];
         while self.consume_word("and") {
-            conditions.push(self.condition()?);
+            conditions.push(self.parse_condition()?);
         }
         Ok(combine(conditions, all_of))
     }
 
-    fn condition(&mut self) -> Result<Filter, SyntaxError> {
+    fn parse_condition(&mut self) -> Result<Filter, SyntaxError> {
         if self.depth == MAX_DEPTH {
             return Err(SyntaxError::new(
-                self.tokens[self.next].0,
+                self.next_offset(),
                 format!("more than {MAX_DEPTH} levels"),
             ));
         }
         self.depth += 1;
-        let result = self.condition_body();
+        let result = self.parse_condition_body();
         self.depth -= 1;
         result
     }
 
-    fn condition_body(&mut self) -> Result<Filter, SyntaxError> {
+    fn parse_condition_body(&mut self) -> Result<Filter, SyntaxError> {
         if self.consume_word("not") {
-            return self.condition().map(not);
+            return self.parse_condition().map(not);
         }
         if self.consume_symbol("(") {
-            let filter = self.filter()?;
+            let filter = self.parse_disjunction()?;
             self.expect_symbol(")")?;
             return Ok(filter);
         }
         if self.is_word("exists") && matches!(self.tokens.get(self.next + 1), Some((_, Token::Symbol("(")))) {
             self.next += 2;
-            let name = self.name()?;
+            let name = self.parse_attribute_name()?;
             self.expect_symbol(")")?;
             return Ok(exists(name));
         }
 
-        let offset = self.tokens[self.next].0;
+        let offset = self.next_offset();
         let is_id = matches!(self.peek(), Token::Word(word) if word == "id");
-        let name = self.name()?;
-        let filter = self.comparison(name)?;
+        let name = self.parse_attribute_name()?;
+        let filter = self.parse_comparison(name)?;
         let problem = "an image's id can only be compared with strings, by =, !=, in, has words or begins with; for an attribute of that name, write `id`";
         if is_id {
             to_id_filter(filter).ok_or_else(|| SyntaxError::new(offset, problem))
@@ -278,14 +287,14 @@ impl Parser {
         }
     }
 
-    fn comparison(&mut self, name: String) -> Result<Filter, SyntaxError> {
+    fn parse_comparison(&mut self, name: String) -> Result<Filter, SyntaxError> {
         if self.consume_word("between") {
-            let (lower, _) = self.ordered_value()?;
+            let (lower, _) = self.parse_range_bound()?;
             if !self.consume_word("and") {
-                return Err(self.expected("\"and\" and the greater value"));
+                return Err(self.unexpected_token_error("\"and\" and the greater value"));
             }
-            let offset = self.tokens[self.next].0;
-            let upper = self.ordered_value()?;
+            let offset = self.next_offset();
+            let upper = self.parse_range_bound()?;
             if is_time(&lower) != is_time(&upper.0) {
                 return Err(SyntaxError::new(offset, "a number and a time cannot be compared"));
             }
@@ -295,47 +304,48 @@ impl Parser {
             });
         }
         if self.consume_word("within") {
-            return self.geo_radius(name);
+            return self.parse_geo_radius(name);
         }
         if self.is_substring_operator() {
-            return Err(SyntaxError::new(self.tokens[self.next].0, NO_SUBSTRING_OPERATOR));
+            return Err(SyntaxError::new(self.next_offset(), NO_SUBSTRING_OPERATOR));
         }
         if self.consume_word("has") {
             if !self.consume_word("words") {
-                return Err(self.expected("\"words\""));
+                return Err(self.unexpected_token_error("\"words\""));
             }
-            return Ok(has_words(name, self.text()?));
+            return Ok(has_words(name, self.parse_string()?));
         }
         if self.consume_word("begins") || self.consume_word("starts") {
             return if self.consume_word("with") {
-                Ok(begins_with(name, self.text()?))
+                Ok(begins_with(name, self.parse_string()?))
             } else {
-                Err(self.expected("\"with\""))
+                Err(self.unexpected_token_error("\"with\""))
             };
         }
         if self.consume_word("in") {
-            return Ok(equals_any(name, self.values()?));
+            return Ok(equals_any(name, self.parse_list()?));
         }
         if self.consume_word("not") {
             if self.is_substring_operator() {
-                return Err(SyntaxError::new(self.tokens[self.next].0, NO_SUBSTRING_OPERATOR));
+                return Err(SyntaxError::new(self.next_offset(), NO_SUBSTRING_OPERATOR));
             }
             return if self.consume_word("in") {
-                Ok(not(equals_any(name, self.values()?)))
+                Ok(not(equals_any(name, self.parse_list()?)))
             } else {
-                Err(self.expected("\"in\""))
+                Err(self.unexpected_token_error("\"in\""))
             };
         }
 
         let Token::Symbol(symbol @ ("=" | "!=" | "<" | "<=" | ">" | ">=")) = *self.peek() else {
-            return Err(self.expected(&format!("a comparison of {name:?}, such as = or in")));
+            return Err(self.unexpected_token_error(&format!("a comparison of {name:?}, such as = or in")));
         };
         self.next += 1;
         let (value, day_end) = if ["=", "!="].contains(&symbol) {
-            self.value()?
+            self.parse_literal()?
         } else {
-            self.ordered_value()?
+            self.parse_range_bound()?
         };
+        // A date stands for the whole day, so `<= date` includes all of that day, and `> date` begins on the next day.
         Ok(match (symbol, day_end) {
             ("=", day_end) => equals_value(name, value, day_end),
             ("!=", day_end) => not(equals_value(name, value, day_end)),
@@ -349,33 +359,33 @@ impl Parser {
     }
 
     /// Parses `5 km of (48.14, 11.58)`.
-    fn geo_radius(&mut self, name: String) -> Result<Filter, SyntaxError> {
-        let distance = self.number()?;
+    fn parse_geo_radius(&mut self, name: String) -> Result<Filter, SyntaxError> {
+        let distance = self.parse_number()?;
         let unit = [("km", 1000.0), ("m", 1.0), ("mi", 1609.344)]
             .into_iter()
             .find(|(unit, _)| self.consume_word(unit));
-        let (_, meters_per_unit) = unit.ok_or_else(|| self.expected("km, m or mi"))?;
+        let (_, meters_per_unit) = unit.ok_or_else(|| self.unexpected_token_error("km, m or mi"))?;
         if !self.consume_word("of") {
-            return Err(self.expected("\"of\""));
+            return Err(self.unexpected_token_error("\"of\""));
         }
 
         self.expect_symbol("(")?;
-        let latitude = self.number()?;
+        let latitude = self.parse_number()?;
         self.expect_symbol(",")?;
-        let longitude = self.number()?;
+        let longitude = self.parse_number()?;
         self.expect_symbol(")")?;
         Ok(super::within(name, distance * meters_per_unit, (latitude, longitude)))
     }
 
-    fn text(&mut self) -> Result<String, SyntaxError> {
-        let offset = self.tokens[self.next].0;
-        match self.value()?.0.kind {
+    fn parse_string(&mut self) -> Result<String, SyntaxError> {
+        let offset = self.next_offset();
+        match self.parse_literal()?.0.kind {
             Some(Kind::StringValue(text)) => Ok(text),
             _ => Err(SyntaxError::new(offset, "expected a string in quotes")),
         }
     }
 
-    fn number(&mut self) -> Result<f64, SyntaxError> {
+    fn parse_number(&mut self) -> Result<f64, SyntaxError> {
         let number = match self.peek() {
             Token::Value(AttributeValue {
                 kind: Some(Kind::IntegerValue(n)),
@@ -383,25 +393,26 @@ impl Parser {
             Token::Value(AttributeValue {
                 kind: Some(Kind::FloatValue(x)),
             }) => *x,
-            _ => return Err(self.expected("a number")),
+            _ => return Err(self.unexpected_token_error("a number")),
         };
         self.next += 1;
         Ok(number)
     }
 
     /// Parses a value for a range comparison: a number or a timestamp, which may be quoted.
-    fn ordered_value(&mut self) -> Result<Value, SyntaxError> {
-        let offset = self.tokens[self.next].0;
+    fn parse_range_bound(&mut self) -> Result<Literal, SyntaxError> {
+        let offset = self.next_offset();
         if let Token::Value(AttributeValue {
             kind: Some(Kind::StringValue(text)),
         }) = self.peek()
         {
+            // Replace the quoted string with the token for the number or timestamp inside the quotes.
             self.tokens[self.next].1 = match read_number_or_time(text, offset) {
                 Ok((token, length)) if length == text.len() => token,
                 _ => return Err(not_a_number_or_time_error(text, offset)),
             };
         }
-        match self.value()? {
+        match self.parse_literal()? {
             (
                 AttributeValue {
                     kind: Some(Kind::BoolValue(value)),
@@ -412,7 +423,7 @@ impl Parser {
         }
     }
 
-    fn name(&mut self) -> Result<String, SyntaxError> {
+    fn parse_attribute_name(&mut self) -> Result<String, SyntaxError> {
         let name = match self.peek() {
             Token::Word(word)
                 if !["and", "or", "not", "in"]
@@ -421,12 +432,13 @@ impl Parser {
             {
                 word
             }
-            Token::Name(name) => name,
-            _ => return Err(self.expected("the name of an attribute")),
+            Token::QuotedName(name) => name,
+            _ => return Err(self.unexpected_token_error("the name of an attribute")),
         };
-        // Check the length early, because a list of dates copies the name for every date.
+        // Check the length early, to bound memory use: `name in (date, ...)` expands to a range condition for each
+        // date, and each condition has its own copy of the name.
         if name.is_empty() || name.len() > MAX_ATTRIBUTE_NAME_BYTES {
-            return Err(self.expected(&format!("a name of 1 to {MAX_ATTRIBUTE_NAME_BYTES} bytes")));
+            return Err(self.unexpected_token_error(&format!("a name of 1 to {MAX_ATTRIBUTE_NAME_BYTES} bytes")));
         }
         let name = name.clone();
         self.next += 1;
@@ -434,9 +446,9 @@ impl Parser {
     }
 
     /// Parses a literal value.
-    fn value(&mut self) -> Result<Value, SyntaxError> {
+    fn parse_literal(&mut self) -> Result<Literal, SyntaxError> {
         const SECONDS_PER_DAY: i64 = 24 * 60 * 60;
-        /// No day follows 9999-12-31.
+        /// The latest valid timestamp. It serves as the end of 9999-12-31, because the next day cannot be represented.
         const MAX_TIMESTAMP: Timestamp = Timestamp {
             seconds: 253_402_300_799,
             nanos: 999_999_999,
@@ -461,28 +473,28 @@ impl Parser {
             Token::Word(word) if word.eq_ignore_ascii_case("false") => attributes::boolean(false),
             Token::Word(word) => {
                 let message = format!("expected a value, found {word:?}; put strings in quotes: '{word}'");
-                return Err(SyntaxError::new(self.tokens[self.next].0, message));
+                return Err(SyntaxError::new(self.next_offset(), message));
             }
-            _ => return Err(self.expected("a value")),
+            _ => return Err(self.unexpected_token_error("a value")),
         };
         self.next += 1;
         Ok((value, None))
     }
 
-    fn values(&mut self) -> Result<Vec<Value>, SyntaxError> {
+    fn parse_list(&mut self) -> Result<Vec<Literal>, SyntaxError> {
         if let Token::List(values) = &mut self.tokens[self.next].1 {
             self.next += 1;
             return Ok(values.drain(..).map(|value| (value, None)).collect());
         }
         self.expect_symbol("(")?;
-        let mut values = vec![self.value()?];
+        let mut values = vec![self.parse_literal()?];
         while self.consume_symbol(",") {
-            values.push(self.value()?);
+            values.push(self.parse_literal()?);
         }
         if self.consume_symbol(")") {
             Ok(values)
         } else {
-            Err(self.expected("\",\" or \")\""))
+            Err(self.unexpected_token_error("\",\" or \")\""))
         }
     }
 }

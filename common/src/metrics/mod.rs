@@ -3,6 +3,8 @@
 //! Events are counted where they happen, in statics declared with [`crate::metrics!`], at the cost of an atomic
 //! addition. Current state, such as queue lengths and sizes, is read at scrape time: see [`Scrape`]. Metric names start
 //! with `omma_` and end with their unit. Labels have low cardinality and never contain IDs that users choose.
+//!
+//! Each metric type wraps an `Option`, which is `None` if the metric could not be registered. It then does nothing.
 
 mod process;
 mod scrape;
@@ -28,8 +30,8 @@ pub const COUNT_BUCKETS: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0,
 static REGISTRY: LazyLock<Registry> = LazyLock::new(Registry::new);
 
 /// Registers a metric. An invalid or duplicate name is a bug: it is logged, and the metric becomes a no-op.
-fn register<M: Collector + Clone + 'static>(name: &str, created: prometheus::Result<M>) -> Option<M> {
-    let registered = created.and_then(|metric| REGISTRY.register(Box::new(metric.clone())).map(|()| metric));
+fn register<M: Collector + Clone + 'static>(name: &str, creation_result: prometheus::Result<M>) -> Option<M> {
+    let registered = creation_result.and_then(|metric| REGISTRY.register(Box::new(metric.clone())).map(|()| metric));
     registered
         .inspect_err(|error| tracing::error!(name, %error, "cannot register a metric"))
         .ok()
@@ -84,7 +86,7 @@ impl Counters {
     }
 
     /// Returns the counter for these label values, given in the order of the family's label names. This takes a lock,
-    /// so keep the result on hot paths.
+    /// so hot paths should call it once and cache the counter.
     pub fn with(&self, labels: &[&str]) -> Counter {
         Counter(
             self.0

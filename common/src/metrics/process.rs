@@ -12,7 +12,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 static START_TIME: LazyLock<SystemTime> = LazyLock::new(SystemTime::now);
 
-/// Adds the metrics that the system provides.
+/// Adds the metrics of this process to `out`. A metric that cannot be read from `/proc` is omitted.
 pub(super) fn scrape(out: &mut Scrape) {
     let mut gauge = |name, help, value: Option<f64>| {
         if let Some(value) = value {
@@ -21,11 +21,11 @@ pub(super) fn scrape(out: &mut Scrape) {
     };
 
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let resident = parse_field(&status, "VmRSS:").map(|kib| kib * 1024.0);
+    let resident_bytes = parse_field(&status, "VmRSS:").map(|kib| kib * 1024.0);
     gauge(
         "omma_process_resident_memory_bytes",
         "Resident memory of the process.",
-        resident,
+        resident_bytes,
     );
     gauge(
         "omma_process_threads",
@@ -33,11 +33,11 @@ pub(super) fn scrape(out: &mut Scrape) {
         parse_field(&status, "Threads:"),
     );
 
-    let open = fs::read_dir("/proc/self/fd").ok().map(|entries| entries.count() as f64);
+    let open_file_count = fs::read_dir("/proc/self/fd").ok().map(|entries| entries.count() as f64);
     gauge(
         "omma_process_open_files",
         "Open file descriptors, including sockets.",
-        open,
+        open_file_count,
     );
 
     let limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
@@ -47,14 +47,14 @@ pub(super) fn scrape(out: &mut Scrape) {
         parse_field(&limits, "Max open files"),
     );
 
-    let started = START_TIME
+    let start_unix_seconds = START_TIME
         .duration_since(UNIX_EPOCH)
         .ok()
         .map(|elapsed| elapsed.as_secs_f64());
     gauge(
         "omma_process_start_time_seconds",
         "When the process started, in seconds since 1970.",
-        started,
+        start_unix_seconds,
     );
 
     if let Some(seconds) = fs::read_to_string("/proc/self/stat")
@@ -86,14 +86,14 @@ pub fn process_usage(pid: u32) -> io::Result<ProcessUsage> {
     let status = read("status")?;
 
     let malformed = || io::Error::other("unexpected content of /proc");
-    let resident = parse_field(&status, "VmRSS:").ok_or_else(malformed)?;
+    let resident_kib = parse_field(&status, "VmRSS:").ok_or_else(malformed)?;
     Ok(ProcessUsage {
         cpu_seconds: cpu_seconds(&stat).ok_or_else(malformed)?,
-        resident_bytes: resident * 1024.0,
+        resident_bytes: resident_kib * 1024.0,
     })
 }
 
-/// Records the start time. Must be called early.
+/// Records the current time as the start time of the process. Call it during startup.
 pub(crate) fn record_start_time() {
     LazyLock::force(&START_TIME);
 }

@@ -1,4 +1,7 @@
 //! Limits the hits for each value of an attribute, for example to one image per product.
+//!
+//! Values are compared by their *fingerprints*, which are short hashes. A hit has several values if its attribute is a
+//! list. Each shard collapses its own hits first, and the coordinator collapses the merged hits of all shards again.
 
 use std::collections::HashMap;
 
@@ -14,6 +17,7 @@ use crate::attribute_keys::value_key;
 #[derive(Debug)]
 pub struct Collapser {
     max_per_value: usize,
+    /// The number of hits that have been counted for each value.
     counts: HashMap<Fingerprint, usize>,
 }
 
@@ -40,54 +44,64 @@ impl Collapser {
 
     /// Admits and counts the next hit, unless one of its [`value_fingerprints`] has reached the limit. A hit without
     /// values is always admitted.
-    pub fn try_admit(&mut self, values: &[u8]) -> bool {
-        self.admit(split_fingerprints(values), usize::MAX)
+    pub fn try_admit(&mut self, packed_fingerprints: &[u8]) -> bool {
+        let values = split_fingerprints(packed_fingerprints);
+        let is_admitted = self.are_below_limit(values);
+        if is_admitted {
+            self.count_hit(values);
+        }
+        is_admitted
     }
 
     /// Like [`Collapser::try_admit`], but for a shard group, which sees only some of the hits. It only rejects hits
     /// that the coordinator would certainly reject.
     ///
-    /// A hit with several values, say A and B, is admitted but not counted. Hits from another group may use up the limit
-    /// for A. The coordinator then drops this hit, so it must not have displaced a later hit with the value B.
-    pub fn try_admit_in_shard(&mut self, values: &[u8]) -> bool {
-        let max_values = 1;
-        self.admit(split_fingerprints(values), max_values)
-    }
-
-    /// Returns whether all `values` are below the limit. If so, counts the hit, unless it has more than `max_values`.
-    fn admit(&mut self, values: &[Fingerprint], max_values: usize) -> bool {
-        let has_room = !values.iter().any(|value| self.is_full(value));
-        if has_room && values.len() <= max_values {
-            for value in values.iter() {
-                *self.counts.entry(*value).or_default() += 1;
-            }
+    /// A hit with several values, say A and B, is admitted but not counted, because the coordinator may still drop it
+    /// if hits from other shards use up the limit for A. Counting it could make this shard reject a later hit with the
+    /// value B, which the coordinator would have kept.
+    pub fn try_admit_in_shard(&mut self, packed_fingerprints: &[u8]) -> bool {
+        let values = split_fingerprints(packed_fingerprints);
+        let is_admitted = self.are_below_limit(values);
+        if is_admitted && values.len() == 1 {
+            self.count_hit(values);
         }
-        has_room
+        is_admitted
     }
 
-    fn is_full(&self, value: &Fingerprint) -> bool {
+    fn are_below_limit(&self, values: &[Fingerprint]) -> bool {
+        !values.iter().any(|value| self.is_at_limit(value))
+    }
+
+    fn count_hit(&mut self, values: &[Fingerprint]) {
+        for value in values {
+            *self.counts.entry(*value).or_default() += 1;
+        }
+    }
+
+    fn is_at_limit(&self, value: &Fingerprint) -> bool {
         self.counts.get(value).is_some_and(|count| *count >= self.max_per_value)
     }
 
     /// Returns the values of a hit that have reached the limit.
     pub fn values_at_limit(&self, value: Option<&AttributeValue>) -> Vec<AttributeValue> {
-        single_values(value)
+        distinct_values(value)
             .into_iter()
-            .filter(|value| self.is_full(&fingerprint(value_key(value))))
+            .filter(|value| self.is_at_limit(&fingerprint(value_key(value))))
             .collect()
     }
 }
 
-/// Returns the packed fingerprints of a hit's values. Each string of a list is a separate value.
+/// Returns the concatenated fingerprints of a hit's values. Each string of a list is a separate value.
 pub fn value_fingerprints(value: Option<&AttributeValue>) -> Bytes {
-    single_values(value)
+    distinct_values(value)
         .iter()
         .map(value_key)
         .flat_map(fingerprint)
         .collect()
 }
 
-fn single_values(value: Option<&AttributeValue>) -> Vec<AttributeValue> {
+/// Splits a list into its distinct strings. Any other value is returned as the only element.
+fn distinct_values(value: Option<&AttributeValue>) -> Vec<AttributeValue> {
     match value.and_then(|value| value.kind.as_ref()) {
         None => Vec::new(),
         Some(Kind::StringListValue(list)) => {
@@ -140,7 +154,7 @@ mod tests {
         }
         assert_eq!(
             collapser.values_at_limit(list(&["7", "5"]).as_ref()),
-            single_values(list(&["5"]).as_ref())
+            distinct_values(list(&["5"]).as_ref())
         );
     }
 }

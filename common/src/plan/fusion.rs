@@ -1,5 +1,8 @@
 //! Fuses the scores of several retrievers into one.
 //!
+//! A retriever scores images by vector similarity, by keywords, or by whether they match a filter. A vector retriever
+//! searches either whole images or *regions*, which are parts of images with their own embeddings.
+//!
 //! 1. A *signal* combines the retrievers of one vector field, such as one for whole images and one for regions, by
 //!    taking their highest score. Its *baseline* is the typical score of an unrelated image.
 //! 2. The *visual score* is the weighted sum of the signals. It is reduced if the image does not satisfy the *boost*
@@ -12,9 +15,9 @@ use omma_proto::v1::BoundingBox;
 /// The weight of a region's score above the baseline. Regions are discounted because one of them often matches by
 /// chance, such as a patch of floor or sky. docs/guides/region-search.md has the measurement.
 const REGION_FACTOR: f32 = 0.7;
-/// The factor for the scores of images that do not match the boost. In queries for clothes by name and color, 0.3 to
-/// 0.6 worked equally well. Higher values favor the right object in the wrong color over the wrong object in the right
-/// color.
+/// Scales down the score of an image that does not satisfy the boost condition. In tests with queries such as "red
+/// dress", where the condition is the color, factors from 0.3 to 0.6 worked equally well. A higher factor favors a blue
+/// dress over a red shirt.
 const UNBOOSTED_FACTOR: f32 = 0.6;
 /// If an image matches a keyword, but its visual score is below the baseline, the shortfall is multiplied by this
 /// factor. A low visual score then cannot cancel the keyword bonus, but still breaks ties.
@@ -83,11 +86,14 @@ pub fn evaluate_signal(signal: &Signal, scores: &[Option<Score>]) -> Option<Scor
 /// Returns the final score of an image. Its region is taken from the first signal that has one.
 pub fn fuse(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
     let visual = visual_score(fusion, scores);
-    let keyword = fusion.bonus.and_then(|bonus| *scores.get(bonus.retriever as usize)?);
-    keyword.map_or(visual, |keyword| Score {
-        value: add_keyword_bonus(fusion, visual.value, keyword.value),
+    let keyword_score = fusion.bonus.and_then(|bonus| *scores.get(bonus.retriever as usize)?);
+    let Some(keyword_score) = keyword_score else {
+        return visual;
+    };
+    Score {
+        value: add_keyword_bonus(fusion, visual.value, keyword_score.value),
         ..visual
-    })
+    }
 }
 
 /// Combines the `visual` score of an image with its `keyword` score. The result increases with both.
@@ -97,6 +103,7 @@ pub fn add_keyword_bonus(fusion: &Fusion, visual: f32, keyword: f32) -> f32 {
         .iter()
         .map(|signal| signal.weight * signal.baseline)
         .sum();
+    // A score below the baseline is raised almost to the baseline. A higher score stays unchanged.
     let adjusted_visual = visual.max(baseline + BELOW_BASELINE_FACTOR * (visual - baseline));
     let bonus = fusion.bonus.unwrap_or_default().weight * keyword;
     adjusted_visual + bonus
@@ -119,10 +126,12 @@ pub fn visual_score(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
         };
     }
 
+    // `fusion.boost` is the index of a retriever that only scores the images that satisfy the boost condition.
     let fails_boost_condition = fusion
         .boost
         .is_some_and(|boost| scores.get(boost as usize).is_none_or(Option::is_none));
     if fails_boost_condition {
+        // For a positive score, this equals multiplying by the factor. Multiplying a negative score would raise it.
         fused.value -= (1.0 - UNBOOSTED_FACTOR) * fused.value.abs();
     }
     fused

@@ -1,4 +1,8 @@
-//! The search plan logic that coordinators and shard nodes share. See `GroupQuery` in the internal protocol.
+//! The search plan logic that coordinators and shard nodes share.
+//!
+//! The coordinator sends a [`GroupQuery`] to each shard group (the replicas of one shard), and merges the returned
+//! [`GroupHit`]s. The query's *retrievers* find and score images. Its *fusion* computes the final score as a weighted
+//! sum of *signals*, each of which is the best score of one or more retrievers.
 
 mod collapse;
 pub mod fusion;
@@ -53,6 +57,7 @@ pub fn find_keyword_retriever(query: &GroupQuery) -> Option<(usize, &Words)> {
 
 /// Returns a query for the top `limit` hits of a single retriever.
 pub fn single_retriever_query(retriever: Retriever, limit: usize) -> GroupQuery {
+    // A single signal with the weight 1 passes the retriever's scores through unchanged.
     let retriever_index = 0;
     let signal = Signal {
         weight: 1.0,
@@ -79,7 +84,7 @@ pub fn by_rank(a: &GroupHit, b: &GroupHit) -> Ordering {
 /// Merges the hits of several shard groups, and returns the top `limit` in rank order.
 pub fn merge(mut hits: Vec<GroupHit>, limit: usize) -> Vec<GroupHit> {
     if limit < hits.len() {
-        // Only the best need to be sorted.
+        // Only the top `limit` hits need to be sorted.
         hits.select_nth_unstable_by(limit, by_rank);
         hits.truncate(limit);
     }

@@ -4,10 +4,11 @@ use std::collections::HashSet;
 
 use omma_proto::internal::v1::PreviousPages;
 
-/// A 48-bit hash of an ID or a value. A collision occurs in one of five million searches that return 10,000 hits.
+/// A 48-bit hash of an image ID or an attribute value. Among 10,000 hits, the probability of any collision is about one
+/// in five million.
 pub type Fingerprint = [u8; 6];
 
-/// Returns the fingerprint of an ID, or of an attribute value's key.
+/// Returns the fingerprint of an image ID, or of an encoded attribute value.
 pub fn fingerprint(bytes: impl AsRef<[u8]>) -> Fingerprint {
     let hash = blake3::hash(bytes.as_ref());
     std::array::from_fn(|index| hash.as_bytes()[index])

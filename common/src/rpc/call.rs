@@ -20,8 +20,9 @@ use crate::serve::RunningRequest;
 /// Metrics of one method.
 #[derive(Debug)]
 pub(super) struct MethodMetrics {
+    /// The method's name, such as `omma.v1.SearchService/Search`.
     pub(super) rpc: String,
-    ok: Counter,
+    successes: Counter,
     pub(super) in_flight: Gauge,
     duration: Histogram,
 }
@@ -29,7 +30,7 @@ pub(super) struct MethodMetrics {
 impl MethodMetrics {
     pub(super) fn new(rpc: &str) -> Self {
         Self {
-            ok: super::REQUESTS.with(&[rpc, code_name(Code::Ok)]),
+            successes: super::REQUESTS.with(&[rpc, code_name(Code::Ok)]),
             in_flight: super::IN_FLIGHT.with(&[rpc]),
             duration: super::DURATION.with(&[rpc]),
             rpc: rpc.to_owned(),
@@ -43,20 +44,24 @@ pub(super) struct Call {
     metrics: Arc<MethodMetrics>,
     pub(super) rpc_span: RpcSpan,
     started_at: Instant,
-    ended: bool,
-    /// Marks the connection as busy, which makes its eviction less likely.
-    _running: Option<RunningRequest>,
+    has_ended: bool,
+    /// Marks the connection as busy. A server that reaches its connection limit prefers to close idle connections.
+    _running_request: Option<RunningRequest>,
 }
 
 impl Call {
-    pub(super) fn begin(metrics: Arc<MethodMetrics>, rpc_span: RpcSpan, running: Option<RunningRequest>) -> Self {
+    pub(super) fn begin(
+        metrics: Arc<MethodMetrics>,
+        rpc_span: RpcSpan,
+        running_request: Option<RunningRequest>,
+    ) -> Self {
         metrics.in_flight.add(1);
         Self {
             metrics,
             rpc_span,
             started_at: Instant::now(),
-            ended: false,
-            _running: running,
+            has_ended: false,
+            _running_request: running_request,
         }
     }
 
@@ -64,6 +69,7 @@ impl Call {
     pub(super) fn end_if_status_present(&mut self, headers: &HeaderMap) -> bool {
         match headers.get("grpc-status").map(|code| code.as_bytes()) {
             None => return false,
+            // The code 0 is `OK`.
             Some(b"0") => self.end(None),
             Some(_) => self.end(Status::from_header_map(headers).as_ref()),
         }
@@ -93,16 +99,17 @@ impl Call {
 
     /// Records the outcome, where `None` means success. Later outcomes are ignored.
     pub(super) fn end(&mut self, failure: Option<&Status>) {
-        if std::mem::replace(&mut self.ended, true) {
+        if self.has_ended {
             return;
         }
+        self.has_ended = true;
 
         self.metrics.in_flight.add(-1);
         self.metrics.duration.observe_duration(self.started_at.elapsed());
         let failure = failure.map(|status| (status.code(), reason_of(status)));
         self.rpc_span.end(failure);
         let Some((code, reason)) = failure else {
-            self.metrics.ok.inc();
+            self.metrics.successes.inc();
             return;
         };
 

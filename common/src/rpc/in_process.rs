@@ -104,40 +104,40 @@ mod tests {
 
     #[tokio::test]
     async fn requests_fail_before_open_and_after_close() {
-        let services = InProcessChannel::new("127.0.0.1:1");
+        let channel = InProcessChannel::new("127.0.0.1:1");
         let assert_connect_error = |error: BoxError| assert!(error.is::<ConnectError>(), "{error}");
-        assert_connect_error(services.clone().oneshot(request()).await.unwrap_err());
+        assert_connect_error(channel.clone().oneshot(request()).await.unwrap_err());
 
-        services.open(tower::service_fn(|_| async {
+        channel.open(tower::service_fn(|_| async {
             Ok(Response::new(Body::new("yes".to_owned())))
         }));
-        let response = services.clone().oneshot(request()).await.unwrap();
+        let response = channel.clone().oneshot(request()).await.unwrap();
         assert_eq!(response.into_body().collect().await.unwrap().to_bytes(), "yes");
 
-        services.close(Duration::ZERO).await;
-        assert_connect_error(services.oneshot(request()).await.unwrap_err());
+        channel.close(Duration::ZERO).await;
+        assert_connect_error(channel.oneshot(request()).await.unwrap_err());
     }
 
     #[tokio::test]
     async fn closing_waits_for_running_calls() {
-        let services = InProcessChannel::new("127.0.0.1:1");
-        let (release, released) = oneshot::channel::<()>();
-        let released = Arc::new(Mutex::new(Some(released)));
-        services.open(tower::service_fn(move |_| {
-            let released = released.lock().take();
+        let channel = InProcessChannel::new("127.0.0.1:1");
+        let (release, release_signal) = oneshot::channel::<()>();
+        let release_signal = Arc::new(Mutex::new(Some(release_signal)));
+        channel.open(tower::service_fn(move |_| {
+            let release_signal = release_signal.lock().take();
             async move {
-                if let Some(released) = released {
-                    let _ = released.await;
+                if let Some(release_signal) = release_signal {
+                    let _ = release_signal.await;
                 }
                 Ok(Response::new(Body::new("late".to_owned())))
             }
         }));
 
-        let call = tokio::spawn(services.clone().oneshot(request()));
+        let call = tokio::spawn(channel.clone().oneshot(request()));
         tokio::task::yield_now().await;
         let closing = tokio::spawn({
-            let services = services.clone();
-            async move { services.close(Duration::from_secs(60)).await }
+            let channel = channel.clone();
+            async move { channel.close(Duration::from_secs(60)).await }
         });
         tokio::task::yield_now().await;
         assert!(!closing.is_finished(), "a call is running");

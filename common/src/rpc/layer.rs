@@ -28,44 +28,44 @@ pub enum TracePolicy {
 /// Counts, times and traces every call of a server. Must be the outermost layer.
 #[derive(Debug, Clone)]
 pub struct RpcLayer {
-    traces: TracePolicy,
+    trace_policy: TracePolicy,
     /// Metrics by method name. A method's series are created on its first request.
-    by_method: Arc<HashMap<String, OnceLock<Arc<MethodMetrics>>>>,
+    metrics_by_method: Arc<HashMap<String, OnceLock<Arc<MethodMetrics>>>>,
     /// Metrics shared by health checks, reflection and unknown methods.
-    other: Arc<MethodMetrics>,
+    fallback_metrics: Arc<MethodMetrics>,
 }
 
 impl RpcLayer {
     /// Creates the layer for the methods of Omma's protocol.
-    pub fn new(traces: TracePolicy) -> Self {
+    pub fn new(trace_policy: TracePolicy) -> Self {
         super::init();
-        let by_method = methods().into_iter().map(|(rpc, _)| (rpc, OnceLock::new())).collect();
+        let metrics_by_method = methods().into_iter().map(|(rpc, _)| (rpc, OnceLock::new())).collect();
         Self {
-            traces,
-            by_method: Arc::new(by_method),
-            other: Arc::new(MethodMetrics::new("other")),
+            trace_policy,
+            metrics_by_method: Arc::new(metrics_by_method),
+            fallback_metrics: Arc::new(MethodMetrics::new("other")),
         }
     }
 
     fn begin<B>(&self, request: &Request<B>) -> Call {
-        let running = request
+        let running_request = request
             .extensions()
             .get::<ConnectInfo>()
             .map(ConnectInfo::begin_request);
         match self
-            .by_method
+            .metrics_by_method
             .get_key_value(request.uri().path().trim_start_matches('/'))
         {
-            None => Call::begin(self.other.clone(), RpcSpan::none(), running),
+            None => Call::begin(self.fallback_metrics.clone(), RpcSpan::none(), running_request),
             Some((rpc, metrics)) => {
                 let metrics = metrics.get_or_init(|| Arc::new(MethodMetrics::new(rpc)));
-                Call::begin(metrics.clone(), self.span(rpc, request), running)
+                Call::begin(metrics.clone(), self.span(rpc, request), running_request)
             }
         }
     }
 
     fn span<B>(&self, rpc: &str, request: &Request<B>) -> RpcSpan {
-        if self.traces == TracePolicy::OnlyWithParent && !telemetry::is_traced(request.headers()) {
+        if self.trace_policy == TracePolicy::OnlyWithParent && !telemetry::is_traced(request.headers()) {
             return RpcSpan::none();
         }
         let rpc_span = RpcSpan::server(rpc, request.extensions().get::<ConnectInfo>().map(|info| info.address));
@@ -110,19 +110,19 @@ where
         let mut call = self.layer.begin(&request);
         let span = call.rpc_span.span().clone();
         let response_future = span.in_scope(|| self.inner.call(request));
-        let tracked = async move {
+        let tracked_response = async move {
             let response = response_future
                 .await
                 .inspect_err(|_| call.end(Some(&Status::unknown(""))))?;
             // If the call failed without a body, the status is in the headers.
-            let ended = call.end_if_status_present(response.headers());
-            Ok::<_, S::Error>(if ended {
+            let has_ended = call.end_if_status_present(response.headers());
+            Ok::<_, S::Error>(if has_ended {
                 response
             } else {
                 response.map(|body| call.end_after_body(body))
             })
         };
-        Box::pin(tracked.instrument(span))
+        Box::pin(tracked_response.instrument(span))
     }
 }
 
@@ -188,7 +188,7 @@ mod tests {
         let canceled_before = count(RPC, "CANCELLED");
 
         let response = service.clone().oneshot(request(RPC)).await.unwrap();
-        assert_eq!(layer.by_method[RPC].get().unwrap().in_flight.get(), 1);
+        assert_eq!(layer.metrics_by_method[RPC].get().unwrap().in_flight.get(), 1);
         response.into_body().collect().await.unwrap();
         // A response that the client does not read to its end.
         drop(service.clone().oneshot(request(RPC)).await.unwrap());
@@ -196,7 +196,7 @@ mod tests {
             (count(RPC, "OK"), count(RPC, "CANCELLED")),
             (ok_before + 1, canceled_before + 1)
         );
-        assert_eq!(layer.by_method[RPC].get().unwrap().in_flight.get(), 0);
+        assert_eq!(layer.metrics_by_method[RPC].get().unwrap().in_flight.get(), 0);
 
         let rejected = "omma.v1.ImageService/GetImage";
         service.clone().oneshot(request(rejected)).await.unwrap();

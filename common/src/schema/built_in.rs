@@ -1,4 +1,4 @@
-//! The built-in fields, which every collection has.
+//! The built-in fields, which every collection has. A field stores one value for each image, like a table column.
 
 use std::sync::LazyLock;
 
@@ -15,9 +15,9 @@ pub const FILE_ATTRIBUTES: FieldId = 2;
 pub const THUMBNAIL: FieldId = 3;
 /// The names of the dominant colors in the center of the image.
 pub const COLORS: FieldId = 4;
-/// The image's duplicate group, and the user's decisions: see [`crate::duplicates::state`].
+/// The image's duplicate group, and whether a user has kept or hidden the image: see [`crate::duplicates::state`].
 pub const DUPLICATES: FieldId = 5;
-/// The verified duplicate candidates that a job has found.
+/// The other images that the duplicate detection job has verified to be duplicates of this image.
 pub const DUPLICATE_MATCHES: FieldId = 6;
 /// The highest ID that is reserved for built-in fields.
 pub const LAST_RESERVED_ID: FieldId = 15;
@@ -29,9 +29,12 @@ pub const ATTRIBUTES_NAME: &str = "omma.attributes";
 /// The name of [`COLORS`].
 pub const COLORS_NAME: &str = "omma.colors";
 
-/// The ID, source name, kind and origin of each built-in field. A field's name is [`PREFIX`] followed by its source
-/// name. Its [`Origin`] says whether the values are sent by clients, computed from the image, or attached later.
-const ALL: [(FieldId, &str, FieldKind, Origin); 6] = [
+/// The ID, source name, data type and origin of each built-in field.
+///
+/// The source name identifies the code that produces the values, and the field's name is [`PREFIX`] followed by it. The
+/// [`Origin`] says whether the values are sent by clients (`Client`), computed from the image file (`Content`), or
+/// attached to a stored image by a job or a user (`Annotation`).
+const DEFINITIONS: [(FieldId, &str, FieldKind, Origin); 6] = [
     (ATTRIBUTES, "attributes", FieldKind::Attributes, Origin::Client),
     (FILE_ATTRIBUTES, "file", FieldKind::Attributes, Origin::Content),
     (THUMBNAIL, "thumbnail", FieldKind::Bytes, Origin::Content),
@@ -41,8 +44,8 @@ const ALL: [(FieldId, &str, FieldKind, Origin); 6] = [
 ];
 
 pub(super) fn fields() -> &'static [Field] {
-    static FIELDS: LazyLock<[Field; ALL.len()]> = LazyLock::new(|| {
-        ALL.map(|(id, source, kind, _)| Field {
+    static FIELDS: LazyLock<[Field; DEFINITIONS.len()]> = LazyLock::new(|| {
+        DEFINITIONS.map(|(id, source, kind, _)| Field {
             id,
             name: format!("{PREFIX}{source}"),
             source: source.to_owned(),
@@ -56,5 +59,8 @@ pub(super) fn fields() -> &'static [Field] {
 
 /// Returns the origin of a built-in field, or `None` for a user-defined one.
 pub(super) fn origin(field: FieldId) -> Option<Origin> {
-    ALL.iter().find(|(id, ..)| *id == field).map(|(.., origin)| *origin)
+    DEFINITIONS
+        .iter()
+        .find(|(id, ..)| *id == field)
+        .map(|(.., origin)| *origin)
 }

@@ -1,7 +1,8 @@
 //! The capabilities of a field. Other code queries [`FieldView`] instead of interpreting a field's settings.
 //!
 //! A field is a value that a collection stores for each image. Its *kind* is the data type, and its *source* says what
-//! generates the values. A derived field is computed from the embeddings of another field, its *input*.
+//! generates the values. A derived field is computed from the embeddings of another field, its *input*. A *regions
+//! field* holds embeddings of parts of each image, such as the objects in it.
 
 use std::ops::Deref;
 
@@ -12,7 +13,7 @@ use super::built_in;
 use crate::limits::MAP_PCA_DIMENSION;
 use crate::models::is_uncropped_space;
 
-/// The values of `Field.source` that need special handling outside the shard node's source registry.
+/// The values of `Field.source` that shared code needs to recognize. Shard nodes implement further sources.
 pub mod source {
     /// Clients send the values.
     pub const CLIENT_SUPPLIED: &str = "supplied";
@@ -53,8 +54,8 @@ impl<'a> FieldView<'a> {
         self.user_fields.iter().map(move |field| Self { field, ..self })
     }
 
-    /// Whether the field has one embedding of each whole image. Only such a field can be searched by name, or be the
-    /// default field.
+    /// Whether the field has one embedding of each whole image. A query can only choose such a field to search in, and
+    /// only such a field can be the collection's default for queries.
     pub fn is_vector(self) -> bool {
         self.kind() == FieldKind::Vector
     }
@@ -76,17 +77,21 @@ impl<'a> FieldView<'a> {
         scalar_name.into_iter().chain(&self.field.attributes)
     }
 
-    /// Whether `float_count` matches the shape that `field.proto` specifies for this field's weights.
+    /// Whether `float_count` is a valid size for the weights with which this derived field transforms its input
+    /// embeddings. `field.proto` specifies their layout.
     pub fn is_valid_weight_count(self, float_count: usize) -> bool {
         let input_dimension = self.base_field().dimension();
         // All weights begin with one row that holds the mean embedding.
         match self.source.as_str() {
+            // One row follows for each tag.
             source::TAGS => float_count == input_dimension * (1 + self.class_names().len()),
             source::MAP => {
-                // The PCA matrix is followed by the sampled images (landmarks). Each has its PCA values, x, y and a cluster.
+                // One row follows for each principal component. The rest describes the landmarks: sample images whose
+                // positions on the map are known. Each has its PCA values and three more floats: x, y and its cluster.
                 let landmark_floats = float_count.saturating_sub(input_dimension * (1 + MAP_PCA_DIMENSION));
                 landmark_floats > 0 && landmark_floats.is_multiple_of(MAP_PCA_DIMENSION + 3)
             }
+            // For a projection, one row follows for each output dimension.
             _ => float_count == input_dimension * (1 + self.dimension()),
         }
     }
@@ -124,7 +129,7 @@ impl<'a> FieldView<'a> {
     /// Returns the field whose embeddings this field is derived from. Returns `None` for a regions field, which uses the
     /// model of its input field, but is computed from the image.
     pub fn computed_from(self) -> Option<Self> {
-        self.input().filter(|_| !self.is_regions())
+        if self.is_regions() { None } else { self.input() }
     }
 
     /// Returns the field whose model embeds queries for this one: the input of a derived field, or else this field.
@@ -144,13 +149,15 @@ impl<'a> FieldView<'a> {
             .find(|other| other.is_regions() && other.field.input == self.name)
     }
 
-    /// Whether a model embeds images for this field. This is false after a restore without models.
+    /// Whether a model embeds images for this field. This is false if the collection was restored from a backup
+    /// without its models.
     pub fn has_model(self) -> bool {
         let vector_field = if self.is_regions() { self.input() } else { Some(self) };
         vector_field.is_some_and(|field| field.source == source::MODEL)
     }
 
-    /// Whether the field can hold embeddings of regions or crops.
+    /// Whether the field can hold embeddings of parts of an image. Besides regions fields, this applies to *uncropped*
+    /// vector spaces: instead of center-cropping a very wide or tall image, they embed several crops that cover it.
     pub fn has_regions_or_crops(self) -> bool {
         self.is_regions() || is_uncropped_space(self.base_field().space_id())
     }
@@ -172,7 +179,8 @@ impl<'a> FieldView<'a> {
             Some(origin) => origin,
             None if self.computed_from().is_some() => Origin::InputField,
             None if self.has_embeddings() && !self.has_model() => Origin::Client,
-            // An OCR field that was restored without its model.
+            // The cluster cannot recompute an OCR field that was restored from a backup without its model, so the
+            // values are treated as if a client had sent them.
             None if self.is_ocr_text() && self.model.is_empty() => Origin::Client,
             None => Origin::Content,
         }

@@ -1,4 +1,7 @@
 //! Converts the field values that shard groups return into the public `Image` message.
+//!
+//! A field stores one value for each image, such as an embedding, the thumbnail or the attributes. Shards return these
+//! values as bytes, in a [`GroupImage`].
 
 use std::collections::BTreeMap;
 
@@ -21,11 +24,11 @@ const MICROS_PER_SECOND: i64 = 1_000_000;
 /// The optional parts of an `Image` that a request asks for. Attributes and scalar fields are always included.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ImageSelection {
-    /// See `Image.embeddings`.
+    /// Whether to include the image's embedding in each vector field.
     pub embeddings: bool,
-    /// See `Image.thumbnail`.
+    /// Whether to include the JPEG thumbnail.
     pub thumbnail: bool,
-    /// See `Image.rename_token`.
+    /// Whether to include a rename token, with which a client carries the image's stored values over to a new ID.
     pub rename_token: bool,
 }
 
@@ -87,30 +90,30 @@ impl ImageSelection {
 /// upserting it under the new ID, together with this token. The token is empty if there are no values to keep.
 fn encode_rename_token(collection: &Collection, image: &GroupImage) -> Vec<u8> {
     let schema = Schema::from(collection);
-    let mut inherited = image.values.clone();
-    inherited.retain(|id, _| schema.get(*id).is_some_and(is_in_rename_token));
+    let mut inherited_values = image.values.clone();
+    inherited_values.retain(|id, _| schema.get(*id).is_some_and(is_in_rename_token));
 
     let file_attributes = StoredFileAttributes::from_values(&image.values).inherited_on_rename();
     if !file_attributes.is_empty() {
-        inherited.insert(
+        inherited_values.insert(
             FILE_ATTRIBUTES,
             values::encode_attributes(file_attributes, Bytes::new()),
         );
     }
-    if inherited.is_empty() {
+    if inherited_values.is_empty() {
         return Vec::new();
     }
 
     let token = RenameToken {
         collection_uid: collection.uid,
         content_digest: image.content_digest.clone(),
-        values: inherited,
+        values: inherited_values,
     };
     token.encode_to_vec()
 }
 
 /// Whether the field's value is copied into `Image.rename_token` unchanged. This is false for the user's attributes,
-/// which the client sends again anyway, and for the file attributes, which are filtered first.
+/// which the client sends again anyway, and for the file attributes, of which the token only includes some.
 pub fn is_in_rename_token(field: FieldView) -> bool {
     field.id != ATTRIBUTES && is_inherited(field.origin(), Transition::Renamed)
 }
@@ -144,9 +147,10 @@ pub fn timestamp_to_micros(time: Timestamp) -> i64 {
         .saturating_add(i64::from(time.nanos) / 1000)
 }
 
-/// Returns a record with only the fields that are needed to recognize a retry and replay its result.
+/// Builds the record with which a shard looks up whether it has already applied this upsert. If it has, the request is
+/// a retry, and the shard returns the stored result. `request_fingerprint` identifies what the client sent for `image`.
 pub fn replay_record(image: &NewImage, request_fingerprint: &[u8]) -> UpsertRecord {
-    // Only the presence of a precondition matters here, and not its etag.
+    // The lookup only needs to know whether the upsert is conditional, so an empty etag stands for any precondition.
     let expected_etag = (image.if_absent || !image.if_match.is_empty()).then(String::new);
     UpsertRecord {
         id: image.id.clone(),

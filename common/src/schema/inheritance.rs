@@ -1,8 +1,16 @@
 //! Decides which field values an image keeps when it is overwritten or renamed.
 //!
-//! The rule, [`is_inherited`], depends on the kind of write ([`Transition`]) and on where a field's values come from
-//! ([`Origin`]). File attributes come partly from the file and partly from the client, so they have their own rules in
-//! [`super::file_value`].
+//! A field stores one value for each image, such as an embedding or the thumbnail. The rule, [`is_inherited`], depends
+//! on the kind of write ([`Transition`]) and on where a field's values come from ([`Origin`]):
+//!
+//! - `Client`: a client sent them.
+//! - `Content`: the cluster computed them from the image file, which is called the image's *content*.
+//! - `InputField`: the cluster derived them from another field, the *input*.
+//! - `Annotation`: a job or a user attached them to the stored image, as with duplicate groups.
+//!
+//! An image that was upserted as embeddings without a file has an empty `content_digest`. In a write, an empty value
+//! removes the stored value. File metadata comes partly from the file and partly from the client, so it has its own
+//! rules in [`super::file_value`].
 
 use omma_proto::internal::v1::{Origin, StoredRecord, StoredSchema, UpsertMode, UpsertRecord};
 use omma_proto::v1::WriteEffect;
@@ -55,7 +63,7 @@ pub struct ImageBeforeWrite<'a> {
 pub struct ImageAfterWrite {
     /// The values of all its fields. Fields without a value have no entry.
     pub values: Values,
-    /// Whether the image keeps its document ID.
+    /// Whether the image keeps its document ID, the internal number by which the store and the indexes refer to it.
     pub is_same_document: bool,
     /// The effect to report. It is `UNCHANGED` if the image only gains computed values.
     pub effect: WriteEffect,
@@ -77,16 +85,19 @@ pub fn image_after_write(
     };
 
     let Some(old) = old else {
-        let created = ImageAfterWrite {
+        if write.mode() == UpsertMode::Update {
+            return None;
+        }
+        return Some(ImageAfterWrite {
             values: written_values(),
             is_same_document: false,
             effect: WriteEffect::Created,
-        };
-        return (write.mode() != UpsertMode::Update).then_some(created);
+        });
     };
 
     if write.mode() == UpsertMode::Restore {
         let values = written_values();
+        // If `create_micros` is 0, the image keeps its stored creation time.
         let has_same_time = write.create_micros == 0 || write.create_micros == old.record.create_micros;
         let is_same = has_same_time && write.content_digest == old.record.content_digest && values == *old.values;
         return Some(ImageAfterWrite {
@@ -100,16 +111,27 @@ pub fn image_after_write(
     let is_unchanged = transition == Transition::SameContent && changes_only_computed_values(schema, old, write);
     let mut values = Values::new();
     for (id, field) in &schema.fields {
-        let stored = old.values.get(id);
-        let value = match (field.origin(), values.get(&field.input_id)) {
-            // A derived value needs an input, and is only kept if that input is unchanged.
-            (Origin::InputField, None) => None,
-            (Origin::InputField, input) => stored
-                .filter(|_| input == old.values.get(&field.input_id))
-                .or(written_value(id)),
-            _ if is_unchanged => stored.or(written_value(id)),
-            _ if write.values.contains_key(id) => written_value(id),
-            (origin, _) => stored.filter(|_| is_inherited(origin, transition)),
+        let old_value = old.values.get(id);
+        let value = if field.origin() == Origin::InputField {
+            // A derived value needs an input, and is only kept if that input is unchanged. An input field has a lower
+            // ID than the fields that are derived from it, so its new value is already in `values`.
+            let new_input = values.get(&field.input_id);
+            if new_input.is_none() {
+                None
+            } else if new_input == old.values.get(&field.input_id) {
+                old_value.or(written_value(id))
+            } else {
+                written_value(id)
+            }
+        } else if is_unchanged {
+            // Keep the stored values, and only fill in those that are missing.
+            old_value.or(written_value(id))
+        } else if write.values.contains_key(id) {
+            written_value(id)
+        } else if is_inherited(field.origin(), transition) {
+            old_value
+        } else {
+            None
         };
         if let Some(value) = value {
             values.insert(*id, value.clone());
@@ -125,11 +147,12 @@ pub fn image_after_write(
 /// Returns the fields whose values are lost as a side effect of `write`: the write does not mention them, and no job
 /// can recompute them from the `new` values.
 pub fn dropped_fields(schema: &StoredSchema, old: &Values, write: &UpsertRecord, new: &Values) -> Vec<FieldId> {
+    // Image files are not stored, so a background job needs the thumbnail to recompute a `Content` value.
     let is_lost = |origin| origin == Origin::Client || (origin == Origin::Content && !new.contains_key(&THUMBNAIL));
-    let removed = old
+    let removed_fields = old
         .keys()
         .filter(|id| !new.contains_key(id) && !write.values.contains_key(id));
-    removed
+    removed_fields
         .filter(|id| schema.fields.get(id).is_some_and(|field| is_lost(field.origin())))
         .copied()
         .collect()
@@ -150,11 +173,12 @@ fn classify_write(schema: &StoredSchema, old: ImageBeforeWrite, write: &UpsertRe
     let changes_field = |id: &FieldId| {
         old.values
             .get(id)
-            .is_some_and(|stored| write.values.get(id).is_some_and(|new| new != stored))
+            .is_some_and(|old_value| write.values.get(id).is_some_and(|new| new != old_value))
     };
     let drops_field = |id: &FieldId| !is_update && old.values.contains_key(id) && !write.values.contains_key(id);
     let fields = || schema.fields.iter();
 
+    // Without a file to compare, the embeddings that the client sent determine whether this is still the same image.
     if !had_content && !has_content {
         let mut client_supplied_fields =
             fields().filter(|(_, field)| has_embeddings(field) && is_client_supplied(field, &write.content_digest));
@@ -188,7 +212,7 @@ fn changes_only_computed_values(schema: &StoredSchema, old: ImageBeforeWrite, wr
             !is_client_supplied(field, &old.record.content_digest) && field.origin() != Origin::Annotation;
         match old.values.get(id) {
             // Another machine may compute a slightly different embedding of the same image.
-            Some(stored) => stored == new || (is_computed && has_embeddings(field)),
+            Some(old_value) => old_value == new || (is_computed && has_embeddings(field)),
             None => new.is_empty() || is_computed,
         }
     })

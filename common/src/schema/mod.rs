@@ -2,6 +2,9 @@
 //!
 //! A field is a value that a collection stores for each image, such as an embedding or a thumbnail. [`FieldView`] tells
 //! what a field can be used for. Replicas do not need all settings of a field, and store a subset: see [`stored`].
+//!
+//! Some fields are computed from another field, their *input*. For example, a *projection* multiplies the embeddings of
+//! its input by a matrix that was learned from labeled images.
 
 pub mod built_in;
 mod field;
@@ -22,7 +25,9 @@ use crate::ids::FieldId;
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Schema<'a> {
     user_fields: &'a [Field],
+    /// The name of the field that a search uses if it names none.
     default_field: &'a str,
+    /// The name of the field that stores the embeddings that clients send without a field name.
     embedding_field: &'a str,
 }
 
@@ -99,16 +104,17 @@ impl<'a> Schema<'a> {
         let is_complete_model_field =
             |field: &FieldView| field.is_vector() && field.has_model() && field.is_ready() && !field.background;
         // The built-in model retrieves duplicates more reliably than image-text models do.
-        let built_in = self
+        let built_in_model_field = self
             .user_fields()
             .filter(is_complete_model_field)
             .find(|field| field.model == built_in_model);
-        // If the default field is a projection, use its input: a projection ignores the differences within a class.
-        let default = self.default_field().map(FieldView::base_field);
-        built_in
-            .or(default.filter(|field| field.has_model()))
+        // If the default field is a projection, use its input. A projection is trained to make all images with the same
+        // label similar, so it is poor at telling duplicates from other images with that label.
+        let default_field = self.default_field().map(FieldView::base_field);
+        built_in_model_field
+            .or(default_field.filter(|field| field.has_model()))
             .or_else(|| self.user_fields().find(is_complete_model_field))
-            .or(default)
+            .or(default_field)
     }
 }
 

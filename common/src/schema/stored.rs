@@ -1,5 +1,9 @@
 //! The subset of a collection's schema that replicas store. It has each field's data type ([`FieldKind`]) and where its
 //! values come from ([`Origin`]), but not the model or the settings that compute them.
+//!
+//! A field stores one value for each image, such as an embedding. The value is sent by a client (`Origin::Client`),
+//! computed from the image file (`Content`), derived from another field (`InputField`), or attached later by a job or a
+//! user (`Annotation`).
 
 use omma_proto::internal::v1::{GroupRequestHeader, Origin, StoredField, StoredSchema};
 use omma_proto::v1::FieldKind;
@@ -9,11 +13,13 @@ use crate::ids::FieldId;
 
 /// Builds the schema to include in the Raft commands for a request.
 pub fn from_header(header: &GroupRequestHeader) -> StoredSchema {
-    let stored = |field: FieldView| StoredField {
+    let to_stored_field = |field: FieldView| StoredField {
         kind: field.kind,
         origin: field.origin().into(),
+        // Field IDs start at 1, so 0 means that the field is not derived from another field.
         input_id: field.computed_from().map_or(0, |input| input.id),
         dimension: field.dimension() as u32,
+        // Replicas only need the name of a scalar field, because filters use it as an attribute name.
         name: if field.is_scalar() {
             field.name.clone()
         } else {
@@ -23,7 +29,7 @@ pub fn from_header(header: &GroupRequestHeader) -> StoredSchema {
     };
     let fields = Schema::from(header)
         .all_fields()
-        .map(|field| (field.id, stored(field)))
+        .map(|field| (field.id, to_stored_field(field)))
         .collect();
     StoredSchema {
         last_field_id: header.last_field_id,
@@ -56,21 +62,25 @@ pub fn filterable_field_ids(schema: &StoredSchema) -> impl Iterator<Item = Field
 
 /// Estimates the work of decoding and indexing a filterable value, in bytes: its size plus a fixed cost per token.
 ///
-/// Tokens (names, list items and words) are counted without decoding the value. One starts at each change of the
-/// character class, and at each non-ASCII character, because some scripts have a word per character.
+/// Tokens (names, list items and words) are counted without decoding the value. Each run of letters, each run of digits
+/// and each newline byte counts as a token. So does each non-ASCII character, because in scripts such as Chinese, every
+/// character can be a word.
 pub fn indexing_cost(value: &[u8]) -> usize {
     const COST_PER_TOKEN: usize = 32;
     const MIN_UTF8_LEAD_BYTE: u8 = 0xC0;
-    let class = |byte: u8| (byte.is_ascii_alphabetic(), byte.is_ascii_digit());
+    let character_class = |byte: u8| (byte.is_ascii_alphabetic(), byte.is_ascii_digit());
     let starts_token = |previous: u8, byte: u8| {
-        byte >= MIN_UTF8_LEAD_BYTE || byte == b'\n' || (byte.is_ascii_alphanumeric() && class(previous) != class(byte))
+        byte >= MIN_UTF8_LEAD_BYTE
+            || byte == b'\n'
+            || (byte.is_ascii_alphanumeric() && character_class(previous) != character_class(byte))
     };
 
     let token_count = 1 + value.windows(2).filter(|pair| starts_token(pair[0], pair[1])).count();
     value.len() + COST_PER_TOKEN * token_count
 }
 
-/// Whether a job can compute the field from a thumbnail. OCR needs a higher resolution.
+/// Whether a job can compute the field from a thumbnail. Text fields are filled by OCR, which needs a higher
+/// resolution.
 pub fn is_computable_from_thumbnail(field: &StoredField) -> bool {
     field.kind() != FieldKind::Text
 }

@@ -1,4 +1,7 @@
 //! Applies a partial update to an image's attributes. It is deterministic, because every replica runs it.
+//!
+//! An image has two sets of key-value pairs: the *attributes* that clients set, and the *file attributes*, which are
+//! the metadata of its image file.
 
 use bytes::Bytes;
 use omma_proto::internal::v1::{AttributeLimits, RecordProblem};
@@ -33,40 +36,47 @@ pub fn list_string_count(attributes: &Attributes) -> usize {
 /// the attributes and the file attributes.
 ///
 /// # Errors
-/// Fails if the attributes would grow beyond a limit, or if an image without content would get file attributes.
+/// Fails if the attributes would grow beyond a limit, or if the update sets file attributes on an image that was
+/// upserted without a file.
 pub fn apply_update(
     old: ImageBeforeWrite,
     update: &AttributeUpdate,
     limits: AttributeLimits,
 ) -> Result<Values, RecordProblem> {
-    let sizes = |attributes: &Attributes| [attributes.len(), byte_count(attributes), list_string_count(attributes)];
     let mut attributes = values::decode_attributes(old.values, ATTRIBUTES).attributes;
-    let before = sizes(&attributes);
-    attributes.retain(|name, _| !update.remove_others && !update.remove.contains(name));
+    let old_count = attributes.len();
+    let old_bytes = byte_count(&attributes);
+    let old_list_strings = list_string_count(&attributes);
+
+    // `remove_others` removes every attribute that the update does not set.
+    if update.remove_others {
+        attributes.clear();
+    } else {
+        attributes.retain(|name, _| !update.remove.contains(name));
+    }
     attributes.extend(update.set.iter().map(|(name, value)| (name.clone(), value.clone())));
 
-    let limits = [
-        (limits.max_attributes, RecordProblem::TooManyAttributes),
-        (limits.max_bytes, RecordProblem::TooManyBytes),
-        (limits.max_list_strings, RecordProblem::TooManyStrings),
-    ];
-    for ((after, before), (limit, problem)) in sizes(&attributes).into_iter().zip(before).zip(limits) {
-        // An image that already exceeds a lowered limit may still be updated, as long as it does not grow.
-        if after > before.max(limit as usize) {
-            return Err(problem);
-        }
+    // An image that already exceeds a lowered limit may still be updated, as long as it does not grow.
+    if attributes.len() > old_count.max(limits.max_attributes as usize) {
+        return Err(RecordProblem::TooManyAttributes);
+    }
+    if byte_count(&attributes) > old_bytes.max(limits.max_bytes as usize) {
+        return Err(RecordProblem::TooManyBytes);
+    }
+    if list_string_count(&attributes) > old_list_strings.max(limits.max_list_strings as usize) {
+        return Err(RecordProblem::TooManyStrings);
     }
 
-    let mut new = old.values.clone();
-    new.insert(ATTRIBUTES, values::encode_attributes(attributes, Bytes::new()));
+    let mut new_values = old.values.clone();
+    new_values.insert(ATTRIBUTES, values::encode_attributes(attributes, Bytes::new()));
     if !update.file_attributes.is_empty() {
         if old.record.content_digest.is_empty() {
             return Err(RecordProblem::NoContent);
         }
         let mut file = StoredFileAttributes::from_values(old.values);
         file.merge(update.file_attributes.clone());
-        new.insert(FILE_ATTRIBUTES, file.encode());
+        new_values.insert(FILE_ATTRIBUTES, file.encode());
     }
-    new.retain(|_, value| !value.is_empty());
-    Ok(new)
+    new_values.retain(|_, value| !value.is_empty());
+    Ok(new_values)
 }

@@ -1,4 +1,7 @@
 //! Encodes and decodes field values, which are transferred and stored as bytes.
+//!
+//! A field stores one value for each image, and its [`FieldKind`] determines the encoding. Two built-in fields hold
+//! key-value pairs: [`ATTRIBUTES`] has those that the client set, and [`FILE_ATTRIBUTES`] has the file's metadata.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +20,8 @@ use crate::limits::{MAX_EXTRACTED_TEXT_BYTES, MAX_TEXT_LINES};
 /// The encoded values of one image, by field ID.
 pub type Values = BTreeMap<FieldId, Bytes>;
 
-/// Encodes an `ATTRIBUTES` value. Without attributes and payload the result is empty, which means "no value".
+/// Encodes a value of the kind [`FieldKind::Attributes`]. `payload` is additional data that is stored but not indexed.
+/// Without attributes and payload the result is empty, which means "no value".
 pub fn encode_attributes(attributes: Attributes, payload: Bytes) -> Bytes {
     AttributesValue { attributes, payload }.encode_to_vec().into()
 }
@@ -27,7 +31,7 @@ pub fn encode_scalar(value: &AttributeValue) -> Bytes {
     value.encode_to_vec().into()
 }
 
-/// Decodes the value of an `ATTRIBUTES` field. A missing value decodes as empty.
+/// Decodes a value of the kind [`FieldKind::Attributes`]. A missing value decodes as empty.
 pub fn decode_attributes(values: &Values, field: FieldId) -> AttributesValue {
     values
         .get(&field)
@@ -35,15 +39,15 @@ pub fn decode_attributes(values: &Values, field: FieldId) -> AttributesValue {
         .unwrap_or_default()
 }
 
-/// Encodes a `TEXT` value, dropping the lines beyond the size limits. The result is never empty, so that an image
-/// without text differs from one that has not been processed.
+/// Encodes lines of OCR text as a `TEXT` value, dropping the lines beyond the size limits. The result is never empty,
+/// so that an image without text can be told from an image that OCR has not processed yet.
 pub fn encode_lines(lines: impl IntoIterator<Item = TextLine>) -> Bytes {
     let mut texts = Vec::new();
     let mut boxes = Vec::new();
-    let mut bytes = 0;
+    let mut total_bytes = 0;
     for TextLine { text, r#box } in lines.into_iter().take(MAX_TEXT_LINES) {
-        bytes += text.len() + 1;
-        if bytes <= MAX_EXTRACTED_TEXT_BYTES {
+        total_bytes += text.len() + "\n".len();
+        if total_bytes <= MAX_EXTRACTED_TEXT_BYTES {
             texts.push(text.replace('\n', " "));
             boxes.push(r#box.unwrap_or_default());
         }
@@ -69,7 +73,8 @@ pub fn decode_lines(values: &Values, field: FieldId) -> Vec<TextLine> {
     value.text().split('\n').zip(&value.boxes).map(line).collect()
 }
 
-/// Decodes the value of a `NUMBER`, `KEYWORDS` or `TEXT` field.
+/// Decodes the value of a `NUMBER`, `KEYWORDS` or `TEXT` field. An encoded `TextValue` is also a valid
+/// `AttributeValue`, which holds the text as one string.
 pub fn decode_scalar(values: &Values, field: FieldId) -> Option<AttributeValue> {
     AttributeValue::decode(values.get(&field)?.clone()).ok()
 }
@@ -85,6 +90,7 @@ pub fn user_and_file_attributes(values: &Values) -> (Attributes, Attributes) {
     let user_attributes = decode_attributes(values, ATTRIBUTES).attributes;
     let mut file = decode_attributes(values, FILE_ATTRIBUTES).attributes;
     file.retain(|name, _| !file_attributes::is_internal_attribute(name));
+    // A capture time that the client set overrides the one in the file, so the attribute `year` must follow it.
     if let Some(taken) = user_attributes.get(file_attributes::TAKEN_ATTRIBUTE) {
         file_attributes::set_year(&mut file, taken);
     }
@@ -94,24 +100,24 @@ pub fn user_and_file_attributes(values: &Values) -> (Attributes, Attributes) {
 /// Returns all attributes by which an image can be filtered, counted and sorted. If names collide, the client's
 /// attributes take precedence.
 pub fn filterable_attributes(schema: &StoredSchema, values: &Values) -> Attributes {
-    let (mut user_attributes, mut all) = user_and_file_attributes(values);
+    let (mut user_attributes, mut all_attributes) = user_and_file_attributes(values);
     for (&id, field) in schema
         .fields
         .iter()
         .filter(|(id, _)| ![ATTRIBUTES, FILE_ATTRIBUTES].contains(id))
     {
         match field.kind() {
-            FieldKind::Attributes => all.extend(decode_attributes(values, id).attributes),
+            FieldKind::Attributes => all_attributes.extend(decode_attributes(values, id).attributes),
             FieldKind::Number | FieldKind::Keywords | FieldKind::Text => {
                 if let Some(value) = decode_scalar(values, id) {
-                    all.insert(field.name.clone(), value);
+                    all_attributes.insert(field.name.clone(), value);
                 }
             }
             _ => {}
         }
     }
-    all.append(&mut user_attributes);
-    all
+    all_attributes.append(&mut user_attributes);
+    all_attributes
 }
 
 /// Whether `value` is a valid encoding for the kind of `field`.

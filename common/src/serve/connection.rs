@@ -1,4 +1,7 @@
-//! An accepted connection that closes when it reaches its maximum age or is evicted.
+//! An accepted connection that closes when it gets too old, or is evicted to make room for a new connection.
+//!
+//! At the *maximum age*, the server tells the client to reconnect, and the connection drains: running requests may
+//! still finish. At the later *hard maximum age*, the connection is closed even if requests are running.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -12,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, sleep_until};
 use tonic::transport::server::Connected;
 
-use super::connection_table::{RunningRequest, Usage};
+use super::connection_table::{ConnectionActivity, RunningRequest};
 use super::limits::ConnectionLimits;
 use crate::tls::{MaybeTlsStream, PeerRole};
 
@@ -28,7 +31,7 @@ pub struct ConnectInfo {
     pub peer_role: Option<PeerRole>,
     /// When the connection stops accepting new requests.
     drains_at: Instant,
-    usage: Arc<Usage>,
+    activity: Arc<ConnectionActivity>,
 }
 
 impl ConnectInfo {
@@ -40,7 +43,7 @@ impl ConnectInfo {
 
     /// Marks a request as running, until the guard is dropped.
     pub fn begin_request(&self) -> RunningRequest {
-        self.usage.begin_request()
+        self.activity.begin_request()
     }
 }
 
@@ -57,16 +60,16 @@ impl Connection {
         stream: MaybeTlsStream,
         address: SocketAddr,
         peer_role: Option<PeerRole>,
-        usage: Arc<Usage>,
+        activity: Arc<ConnectionActivity>,
         limits: &ConnectionLimits,
     ) -> Self {
         let now = Instant::now();
         let closes_at = now + limits.hard_max_age();
-        let eviction = usage.clone();
+        let watched_activity = activity.clone();
         let expiry = async move {
             tokio::select! {
                 () = sleep_until(closes_at) => {}
-                () = eviction.evicted.notified() => {}
+                () = watched_activity.eviction_signal.notified() => {}
             }
         };
 
@@ -74,7 +77,7 @@ impl Connection {
             address,
             peer_role,
             drains_at: now + limits.max_age() + DRAIN_DELAY,
-            usage,
+            activity,
         };
         Self {
             stream,
@@ -111,7 +114,7 @@ impl Connected for Connection {
 
 impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<std::io::Result<()>> {
-        // Checked first: a client that always sends would otherwise never be closed.
+        // Check the expiry before reading. Otherwise a client that never stops sending could keep the connection open.
         if self.poll_expired(cx) {
             // Report end of file, as if the client had closed the connection.
             return Poll::Ready(Ok(()));
@@ -167,13 +170,14 @@ mod tests {
             handshake_seconds: 1,
             max_connection_age_seconds: 3600,
         };
-        let usage = table.add(address.ip());
-        (client, Connection::new(Box::new(tcp), address, None, usage, &limits))
+        let activity = table.add(address.ip());
+        (client, Connection::new(Box::new(tcp), address, None, activity, &limits))
     }
 
     #[tokio::test]
     async fn an_evicted_connection_ends_even_if_it_is_busy() {
         let table = ConnectionTable::new(1);
+        // The table has room for one connection, so each new connection evicts the previous one.
         // The first client never reads, and the second one never stops sending.
         let (_idle_client, mut blocked_connection) = connect(&table).await;
         let (mut busy_client, mut busy_connection) = connect(&table).await;

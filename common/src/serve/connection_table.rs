@@ -10,31 +10,32 @@ use tokio::time::Instant;
 
 /// The client network and the request activity of one connection.
 #[derive(Debug)]
-pub(super) struct Usage {
+pub(super) struct ConnectionActivity {
+    /// Identifies the client: its IPv4 address, or the /64 prefix of its IPv6 address.
     network: IpAddr,
-    requests: Mutex<Requests>,
+    requests: Mutex<RequestActivity>,
     /// Notified when the connection must be closed.
-    pub(super) evicted: Notify,
+    pub(super) eviction_signal: Notify,
 }
 
 /// Request activity, ordered by eviction priority: the connection with the fewest running requests is evicted first,
 /// and among those the least recently used.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Requests {
-    running: usize,
+struct RequestActivity {
+    running_count: usize,
     /// When a request last started or finished.
     last_active: Option<Instant>,
 }
 
 /// A guard that counts a request as running until it is dropped.
 #[derive(Debug)]
-pub struct RunningRequest(Arc<Usage>);
+pub struct RunningRequest(Arc<ConnectionActivity>);
 
-impl Usage {
+impl ConnectionActivity {
     pub(super) fn begin_request(self: &Arc<Self>) -> RunningRequest {
         let mut requests = self.requests.lock();
-        *requests = Requests {
-            running: requests.running + 1,
+        *requests = RequestActivity {
+            running_count: requests.running_count + 1,
             last_active: Some(Instant::now()),
         };
         RunningRequest(self.clone())
@@ -44,8 +45,8 @@ impl Usage {
 impl Drop for RunningRequest {
     fn drop(&mut self) {
         let mut requests = self.0.requests.lock();
-        *requests = Requests {
-            running: requests.running - 1,
+        *requests = RequestActivity {
+            running_count: requests.running_count - 1,
             last_active: Some(Instant::now()),
         };
     }
@@ -63,52 +64,56 @@ pub fn client_network(address: IpAddr) -> IpAddr {
 /// All open connections of a port.
 #[derive(Debug)]
 pub(super) struct ConnectionTable {
-    limit: usize,
-    open: Mutex<Vec<Weak<Usage>>>,
+    max_connections: usize,
+    connections: Mutex<Vec<Weak<ConnectionActivity>>>,
 }
 
 impl ConnectionTable {
-    pub(super) fn new(limit: usize) -> Self {
+    pub(super) fn new(max_connections: usize) -> Self {
         Self {
-            limit,
-            open: Mutex::default(),
+            max_connections,
+            connections: Mutex::default(),
         }
     }
 
     /// Adds a connection from `address`. If there are too many, another one is evicted.
-    pub(super) fn add(&self, address: IpAddr) -> Arc<Usage> {
-        let usage = Arc::new(Usage {
+    pub(super) fn add(&self, address: IpAddr) -> Arc<ConnectionActivity> {
+        let activity = Arc::new(ConnectionActivity {
             network: client_network(address),
             requests: Mutex::default(),
-            evicted: Notify::new(),
+            eviction_signal: Notify::new(),
         });
 
-        let mut open_connections = self.open.lock();
+        let mut open_connections = self.connections.lock();
         open_connections.retain(|connection| connection.strong_count() > 0);
-        open_connections.push(Arc::downgrade(&usage));
+        open_connections.push(Arc::downgrade(&activity));
         let count = open_connections.len();
         drop(open_connections);
 
-        if count > self.limit {
+        if count > self.max_connections {
             self.evict_one();
         }
-        usage
+        activity
     }
 
     /// Closes the least used connection of the network with the most connections, but never the newest one.
     pub(super) fn evict_one(&self) {
-        let mut open_connections = self.open.lock();
+        let mut open_connections = self.connections.lock();
         let connections: Vec<_> = open_connections.iter().filter_map(Weak::upgrade).collect();
-        let mut counts = HashMap::<_, usize>::new();
-        for usage in &connections {
-            *counts.entry(usage.network).or_default() += 1;
+        let mut counts_by_network = HashMap::<_, usize>::new();
+        for activity in &connections {
+            *counts_by_network.entry(activity.network).or_default() += 1;
         }
 
+        // The last entry is the newest connection, which is never evicted.
         let candidates = connections.iter().take(connections.len().saturating_sub(1));
-        let max_count = candidates.clone().map(|usage| counts[&usage.network]).max();
-        let in_largest_network = candidates.filter(|usage| Some(counts[&usage.network]) == max_count);
-        if let Some(victim) = in_largest_network.min_by_key(|usage| *usage.requests.lock()) {
-            victim.evicted.notify_one();
+        let max_count = candidates
+            .clone()
+            .map(|activity| counts_by_network[&activity.network])
+            .max();
+        let in_largest_network = candidates.filter(|activity| Some(counts_by_network[&activity.network]) == max_count);
+        if let Some(victim) = in_largest_network.min_by_key(|activity| *activity.requests.lock()) {
+            victim.eviction_signal.notify_one();
             open_connections.retain(|connection| !std::ptr::eq(connection.as_ptr(), Arc::as_ptr(victim)));
         }
     }
@@ -120,16 +125,16 @@ mod tests {
 
     use super::*;
 
-    fn add(table: &ConnectionTable, host: u8) -> Arc<Usage> {
+    fn add(table: &ConnectionTable, host: u8) -> Arc<ConnectionActivity> {
         table.add([10, 0, 0, host].into())
     }
 
-    fn is_evicted(usage: &Usage) -> bool {
-        usage.evicted.notified().now_or_never().is_some()
+    fn is_evicted(activity: &ConnectionActivity) -> bool {
+        activity.eviction_signal.notified().now_or_never().is_some()
     }
 
     #[test]
-    fn addresses_of_one_customer_are_one_network() {
+    fn ipv6_addresses_with_the_same_64_bit_prefix_are_one_network() {
         let network = |text: &str| client_network(text.parse().unwrap());
         assert_eq!(network("2001:db8:1:2::1"), network("2001:db8:1:2:ffff::9"));
         assert_ne!(network("2001:db8:1:2::1"), network("2001:db8:1:3::1"));
@@ -143,7 +148,7 @@ mod tests {
         let bystander = add(&table, 1);
         let flood: Vec<_> = (0..20).map(|_| add(&table, 2)).collect();
         assert!(!is_evicted(&bystander));
-        assert_eq!(flood.iter().filter(|usage| is_evicted(usage)).count(), 17);
+        assert_eq!(flood.iter().filter(|activity| is_evicted(activity)).count(), 17);
         let other = add(&table, 3);
         assert!(
             !is_evicted(&bystander) && !is_evicted(&other),
@@ -167,7 +172,7 @@ mod tests {
         assert!(!is_evicted(&used) && !is_evicted(&second));
         drop((used, second));
         assert!(
-            table.open.lock().iter().filter_map(Weak::upgrade).count() == 1,
+            table.connections.lock().iter().filter_map(Weak::upgrade).count() == 1,
             "closed connections leave the table"
         );
         drop(running);

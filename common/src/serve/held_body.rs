@@ -9,8 +9,9 @@ use http_body::{Frame, SizeHint};
 use tonic::Status;
 use tonic::body::Body;
 
-/// The largest chunk that is handed to the transport. It polls for the next one only when the client's flow control
-/// window has room, so the guard is held until nearly all data has been sent.
+/// The largest chunk that is handed to the HTTP/2 transport. The transport only polls for the next chunk when the
+/// client's flow control window has room. Splitting a large response therefore keeps the body, and with it the guard,
+/// alive until nearly all data has been sent.
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// Keeps `guard` until the response was sent or dropped. A response without a body counts as sent at once.
@@ -18,7 +19,7 @@ pub fn hold_until_sent<G: Send + Unpin + 'static>(response: Response<Body>, guar
     response.map(|inner| {
         Body::new(GuardedBody {
             inner,
-            remaining: Bytes::new(),
+            unsent_data: Bytes::new(),
             _guard: guard,
         })
     })
@@ -27,7 +28,7 @@ pub fn hold_until_sent<G: Send + Unpin + 'static>(response: Response<Body>, guar
 struct GuardedBody<G> {
     inner: Body,
     /// The part of the current frame that has not been handed to the transport yet.
-    remaining: Bytes,
+    unsent_data: Bytes,
     _guard: G,
 }
 
@@ -36,23 +37,23 @@ impl<G: Unpin> http_body::Body for GuardedBody<G> {
     type Error = Status;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        if self.remaining.is_empty() {
+        if self.unsent_data.is_empty() {
             match ready!(Pin::new(&mut self.inner).poll_frame(cx)) {
-                Some(Ok(frame)) if frame.is_data() => self.remaining = frame.into_data().unwrap_or_default(),
+                Some(Ok(frame)) if frame.is_data() => self.unsent_data = frame.into_data().unwrap_or_default(),
                 other => return Poll::Ready(other),
             }
         }
 
-        let length = self.remaining.len().min(CHUNK_BYTES);
-        Poll::Ready(Some(Ok(Frame::data(self.remaining.split_to(length)))))
+        let length = self.unsent_data.len().min(CHUNK_BYTES);
+        Poll::Ready(Some(Ok(Frame::data(self.unsent_data.split_to(length)))))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.remaining.is_empty() && self.inner.is_end_stream()
+        self.unsent_data.is_empty() && self.inner.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        if self.remaining.is_empty() {
+        if self.unsent_data.is_empty() {
             self.inner.size_hint()
         } else {
             SizeHint::default()

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+const SECONDS_PER_YEAR: u64 = 365 * 24 * 60 * 60;
+
 /// Limits of a server's connections, and the flags that set them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::Args)]
 pub struct ConnectionLimits {
@@ -16,7 +18,7 @@ pub struct ConnectionLimits {
     /// Stop accepting requests on a connection after this many seconds, so that clients reconnect and see renewed certificates.
     /// Running requests get 25 % more time, at least 60 s.
     #[arg(long, value_name = "SECONDS", default_value_t = 3600,
-        value_parser = clap::value_parser!(u64).range(1..=31_536_000))]
+        value_parser = clap::value_parser!(u64).range(1..=SECONDS_PER_YEAR))]
     pub max_connection_age_seconds: u64,
 }
 
@@ -27,7 +29,7 @@ impl ConnectionLimits {
     }
 
     /// Returns the age at which a connection is closed even if requests are running. The grace period is longer than
-    /// any request may take, and long enough to finish sending a snapshot.
+    /// any request may take, and long enough to finish sending a Raft snapshot.
     pub(super) fn hard_max_age(&self) -> Duration {
         self.max_age() + (self.max_age() / 4).max(Duration::from_secs(60))
     }

@@ -27,7 +27,7 @@ const READY_QUEUE_CAPACITY: usize = 64;
 const BACKLOG: i32 = 4096;
 /// The name of HTTP/1.1 in a TLS handshake (ALPN).
 const HTTP_1: &[u8] = b"http/1.1";
-/// macOS has no hard limit of open files, but may reject a soft limit above this.
+/// The soft limit on open files to request if there is no hard limit, as on macOS, which may reject higher values.
 const MACOS_OPEN_MAX: u64 = 10_240;
 /// Rate limit for log lines about failed handshakes.
 static HANDSHAKE_FAILURE_LOG: LogLimit = LogLimit::new();
@@ -41,7 +41,7 @@ pub enum Security {
     Tls(Reloadable<ServerConfig>),
     /// TLS for HTTP/1.1 only. Browsers would choose HTTP/2 if the handshake offered it.
     Http1Tls(Reloadable<ServerConfig>),
-    /// Mutual TLS. Clients need a certificate from a cluster CA that states their role.
+    /// Mutual TLS. Clients need a certificate from a cluster CA that states their role, such as coordinator.
     MutualTls(Reloadable<PeerConfigs>),
 }
 
@@ -78,13 +78,14 @@ pub fn listen(
             maximum,
         },
     );
+    // Calling `listen` on a socket that is already listening changes the size of its accept queue.
     let _ = rustix::net::listen(&listener, BACKLOG);
 
-    let (ready, connections) = mpsc::channel(READY_QUEUE_CAPACITY);
+    let (connection_sender, connections) = mpsc::channel(READY_QUEUE_CAPACITY);
     tokio::spawn(async move {
         tokio::select! {
-            () = ready.closed() => {}
-            () = accept(listener, security, limits, &ready) => {}
+            () = connection_sender.closed() => {}
+            () = accept(listener, security, limits, &connection_sender) => {}
         }
     });
     ReceiverStream::new(connections)
@@ -94,7 +95,7 @@ async fn accept(
     listener: TcpListener,
     security: Security,
     limits: ConnectionLimits,
-    ready: &mpsc::Sender<std::io::Result<Connection>>,
+    connection_sender: &mpsc::Sender<std::io::Result<Connection>>,
 ) {
     let handshake_timeout = Duration::from_secs(limits.handshake_seconds);
     let table = ConnectionTable::new(limits.max_connections);
@@ -116,20 +117,20 @@ async fn accept(
 
         // Fails only if the client is gone, which is noticed soon anyway.
         let _ = tcp.set_nodelay(true);
-        let usage = table.add(address.ip());
+        let activity = table.add(address.ip());
         let config = security.config();
-        let ready = ready.clone();
+        let connection_sender = connection_sender.clone();
 
         // Each handshake runs in its own task, so that a slow client does not block the accept loop.
         tokio::spawn(async move {
-            let established = tokio::select! {
-                established = establish(tcp, address, config, handshake_timeout) => established,
-                () = usage.evicted.notified() => None,
+            let handshake_result = tokio::select! {
+                handshake_result = perform_handshake(tcp, address, config, handshake_timeout) => handshake_result,
+                () = activity.eviction_signal.notified() => None,
             };
-            if let Some((stream, peer_role)) = established {
+            if let Some((stream, peer_role)) = handshake_result {
                 // Fails only if the server has stopped.
-                let _ = ready
-                    .send(Ok(Connection::new(stream, address, peer_role, usage, &limits)))
+                let _ = connection_sender
+                    .send(Ok(Connection::new(stream, address, peer_role, activity, &limits)))
                     .await;
             }
         });
@@ -138,7 +139,7 @@ async fn accept(
 
 /// Performs the TLS handshake, if TLS is enabled. Returns the stream and the role in the client's certificate, or
 /// `None` if the handshake fails or times out.
-async fn establish(
+async fn perform_handshake(
     mut tcp: TcpStream,
     address: SocketAddr,
     config: Option<Arc<ServerConfig>>,

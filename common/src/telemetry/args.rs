@@ -13,7 +13,7 @@ use tracing_subscriber::fmt::writer::MakeWriterExt;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use super::TRACER;
+use super::TRACER_NAME;
 use super::library_log_limit::should_log;
 
 /// The default log filter. It keeps Omma's own events, and silences libraries whose output is only useful for
@@ -94,7 +94,7 @@ impl TelemetryArgs {
         let text_logs = tracing_subscriber::fmt::layer()
             .with_ansi(std::io::stderr().is_terminal())
             .with_writer(std::io::stderr.with_filter(should_log));
-        // The JSON span list already ends with the current span, so that field is omitted.
+        // Omit the field `span` from JSON logs, because it repeats the last entry of the field `spans`.
         let logs = if self.log_json {
             text_logs.json().with_current_span(false).boxed()
         } else {
@@ -111,7 +111,7 @@ impl TelemetryArgs {
             .map(|endpoint| self.tracer_provider(service, &endpoint))
             .transpose()?;
 
-        // Without this layer no spans are created.
+        // Only add the layer that creates OpenTelemetry spans if there is an endpoint to export them to.
         if let Some(provider) = &provider {
             // Export only Omma's spans and warnings. The transport's spans are numerous and uninformative.
             let omma_only = filter_fn(|metadata| {
@@ -120,7 +120,7 @@ impl TelemetryArgs {
             let spans = tracing_opentelemetry::layer().with_location(false).with_threads(false);
             layers.push(
                 spans
-                    .with_tracer(provider.tracer(TRACER))
+                    .with_tracer(provider.tracer(TRACER_NAME))
                     .with_filter(omma_only)
                     .boxed(),
             );

@@ -9,11 +9,17 @@ use crate::log_limit::LogLimit;
 const LIMITER_COUNT: usize = 64;
 
 /// Returns whether to log an event. Omma's events always pass. Warnings and errors of libraries are rate-limited per
-/// library. Their lower levels are not, because an operator has to enable them explicitly.
+/// library. Info, debug and trace events of libraries are not limited, because an operator has to enable them
+/// explicitly.
 pub(super) fn should_log(metadata: &Metadata<'_>) -> bool {
     static LIMITERS: [LogLimit; LIMITER_COUNT] = [const { LogLimit::new() }; LIMITER_COUNT];
+    // `audit` is the target of Omma's audit log.
     let is_omma = metadata.target().starts_with("omma") || metadata.target() == "audit";
-    is_omma || *metadata.level() > Level::WARN || LIMITERS[limiter_index(metadata.target())].try_acquire().is_some()
+    let is_warning_or_error = [Level::WARN, Level::ERROR].contains(metadata.level());
+    if is_omma || !is_warning_or_error {
+        return true;
+    }
+    LIMITERS[limiter_index(metadata.target())].try_acquire().is_some()
 }
 
 /// Returns the index of the rate limiter for the crate that `target` belongs to.

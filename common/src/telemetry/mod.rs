@@ -17,4 +17,4 @@ pub use parent_span::ParentSpan;
 pub use propagation::{child_span_if_traced, inject, is_traced, link, set_remote_parent, trace_id};
 
 /// Name of the instrumentation library.
-const TRACER: &str = "omma";
+const TRACER_NAME: &str = "omma";

@@ -7,7 +7,7 @@ use opentelemetry::{Context, KeyValue, global};
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
-use super::TRACER;
+use super::TRACER_NAME;
 
 /// A handle to a request's span, to which timed intervals can be added as children. It is empty if the request is not
 /// sampled, as most are not. Cheap to clone and to send to other threads.
@@ -18,8 +18,8 @@ impl ParentSpan {
     /// Captures the current span.
     pub fn current() -> Self {
         let context = Span::current().context();
-        let sampled = context.span().span_context().is_sampled();
-        Self(sampled.then_some(context))
+        let is_sampled = context.span().span_context().is_sampled();
+        Self(is_sampled.then_some(context))
     }
 
     /// Returns whether the request is sampled.
@@ -40,7 +40,7 @@ impl ParentSpan {
         let builder = SpanBuilder::from_name(name)
             .with_start_time(to_system_time(start))
             .with_attributes(attributes);
-        global::tracer(TRACER)
+        global::tracer(TRACER_NAME)
             .build_with_context(builder, context)
             .end_with_timestamp(to_system_time(end));
     }

@@ -56,8 +56,9 @@ impl From<DialError> for std::io::Error {
     }
 }
 
-/// Opens plaintext, peer or client connections. Clones share the certificates, which are reloaded when their files
-/// change. Reloaded certificates apply only to new connections.
+/// Opens connections in plaintext, with mutual TLS between cluster nodes (peers), or with TLS from a client to the
+/// public API. Clones share the certificates, which are reloaded when their files change. Reloaded certificates apply
+/// only to new connections.
 #[derive(Debug, Clone)]
 pub struct Dialer(DialMode);
 
@@ -87,7 +88,8 @@ impl Dialer {
             .http2_keep_alive_interval(Duration::from_secs(2))
             .keep_alive_timeout(ping_timeout)
             .keep_alive_while_idle(true)
-            // Flow control windows, in bytes. A single large transfer cannot fill the connection's window.
+            // Flow control windows, in bytes. A stream's window is smaller than the connection's, so that a single
+            // large transfer cannot block the other streams.
             .initial_stream_window_size(4 << 20)
             .initial_connection_window_size(16 << 20);
         Ok(endpoint.connect_with_connector_lazy(self.clone()))

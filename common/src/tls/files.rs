@@ -108,7 +108,8 @@ impl PeerTls {
             .with_single_cert(certificates.clone(), key.clone_key())
             .map_err(invalid_file(&self.cert))?;
         server.alpn_protocols = alpn();
-        // Each connection must authenticate: a resumed session would outlive its certificate.
+        // Disable session resumption. A resumed session skips the certificate check, so a peer could keep connecting
+        // after its certificate has expired.
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
 
@@ -183,16 +184,16 @@ fn unreadable_file<E: std::fmt::Display>(path: &Path) -> impl FnOnce(E) -> Secur
 }
 
 fn load_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, SecurityError> {
-    let parsed = CertificateDer::pem_file_iter(path).map_err(unreadable_file(path))?;
-    let parsed: Vec<_> = parsed.collect::<Result<_, _>>().map_err(unreadable_file(path))?;
-    if parsed.is_empty() {
-        let needed = "a PEM block that begins with -----BEGIN CERTIFICATE-----";
+    let certificates = CertificateDer::pem_file_iter(path).map_err(unreadable_file(path))?;
+    let certificates: Vec<_> = certificates.collect::<Result<_, _>>().map_err(unreadable_file(path))?;
+    if certificates.is_empty() {
+        let expected_format = "a PEM block that begins with -----BEGIN CERTIFICATE-----";
         return Err(SecurityError(format!(
-            "{} holds no certificate ({needed})",
+            "{} holds no certificate ({expected_format})",
             path.display()
         )));
     }
-    Ok(parsed)
+    Ok(certificates)
 }
 
 /// Reads a certificate with its chain and its key, and checks that the key matches the certificate.
@@ -215,13 +216,13 @@ pub(super) fn load_ca_certificates(path: &Path) -> Result<RootCertStore, Securit
 }
 
 fn system_roots() -> Result<RootCertStore, SecurityError> {
-    let native = rustls_native_certs::load_native_certs();
+    let system_store = rustls_native_certs::load_native_certs();
     let mut roots = RootCertStore::empty();
-    // Most systems have a few root certificates that are too old to parse.
-    roots.add_parsable_certificates(native.certs);
+    // Skip certificates that cannot be parsed instead of failing, because most systems have a few outdated ones.
+    roots.add_parsable_certificates(system_store.certs);
 
     if roots.is_empty() {
-        let cause = native
+        let cause = system_store
             .errors
             .first()
             .map_or_else(|| "there are none".to_owned(), ToString::to_string);

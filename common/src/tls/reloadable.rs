@@ -37,22 +37,22 @@ impl<T: Send + Sync + 'static> Reloadable<T> {
         files: Vec<PathBuf>,
         load: impl Fn() -> Result<T, E> + Send + 'static,
     ) -> Result<Self, E> {
-        // Read before loading, so that a change during the load is noticed by the next check.
-        let mut loaded_versions = file_versions(&files);
+        // Read the file versions before loading, so that a change during the load is noticed by the next check.
+        let mut last_seen_versions = file_versions(&files);
         let value = Arc::new(RwLock::new(Arc::new(load()?)));
-        let weak = Arc::downgrade(&value);
+        let weak_value = Arc::downgrade(&value);
 
         let name = kind.description();
         let mut failed_since = None;
-        let watch = move || {
+        let poll_for_changes = move || {
             loop {
                 std::thread::sleep(POLL_INTERVAL);
-                let Some(value) = weak.upgrade() else { return };
+                let Some(value) = weak_value.upgrade() else { return };
                 let current_versions = file_versions(&files);
-                if current_versions == loaded_versions {
+                if current_versions == last_seen_versions {
                     continue;
                 }
-                loaded_versions = current_versions;
+                last_seen_versions = current_versions;
 
                 match load() {
                     Ok(new) => {
@@ -69,7 +69,10 @@ impl<T: Send + Sync + 'static> Reloadable<T> {
             }
         };
 
-        if let Err(error) = std::thread::Builder::new().name("omma-watch".into()).spawn(watch) {
+        if let Err(error) = std::thread::Builder::new()
+            .name("omma-watch".into())
+            .spawn(poll_for_changes)
+        {
             tracing::error!(%error, "{name} will not be reloaded when it changes");
         }
         Ok(Self(value))
@@ -160,9 +163,9 @@ mod tests {
         assert!(wait_for_value(23));
         assert_eq!(wait_for_metric(|since| since == 0), 0);
 
-        let weak = Arc::downgrade(&value.0);
+        let weak_value = Arc::downgrade(&value.0);
         drop(value);
-        assert!(eventually(|| weak.strong_count() == 0));
+        assert!(eventually(|| weak_value.strong_count() == 0));
         std::fs::remove_dir_all(folder).unwrap();
     }
 }

@@ -9,7 +9,7 @@ pub enum PeerRole {
     Shard,
     /// A coordinator. It may read and write data, but not join a Raft group.
     Coordinator,
-    /// An encoder node. It may fetch models and run them on the pixels that it is sent.
+    /// An encoder node, which stores no data. It may fetch models and run them on the pixels that it is sent.
     Encoder,
 }
 
@@ -32,7 +32,9 @@ impl PeerRole {
             .into_iter()
             .filter(has_uri);
 
-        let first = roles.next()?;
-        roles.next().is_none().then_some(first)
+        match (roles.next(), roles.next()) {
+            (Some(only_role), None) => Some(only_role),
+            _ => None,
+        }
     }
 }

@@ -15,6 +15,7 @@ const HUBNESS_PENALTY: f32 = 0.5;
 /// reduced in proportion to the candidate's hubness, which is its mean similarity to all candidates.
 pub fn demote_hubs(scores: &[f32], embeddings: &[&[f32]]) -> Vec<usize> {
     let matrix = stack_columns(embeddings);
+    // An embedding's dot product with the mean embedding equals its mean similarity to all candidates.
     let hubness = matrix.tr_mul(&matrix.column_mean());
     let adjusted_score = |index: usize| scores[index] - HUBNESS_PENALTY * hubness[index];
 

@@ -8,7 +8,8 @@ use std::cmp::Reverse;
 use crate::linalg::{argmax, dot, pairwise_dot_products, stack_columns};
 use crate::mmr::select_by_mmr;
 
-/// The MMR diversity with which interests are ordered. It is low, so that it mostly breaks ties between equal sizes.
+/// The weight of diversity when interests are ordered by maximal marginal relevance (MMR). The weight is low, so that
+/// larger interests come first, and diversity mostly breaks ties between interests of equal size.
 const ORDERING_DIVERSITY: f32 = 0.1;
 
 /// A cluster of liked images.
@@ -58,8 +59,9 @@ pub fn cluster_interests(likes: &[Vec<f32>], max_interests: usize, merge_thresho
     let mut distances = condensed_distance_matrix(likes);
     let dendrogram = kodama::linkage(&mut distances, likes.len(), kodama::Method::Ward);
 
-    // As in the dendrogram, the first clusters are the single likes, and each step appends one cluster. An entry is
-    // `None` if its step was skipped, or if it has been merged into a later cluster.
+    // `clusters` is indexed by the dendrogram's cluster numbers: first one cluster for each liked image, and then one
+    // for the result of each merge step. An entry is `None` if the loop below skipped that merge, or if the cluster has
+    // since been merged into a larger one.
     let mut clusters: Vec<Option<Interest>> = Vec::new();
     for (index, embedding) in likes.iter().enumerate() {
         clusters.push(Some(Interest {
@@ -68,14 +70,14 @@ pub fn cluster_interests(likes: &[Vec<f32>], max_interests: usize, merge_thresho
         }));
     }
     for (step_index, step) in dendrogram.steps().iter().enumerate() {
-        let has_too_many = likes.len() - step_index > max_interests;
+        let has_too_many_clusters = likes.len() - step_index > max_interests;
         let are_similar = match (&clusters[step.cluster1], &clusters[step.cluster2], merge_threshold) {
             (Some(first), Some(second), Some(threshold)) => first.mean_similarity(second) >= threshold,
             _ => false,
         };
 
         let mut merged = None;
-        if has_too_many || are_similar {
+        if has_too_many_clusters || are_similar {
             let first = clusters[step.cluster1].take();
             let second = clusters[step.cluster2].take();
             merged = first.zip(second).map(|(first, second)| first.merge(second));
@@ -94,23 +96,24 @@ fn condensed_distance_matrix(embeddings: &[Vec<f32>]) -> Vec<f32> {
     let mut distances = Vec::new();
     for i in 0..embeddings.len() {
         for j in i + 1..embeddings.len() {
+            // For unit vectors, |a - b|² = 2 - 2 a·b. Rounding errors can make that slightly negative.
             distances.push((2.0 - 2.0 * similarities[(j, i)]).max(0.0).sqrt());
         }
     }
     distances
 }
 
-/// Orders interests by descending size, and diversifies that order. Without the diversification, three separate likes
-/// of boots could supply the first three recommendations.
+/// Orders interests by descending size, and diversifies that order. Otherwise three similar interests, such as three
+/// pairs of boots that were not merged, could supply the first three recommendations.
 fn order_interests(mut interests: Vec<Interest>, likes: &[Vec<f32>]) -> Vec<Interest> {
     interests.sort_by_key(|interest| (Reverse(interest.likes.len()), interest.likes[0]));
 
     let sizes: Vec<f32> = interests.iter().map(|interest| interest.likes.len() as f32).collect();
-    let first_likes: Vec<Vec<f32>> = interests
+    let representative_embeddings: Vec<Vec<f32>> = interests
         .iter()
         .map(|interest| likes[interest.likes[0]].clone())
         .collect();
-    let order = select_by_mmr(&sizes, &first_likes, interests.len(), ORDERING_DIVERSITY);
+    let order = select_by_mmr(&sizes, &representative_embeddings, interests.len(), ORDERING_DIVERSITY);
     order.into_iter().map(|index| interests[index].clone()).collect()
 }
 
@@ -119,11 +122,11 @@ fn order_interests(mut interests: Vec<Interest>, likes: &[Vec<f32>]) -> Vec<Inte
 /// Each index occurs in proportion to its weight. The order is that of the Sainte-Laguë apportionment method, in which
 /// even an index with a low weight first occurs early.
 pub fn interleave_by_weight(weights: &[usize]) -> impl Iterator<Item = usize> {
-    let mut counts = vec![0; weights.len()];
+    let mut emitted_counts = vec![0; weights.len()];
     std::iter::from_fn(move || {
-        let quotient = |index: usize| weights[index] as f64 / f64::from(2 * counts[index] + 1);
+        let quotient = |index: usize| weights[index] as f64 / f64::from(2 * emitted_counts[index] + 1);
         let next = argmax(weights.len(), quotient)?;
-        counts[next] += 1;
+        emitted_counts[next] += 1;
         Some(next)
     })
 }

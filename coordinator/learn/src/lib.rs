@@ -3,8 +3,8 @@
 //! | function | input | output |
 //! |---|---|---|
 //! | [`learn_projection`] | labeled embeddings | a linear projection (whitening or LDA) that improves retrieval |
-//! | [`cluster_interests`] | the images that a user likes | clusters, each of which is one interest |
-//! | [`interleave_by_weight`] | the sizes of the interests | the order in which their hits are merged |
+//! | [`cluster_interests`] | the images that a user likes | clusters of similar images, called *interests* |
+//! | [`interleave_by_weight`] | the size of each interest | the order in which to merge the interests' search results |
 //! | [`demote_hubs`] | search candidates | a ranking that penalizes candidates that are similar to everything |
 //! | [`select_by_mmr`] | search candidates | a diverse subset, by maximal marginal relevance |
 //! | [`compute_layout`] | a sample of a collection | a 2D map (UMAP) with clusters |

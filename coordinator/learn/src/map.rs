@@ -12,13 +12,15 @@ use crate::linalg::{Matrix, min_max, pairwise_dot_products, stack_columns};
 /// A position `[x, y]` on the map.
 type Point = [f32; 2];
 
-/// The number of subspace iterations for the PCA. So few iterations leave the trailing components inexact. That is
-/// acceptable, because the PCA only preselects candidates for the nearest neighbors.
+/// The number of subspace iterations for the PCA. With this few iterations, the last components are inexact. That is
+/// acceptable, because the PCA only preselects nearest neighbors, which are then rescored with the full embeddings.
 const PCA_ITERATIONS: usize = 4;
 /// The maximum width of an empty horizontal or vertical band in the layout, in UMAP's output units.
 const MAX_GAP: f32 = 1.0;
 /// The empty margin on each side of the map, as a fraction of its width.
 const MARGIN: f32 = 0.02;
+/// The lower bound on the size of a layout before scaling. It avoids a division by zero if all points coincide.
+const MIN_EXTENT: f32 = 1e-9;
 
 /// A 2D map of a sample of embeddings.
 #[derive(Debug, Clone, PartialEq)]
@@ -26,7 +28,7 @@ pub struct Layout {
     /// The PCA projection: the mean embedding, followed by each principal component. All of these vectors have the
     /// dimension of the embeddings. If more components were requested than that dimension, the extra ones are zero.
     pub projection: Vec<f32>,
-    /// One landmark for each embedding, in input order.
+    /// The position and cluster of each sampled embedding, in input order.
     pub landmarks: Vec<Landmark>,
     /// The clusters, from largest to smallest.
     pub clusters: Vec<Cluster>,
@@ -95,7 +97,7 @@ pub fn compute_layout(embeddings: &[Vec<f32>], component_count: usize) -> Layout
 
 /// Computes the mean embedding and the mean position of each cluster. `labels` holds the cluster of each embedding.
 fn summarize_clusters(embeddings: &[Vec<f32>], positions: &[Point], labels: &[usize]) -> Vec<Cluster> {
-    let cluster_count = labels.iter().max().map_or(0, |last| last + 1);
+    let cluster_count = labels.iter().max().map_or(0, |max_label| max_label + 1);
     let summarize = |cluster: usize| {
         let members = (0..labels.len()).filter(|&index| labels[index] == cluster);
         let (member_embeddings, member_positions): (Vec<_>, Vec<_>) =
@@ -143,7 +145,7 @@ fn close_gaps(positions: &mut [Point]) {
 fn scale_to_unit_square(positions: &mut [Point]) {
     let bounds = [0, 1].map(|axis| min_max(positions.iter().map(|position| position[axis])));
     let center = bounds.map(|(min, max)| min.midpoint(max));
-    let extent = bounds.iter().map(|(min, max)| max - min).fold(1e-9, f32::max);
+    let extent = bounds.iter().map(|(min, max)| max - min).fold(MIN_EXTENT, f32::max);
     let scale = (1.0 - 2.0 * MARGIN) / extent;
 
     for position in positions {
@@ -176,9 +178,11 @@ mod tests {
             embeddings.push(DVector::from_vec(noisy.collect()).normalize().as_slice().to_vec());
         }
 
-        let layout = compute_layout(&embeddings, 64);
+        let component_count = 64;
+        let layout = compute_layout(&embeddings, component_count);
 
-        assert_eq!(layout.projection.len(), DIMENSION * 65);
+        // The projection consists of the mean and the components.
+        assert_eq!(layout.projection.len(), DIMENSION * (1 + component_count));
         assert!(layout.clusters.len() > 5);
 
         let landmarks = &layout.landmarks;

@@ -51,20 +51,22 @@ impl ValidationSet {
         let mut embeddings = Vec::new();
         for (label, class) in classes.iter().enumerate() {
             let quota = (class.len() * MAX_IMAGES / total_images.max(1)).max(MIN_IMAGES_PER_CLASS);
-            let room = MAX_IMAGES - embeddings.len();
-            for &embedding in class.iter().take(quota.min(room)) {
+            let remaining_capacity = MAX_IMAGES - embeddings.len();
+            for &embedding in class.iter().take(quota.min(remaining_capacity)) {
                 labels.push(label);
                 embeddings.push(embedding);
             }
         }
 
+        // An image can only be a query if its class has another image. The images of a class are adjacent, so it is
+        // enough to check the previous and the next image.
         let has_relevant_image = |&index: &usize| {
             let label = Some(&labels[index]);
             (index > 0 && labels.get(index - 1) == label) || labels.get(index + 1) == label
         };
-        let eligible: Vec<usize> = (0..labels.len()).filter(has_relevant_image).collect();
-        let stride = eligible.len().div_ceil(MAX_QUERIES).max(1);
-        let queries: Vec<usize> = eligible.into_iter().step_by(stride).collect();
+        let eligible_queries: Vec<usize> = (0..labels.len()).filter(has_relevant_image).collect();
+        let stride = eligible_queries.len().div_ceil(MAX_QUERIES).max(1);
+        let queries: Vec<usize> = eligible_queries.into_iter().step_by(stride).collect();
 
         let has_several_classes = labels.first() != labels.last();
         (queries.len() >= MIN_QUERIES && has_several_classes).then(|| Self {
@@ -93,7 +95,9 @@ impl ValidationSet {
 
             let positive_scores = hits.iter().filter(|hit| hit.is_relevant).map(|hit| hit.score);
             let negative_scores = hits.iter().filter(|hit| !hit.is_relevant).map(|hit| hit.score);
-            metrics.precision_at_1 += query_weight * f32::from(hits[0].is_relevant);
+            if hits[0].is_relevant {
+                metrics.precision_at_1 += query_weight;
+            }
             metrics.mean_average_precision += query_weight * average_precision(&hits);
             metrics.mean_positive_score += query_weight * mean(positive_scores);
             metrics.mean_negative_score += query_weight * mean(negative_scores);

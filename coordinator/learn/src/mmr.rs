@@ -2,6 +2,9 @@
 
 use crate::linalg::{argmax, min_max, pairwise_dot_products, stack_columns};
 
+/// The lower bound on the range in min-max scaling. It avoids a division by zero if all values are equal.
+const MIN_RANGE: f32 = 1e-6;
+
 /// A candidate that has not been selected yet.
 struct Candidate {
     index: usize,
@@ -18,7 +21,8 @@ pub fn select_by_mmr(scores: &[f32], embeddings: &[Vec<f32>], k: usize, diversit
     let matrix = stack_columns(embeddings);
     let similarities = pairwise_dot_products(&matrix, &matrix);
 
-    // Text-to-image scores vary much less than image-to-image similarities, so both are scaled to the same range.
+    // The scores of a text query vary much less than the similarities between images. Scale both to the range from 0
+    // to 1, so that the similarities do not dominate the weighted sum.
     let normalize_score = min_max_scaler(scores);
     let normalize_similarity = min_max_scaler(similarities.as_slice());
     let marginal_relevance = |candidate: &Candidate| {
@@ -30,10 +34,10 @@ pub fn select_by_mmr(scores: &[f32], embeddings: &[Vec<f32>], k: usize, diversit
         .collect();
     let mut selected = Vec::new();
     while selected.len() < k {
-        let Some(best) = argmax(remaining.len(), |position| marginal_relevance(&remaining[position])) else {
+        let Some(best_position) = argmax(remaining.len(), |position| marginal_relevance(&remaining[position])) else {
             break;
         };
-        let best_index = remaining.remove(best).index;
+        let best_index = remaining.remove(best_position).index;
         selected.push(best_index);
 
         for candidate in &mut remaining {
@@ -47,7 +51,7 @@ pub fn select_by_mmr(scores: &[f32], embeddings: &[Vec<f32>], k: usize, diversit
 /// Returns the linear function that maps the smallest of `values` to 0 and the largest to 1.
 fn min_max_scaler(values: &[f32]) -> impl Fn(f32) -> f32 + use<> {
     let (min, max) = min_max(values.iter().copied());
-    move |value| (value - min) / (max - min).max(1e-6)
+    move |value| (value - min) / (max - min).max(MIN_RANGE)
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Selects a projection method and its shrinkage by holdout validation, and refits the best one to all images.
+//! Selects the linear projection of embeddings that improves retrieval most, by holdout validation, and refits it to
+//! all images. A candidate is a method (whitening or LDA) with a shrinkage, which regularizes the covariance matrix.
 //!
 //! Each candidate is validated on two splits. The *known classes* split holds out half of the images of every class.
 //! The *new classes* split holds out half of the classes.
@@ -14,7 +15,8 @@ pub const MIN_CLASSES: usize = 2;
 pub const MIN_IMAGES: usize = 40;
 /// The values of the shrinkage that are tried. See [`ClassStatistics::fit_whitening`].
 const SHRINKAGE_GRID: [f32; 3] = [0.05, 0.5, 3.0];
-/// The minimum gain in mean average precision. A smaller one may be due to chance, and does not justify another index.
+/// The minimum gain in mean average precision. A smaller gain may be due to chance, and does not justify building a
+/// second vector index for the projected embeddings.
 const MIN_GAIN: f32 = 0.01;
 
 /// The validation results of one method.
@@ -69,8 +71,10 @@ pub fn learn_projection(classes: &[Vec<Vec<f32>>], is_closed_set: bool) -> Learn
 
     let mut evaluations = Vec::new();
     for method in [None, Some(Method::Whitening), Some(Method::Lda)] {
-        let with_method = candidates.iter().filter(|candidate| candidate.method == method);
-        evaluations.extend(with_method.max_by(by_improvement));
+        let method_candidates = candidates.iter().filter(|candidate| candidate.method == method);
+        if let Some(best_candidate) = method_candidates.max_by(by_improvement) {
+            evaluations.push(*best_candidate);
+        }
     }
 
     let selected = candidates
@@ -94,8 +98,8 @@ fn refit(classes: &[Class], evaluation: Evaluation) -> Option<SelectedModel> {
     })
 }
 
-/// How a candidate compares to the baseline. Acceptable candidates are ordered above all others, and then by their
-/// gain.
+/// How a candidate compares to the baseline. The derived ordering compares the fields from top to bottom, so an
+/// acceptable candidate beats an unacceptable one, and otherwise the higher gain wins.
 #[derive(PartialEq, PartialOrd)]
 struct Improvement {
     /// Whether the candidate is clearly better than the baseline overall, and no worse on any relevant split.
@@ -106,18 +110,20 @@ struct Improvement {
 
 impl Improvement {
     fn new(candidate: &Evaluation, baseline: &Evaluation, is_closed_set: bool) -> Self {
-        let known_gain = gain(candidate.known_classes, baseline.known_classes);
-        let new_gain = gain(candidate.new_classes, baseline.new_classes);
+        let known_classes_gain = gain(candidate.known_classes, baseline.known_classes);
+        let new_classes_gain = gain(candidate.new_classes, baseline.new_classes);
 
-        // A closed set is judged on the known classes alone, unless that split has too little data.
-        let relevant_gains: Vec<f32> = match known_gain {
-            Some(known_gain) if is_closed_set => vec![known_gain],
-            _ => known_gain.into_iter().chain(new_gain).collect(),
+        // If no other classes will ever be searched for, only the known classes split matters. The new classes split is
+        // then just a fallback for when the known classes split has too little data.
+        let relevant_gains: Vec<f32> = match known_classes_gain {
+            Some(known_classes_gain) if is_closed_set => vec![known_classes_gain],
+            _ => known_classes_gain.into_iter().chain(new_classes_gain).collect(),
         };
         let mean_gain = relevant_gains.iter().sum::<f32>() / relevant_gains.len().max(1) as f32;
 
-        // LDA discards dimensions, so it is assumed to harm new classes unless it could be validated on some.
-        let may_harm_new_classes = !is_closed_set && new_gain.is_none() && candidate.method == Some(Method::Lda);
+        // LDA discards dimensions, so it is assumed to harm new classes unless there was enough data to measure that.
+        let may_harm_new_classes =
+            !is_closed_set && new_classes_gain.is_none() && candidate.method == Some(Method::Lda);
         let is_never_worse = relevant_gains.iter().all(|&gain| gain >= 0.0);
         Self {
             is_acceptable: mean_gain >= MIN_GAIN && is_never_worse && !may_harm_new_classes,
@@ -136,18 +142,18 @@ fn gain(candidate: Option<RetrievalMetrics>, baseline: Option<RetrievalMetrics>)
 fn evaluate_candidates(classes: &[Class]) -> Vec<Evaluation> {
     let (training_images, held_out_images): (Vec<Class>, Vec<Class>) =
         classes.iter().map(|class| split_in_half(class)).unzip();
-    let known_metrics = evaluate_split(&training_images, &held_out_images);
+    let known_classes_metrics = evaluate_split(&training_images, &held_out_images);
 
     let (training_classes, held_out_classes) = split_in_half(classes);
-    let new_metrics = evaluate_split(&training_classes, &held_out_classes);
+    let new_classes_metrics = evaluate_split(&training_classes, &held_out_classes);
 
     hyperparameters()
         .into_iter()
         .enumerate()
         .map(|(index, (method, shrinkage))| Evaluation {
             method,
-            known_classes: known_metrics[index],
-            new_classes: new_metrics[index],
+            known_classes: known_classes_metrics[index],
+            new_classes: new_classes_metrics[index],
             shrinkage,
         })
         .collect()

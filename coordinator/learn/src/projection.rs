@@ -12,7 +12,7 @@ use crate::linalg::{Matrix, pairwise_dot_products, stack_columns};
 const MAX_LDA_COMPONENTS: usize = 256;
 /// The number of subspace iterations that select the leading components if there are more than [`MAX_LDA_COMPONENTS`].
 const SUBSPACE_ITERATIONS: usize = 4;
-/// A mean within-class scatter up to this value counts as zero.
+/// If the mean diagonal entry of the within-class scatter matrix is at most this value, the classes have no variance.
 const MIN_SCATTER: f32 = 1e-9;
 /// [`inverse_cholesky`] splits matrices with more rows than this into blocks.
 const MAX_UNBLOCKED_SIZE: usize = 64;
@@ -147,7 +147,7 @@ fn inverse_cholesky(covariance: Matrix) -> Option<Matrix> {
         return factor.solve_lower_triangular(&Matrix::identity(size, size));
     }
 
-    // The blocks of L are l11, l21 and l22.
+    // L is the block matrix [[l11, 0], [l21, l22]], so its inverse is [[l11⁻¹, 0], [-l22⁻¹ l21 l11⁻¹, l22⁻¹]].
     let half = size / 2;
     let l11_inverse = inverse_cholesky(covariance.view_range(..half, ..half).into_owned())?;
     let l21 = covariance.view_range(half.., ..half) * l11_inverse.transpose();

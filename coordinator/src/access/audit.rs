@@ -2,8 +2,8 @@
 //! queries.
 //!
 //! It uses the tracing target `audit`. Writes and denied requests are logged at `info`, and other reads at `debug`.
-//! Entries for failed requests are rate-limited, because they are cheap to provoke. Nothing is logged if authentication
-//! is disabled.
+//! Entries for failed requests are rate-limited, because anyone could otherwise flood the log with invalid requests.
+//! Nothing is logged if authentication is disabled.
 
 use std::net::SocketAddr;
 
@@ -63,9 +63,15 @@ impl Drop for AuditEvent<'_> {
             .contains(&outcome);
         if !is_denied && self.is_read {
             tracing::debug!(target: "audit", who = caller_name, address, rpc, collection, outcome);
-        } else if let Some(LogPermit { skipped }) =
-            rate_limit_for(outcome).map_or(Some(LogPermit::default()), LogLimit::try_acquire)
-        {
+            return;
+        }
+
+        let permit = match rate_limit_for(outcome) {
+            Some(limit) => limit.try_acquire(),
+            None => Some(LogPermit::default()),
+        };
+        // `skipped` counts the entries that the rate limit has suppressed since the last logged entry.
+        if let Some(LogPermit { skipped }) = permit {
             tracing::info!(target: "audit", who = caller_name, address, rpc, collection, outcome, skipped);
         }
     }
@@ -73,6 +79,7 @@ impl Drop for AuditEvent<'_> {
 
 /// Logs a request that was rejected before its body was read.
 pub(super) fn audit_rejection<B>(request: &Request<B>, caller_name: Option<&str>, error: &ApiError) {
+    // Dropping the event writes it to the log.
     drop(AuditEvent {
         caller_name,
         address: request.extensions().get::<ConnectInfo>().map(|info| info.address),

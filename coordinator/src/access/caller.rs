@@ -71,7 +71,7 @@ impl Collections {
     }
 }
 
-/// Validates the tenant name of an API key or token.
+/// Validates the tenant name of an API key or token. Tenant names follow the same rules as collection names.
 pub(super) fn parse_tenant(name: &str) -> Result<String, String> {
     check_collection_name(name)
         .map(|()| name.to_owned())
@@ -85,7 +85,7 @@ pub(crate) struct Caller {
     pub(crate) name: Option<String>,
     pub(crate) roles: BTreeSet<Role>,
     pub(crate) collections: Collections,
-    /// All callers of a tenant share the limits of one client.
+    /// The tenant that the credentials belong to. Per-client limits treat all callers of a tenant as a single client.
     pub(crate) tenant: Option<String>,
 }
 
@@ -131,8 +131,9 @@ impl Caller {
 
     /// Returns whether the caller is an admin of all collections.
     ///
-    /// Such a caller is subject to the cluster's quotas, but not to per-tenant quotas. A tenant's quota depends on how
-    /// much the other tenants already use, so restoring a valid backup in a different order could exceed it.
+    /// Such a caller is subject to the cluster's quotas, but not to per-tenant quotas. The exemption is needed for
+    /// restoring backups: a tenant's quota shrinks as the other tenants use more, so data that fit when it was first
+    /// written could exceed the quota if the tenants are restored in a different order.
     pub(crate) fn is_cluster_admin(&self) -> bool {
         self.has_all_collections() && self.roles.contains(&Role::Admin)
     }
@@ -153,7 +154,8 @@ impl Caller {
         match (&self.tenant, &self.collections) {
             (Some(tenant), _) => tenant,
             (None, Collections::Named(names)) => names.first().map_or(collection, String::as_str),
-            (None, Collections::All) => self.name.as_ref().map_or("", |_| collection),
+            (None, Collections::All) if self.name.is_some() => collection,
+            (None, Collections::All) => "",
         }
     }
 
@@ -217,9 +219,11 @@ impl ClientId {
         if let Some(tenant) = &caller.tenant {
             return Self(omma_common::tenant::id(tenant));
         }
-        let network = address
-            .filter(|_| caller.name.is_none())
-            .map(|address| client_network(address.ip()));
+        let network = if caller.name.is_none() {
+            address.map(|address| client_network(address.ip()))
+        } else {
+            None
+        };
         let mut hasher = DefaultHasher::new();
         (&caller.name, network).hash(&mut hasher);
         Self(hasher.finish())
@@ -294,6 +298,7 @@ mod tests {
                 "{scope:?}"
             );
         }
+        // The error stays small even if the requested name is huge.
         let long_name = "c".repeat(1 << 20);
         assert!(
             limited_caller

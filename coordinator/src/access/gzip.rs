@@ -8,8 +8,8 @@ use omma_common::error::{ApiError, Reason};
 /// The maximum compression ratio of Deflate, which needs at least two bits for 258 bytes (RFC 1951).
 const MAX_RATIO: usize = 1032;
 
-/// Returns the uncompressed size from the gzip trailer. Returns 0 for an impossible size, so that the request is
-/// rejected as corrupt rather than as too large.
+/// Returns the uncompressed size from the gzip trailer. Returns 0 if Deflate cannot expand this input to that size.
+/// The request then passes the size limit and fails in [`inflate`], so it is reported as corrupt, not as too large.
 pub(crate) fn declared_size(compressed: &[u8]) -> usize {
     let size = compressed
         .last_chunk()
@@ -24,7 +24,8 @@ pub(crate) fn inflate(compressed: &[u8], mut output: Vec<u8>) -> Result<Vec<u8>,
     let mut decoder = flate2::bufread::GzDecoder::new(compressed);
     output.resize(start + declared_size(compressed), 0);
 
-    // The final read verifies the checksum.
+    // After the declared size, try to read one more byte. The decoder then verifies the checksum, and must report the
+    // end of the data, with no input left over.
     match decoder
         .read_exact(&mut output[start..])
         .and_then(|()| decoder.read(&mut [0]))
@@ -59,6 +60,8 @@ pub(crate) mod tests {
             bytes[valid_gzip.len() - from_end] = byte;
             bytes
         };
+        // The trailer has a 4-byte checksum and then the 4-byte size, which is 7. The cases are: size too small, size
+        // too large, wrong checksum, two members, and no member.
         for damaged in [
             with_byte(4, 6),
             with_byte(4, 8),

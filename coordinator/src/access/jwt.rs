@@ -22,12 +22,13 @@ const MAX_SUBJECT_BYTES: usize = 256;
 /// The maximum number of validated tokens in the cache.
 const MAX_CACHED_TOKENS: usize = 4096;
 
-/// A JSON Web Key Set with keys of any kind.
+/// A JSON Web Key Set. The keys stay raw JSON, so that one unsupported key does not make the whole set unreadable.
 #[derive(Deserialize)]
 struct KeySet {
     keys: Vec<serde_json::Value>,
 }
 
+/// A public key, with the signature algorithms that it may verify.
 struct TokenKey {
     id: Option<String>,
     algorithms: Vec<Algorithm>,
@@ -38,9 +39,16 @@ struct TokenKey {
 pub(crate) struct TokenValidator {
     config: JwtConfig,
     keys: Vec<TokenKey>,
-    /// The caller and expiry time of each validated token, by its digest. Clients send the same token with every
-    /// request, and verifying a signature costs about as much as the rest of a small search.
-    cache: Cache<blake3::Hash, (Caller, u64)>,
+    /// The tokens that have already been validated, by their digest. Clients send the same token with every request,
+    /// and verifying a signature costs about as much as the rest of a small search.
+    cache: Cache<blake3::Hash, ValidatedToken>,
+}
+
+#[derive(Clone)]
+struct ValidatedToken {
+    caller: Caller,
+    /// In seconds since 1970, including [`LEEWAY_SECONDS`].
+    expires_at: u64,
 }
 
 #[derive(Debug, Deserialize)]
@@ -59,6 +67,7 @@ struct Claims {
 }
 
 impl JwtConfig {
+    /// Loads the key set, and reloads it whenever its file changes.
     pub(super) fn watch(&self) -> Result<Reloadable<TokenValidator>, AccessError> {
         let config = self.clone();
         Reloadable::watch_files(ReloadedFiles::JwtKeySet, vec![self.jwks.clone()], move || config.load())
@@ -73,7 +82,7 @@ impl JwtConfig {
         let text = std::fs::read(&self.jwks).map_err(|error| file_error(error.to_string()))?;
         let set: KeySet = serde_json::from_slice(&text).map_err(|error| file_error(error.to_string()))?;
 
-        let count = set.keys.len();
+        let key_count = set.keys.len();
         let mut keys = Vec::new();
         let mut first_problem = None;
         for key in set.keys {
@@ -90,12 +99,12 @@ impl JwtConfig {
             let detail = first_problem
                 .map(|problem| format!("; the first {problem}"))
                 .unwrap_or_default();
-            return Err(file_error(format!("none of its {count} keys is usable{detail}")));
+            return Err(file_error(format!("none of its {key_count} keys is usable{detail}")));
         }
         if let Some(problem) = first_problem {
             let file = self.jwks.display();
-            let ignored = count - keys.len();
-            tracing::warn!(%file, ignored, total = count, "ignored some keys of the key set; the first {problem}");
+            let ignored = key_count - keys.len();
+            tracing::warn!(%file, ignored, total = key_count, "ignored some keys of the key set; the first {problem}");
         }
         Ok(TokenValidator {
             config: self.clone(),
@@ -158,19 +167,17 @@ impl TokenValidator {
     /// Validates a token, and returns its caller. The error is meant for the log, and must not be sent to the client.
     pub(super) fn authenticate(&self, token: &str) -> Result<Caller, String> {
         let digest = blake3::hash(token.as_bytes());
-        if let Some((caller, _)) = self
-            .cache
-            .get(&digest)
-            .filter(|(_, expires_at)| get_current_timestamp() < *expires_at)
+        if let Some(cached_token) = self.cache.get(&digest)
+            && get_current_timestamp() < cached_token.expires_at
         {
-            return Ok(caller);
+            return Ok(cached_token.caller);
         }
 
         let header = decode_header(token).map_err(|error| error.to_string())?;
         let key = self
             .find_key(header.kid.as_deref())
             .ok_or("the key set has no key with its kid")?;
-        // The key determines the allowed algorithms, not the token.
+        // An attacker controls the token's header, so only accept an algorithm that the key is meant for.
         if !key.algorithms.contains(&header.alg) {
             return Err(format!("its key is not for {:?}", header.alg));
         }
@@ -198,10 +205,11 @@ impl TokenValidator {
             collections,
             tenant,
         };
-        self.cache.insert(
-            digest,
-            (caller.clone(), (claims.exp as u64).saturating_add(LEEWAY_SECONDS)),
-        );
+        let validated_token = ValidatedToken {
+            caller: caller.clone(),
+            expires_at: (claims.exp as u64).saturating_add(LEEWAY_SECONDS),
+        };
+        self.cache.insert(digest, validated_token);
         Ok(caller)
     }
 

@@ -72,6 +72,7 @@ pub fn new_key(
         |time| humantime::format_rfc3339_seconds(time).to_string(),
     );
     let columns: [&str; 5] = [id, &hash(&key), &roles.join(","), &collections.join(","), &expires];
+    // Validate the arguments by parsing the new line as if it had been read from the key file.
     parse_entry(&columns).map_err(InvalidKey)?;
     Ok(NewKey {
         key,
@@ -140,7 +141,7 @@ impl Keys {
         let now = SystemTime::now();
         // IDs are not secret, but hashes must be compared in constant time.
         let is_match = |entry: &&Entry| entry.id == id && bool::from(entry.hash.as_bytes().ct_eq(key_hash.as_bytes()));
-        // The last matching line wins, so that appending a line can extend or restrict a key.
+        // The last matching line wins, so that appending a line can change a key's expiry time or permissions.
         let entry = self.0.iter().rfind(is_match)?;
         entry
             .expires
@@ -150,10 +151,12 @@ impl Keys {
 }
 
 fn parse_entry(columns: &[&str]) -> Result<Entry, String> {
+    // Five columns are required. The sixth, the tenant, is optional.
     let Some((&[id, hash, roles, collections, expires], tenant @ ([] | [_]))) = columns.split_first_chunk() else {
         return Err("it does not have five or six columns".to_owned());
     };
     let tenant = tenant.first().copied().map(parse_tenant).transpose()?;
+    // Key IDs follow the same rules as collection names.
     check_collection_name(id).map_err(|problem| format!("the ID {id:?} {problem}"))?;
 
     let hash = hash.to_lowercase();
@@ -282,12 +285,12 @@ mod tests {
 
     #[test]
     fn keys_without_roles_or_with_invalid_names_are_not_created() {
-        let all = ["*".to_owned()];
-        let read = [Role::Read];
+        let all_collections = ["*".to_owned()];
+        let read_role = [Role::Read];
         for (id, roles, collections) in [
-            ("A b", &read[..], &all),
-            ("a", &[], &all),
-            ("a", &read, &["A".to_owned()]),
+            ("A b", &read_role[..], &all_collections),
+            ("a", &[], &all_collections),
+            ("a", &read_role, &["A".to_owned()]),
         ] {
             assert!(
                 new_key(id, roles, collections, None).is_err(),

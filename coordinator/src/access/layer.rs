@@ -81,7 +81,8 @@ impl AdmissionLayer {
         Ok(caller)
     }
 
-    /// Admits a request, and adds an [`AdmittedRequest`] to its extensions. Returns the admission control for its body.
+    /// Admits a request, and adds an [`AdmittedRequest`] to its extensions. The body has not been read yet. The
+    /// returned [`BodyAdmission`] applies the limits to each message of the body as it arrives.
     async fn admit(&self, request: &mut Request<Body>) -> Result<BodyAdmission, ApiError> {
         let caller = self.authenticate(request)?;
         let address = request.extensions().get::<ConnectInfo>().map(|info| info.address);
@@ -101,12 +102,14 @@ impl AdmissionLayer {
             .get(ENCODING_HEADER)
             .is_some_and(|encoding| encoding == "gzip");
         if is_gzip {
+            // `BodyAdmission` decompresses the messages, so tonic must treat the request as uncompressed.
             request.headers_mut().remove(ENCODING_HEADER);
         }
 
         let path = request.uri().path();
         let roles = (self.roles_for_path)(path);
-        // The request type of the RPC `Foo` is always named `FooRequest`.
+        // The request type of the RPC `Foo` is always named `FooRequest`. Only Omma's own RPCs have roles, so health
+        // checks and reflection get no message type.
         let message_type = roles.map(|_| format!("{}Request", path.rsplit('/').next().unwrap_or_default()).into());
         let is_read = roles.is_some_and(|roles| roles.starts_with(&[Role::Read]));
         Ok(BodyAdmission {
@@ -151,6 +154,8 @@ where
                     return Ok(timeout.add_limit_to_error(error).to_status().into_http());
                 };
 
+                // The handler is done with the decoded request, so release the permits for its protobuf fields. The
+                // memory stays reserved until the response has been sent.
                 memory.set_field_permits(None);
                 let mut response = hold_until_sent(response?, memory);
                 response

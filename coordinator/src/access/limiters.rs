@@ -1,4 +1,7 @@
 //! Creates all limiters that the coordinator's requests share. Each of them keeps one client from starving the others.
+//!
+//! A client is a tenant, or otherwise an API key, a token's subject or a network address. *Field permits* limit the CPU
+//! cost of a client's requests: a request takes one permit for each protobuf field in its message before it is decoded.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -36,20 +39,21 @@ pub(crate) struct Limiters {
     pub(crate) requests: Arc<FairQuota>,
     /// Bytes of requests and responses in flight (`--request-memory-mib`).
     pub(crate) memory: Arc<FairQuota>,
+    /// Delays the error responses to clients whose requests keep being rejected.
     pub(crate) rejections: RejectionThrottle,
+    /// Limits how many requests of one client compete for the CPU.
     pub(crate) scheduler: FairScheduler,
     /// Requests that train a projection or the 2D layout of an image map. Each uses a core for seconds, and hundreds
     /// of megabytes.
     pub(crate) training: FairSemaphore,
     /// Requests that decode and resize an original image file.
     pub(crate) renders: FairSemaphore,
-    /// Requests that upload a field's learned weights or read all cluster metadata. Each client can run one at a time.
+    /// Requests that upload a weight matrix or read all cluster metadata. Each client can run one at a time.
     large_transfers: ClientSemaphores,
-    /// Decoded protobuf fields of reads. See [`super::messages`].
-    read_fields: ClientSemaphores,
-    /// Decoded protobuf fields of all other requests. They are counted separately, so that reads do not wait for
-    /// writes.
-    write_fields: ClientSemaphores,
+    /// The field permits for read requests. See [`super::messages`].
+    read_field_permits: ClientSemaphores,
+    /// The field permits for all other requests. They are separate, so that reads do not wait for writes.
+    write_field_permits: ClientSemaphores,
     /// CPU-bound tasks. Each client can use half of the cores.
     computations: Arc<ClientSemaphores>,
     delayed_rejections: Semaphore,
@@ -69,8 +73,8 @@ impl Limiters {
             training: FairSemaphore::new(MAX_CONCURRENT_TRAININGS, MAX_QUEUED_TRAININGS),
             renders: FairSemaphore::new(MAX_CONCURRENT_RENDERS, MAX_QUEUED_RENDERS),
             large_transfers: ClientSemaphores::new(1),
-            read_fields: ClientSemaphores::new(MAX_DECODED_FIELDS),
-            write_fields: ClientSemaphores::new(MAX_DECODED_FIELDS),
+            read_field_permits: ClientSemaphores::new(MAX_DECODED_FIELDS),
+            write_field_permits: ClientSemaphores::new(MAX_DECODED_FIELDS),
             computations: Arc::new(ClientSemaphores::new(cores.div_ceil(2))),
             delayed_rejections: Semaphore::new(MAX_DELAYED_REJECTIONS),
             max_request_time: Duration::from_secs(limits.max_request_seconds),
@@ -98,8 +102,9 @@ impl Limiters {
         client: ClientId,
         work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>,
     ) -> Option<Box<dyn Any + Send>> {
-        // A separate task acquires the permit, so that a stream that is not being polled cannot hold it. Dropping the
-        // `JoinSet` aborts the task.
+        // Acquire the permit in a separate task. The calling future may stop being polled, for example if it belongs to
+        // a stream that the client does not read. It would then hold the permit without ever starting the work.
+        // If the caller is canceled, dropping the `JoinSet` aborts the task.
         let semaphores = self.computations.clone();
         let mut task = JoinSet::new();
         task.spawn(async move {
@@ -118,15 +123,19 @@ impl Limiters {
         self.large_transfers.acquire(client.0, 1).await
     }
 
-    /// Waits until `client` may decode `fields` more protobuf fields.
+    /// Waits until `client` may decode `field_count` more protobuf fields.
     pub(crate) async fn acquire_field_permits(
         &self,
         client: ClientId,
         is_read: bool,
-        fields: usize,
+        field_count: usize,
     ) -> Option<OwnedSemaphorePermit> {
-        let semaphores = if is_read { &self.read_fields } else { &self.write_fields };
-        semaphores.acquire(client.0, fields).await
+        let semaphores = if is_read {
+            &self.read_field_permits
+        } else {
+            &self.write_field_permits
+        };
+        semaphores.acquire(client.0, field_count).await
     }
 
     /// Takes a permit for one request, or fails with `OVERLOADED`. Frequent rejections of a client are delayed.
@@ -159,7 +168,7 @@ pub(crate) struct RequestMemory(Arc<Mutex<Reservation>>);
 #[derive(Debug)]
 struct Reservation {
     guard: QuotaGuard,
-    /// The size of the largest message so far. A stream's read buffer never shrinks.
+    /// The size of the largest message so far. This much stays reserved, as a stream's read buffer never shrinks.
     largest_message_bytes: usize,
     /// Bytes from [`RequestMemory::reserve_cumulative`] that have not been reserved yet.
     pending_bytes: usize,
@@ -264,6 +273,7 @@ mod tests {
 
         let results = futures::future::join_all((0..60).map(|_| limiters.admit(ClientId(1)))).await;
 
+        // The client gets three of the four permits. The last permit is kept free for other clients.
         assert_eq!(results.iter().flatten().count(), 3);
         // Each of the 57 rejections delays the next one by about a millisecond.
         assert!((50..60).contains(&start.elapsed().as_millis()), "{:?}", start.elapsed());

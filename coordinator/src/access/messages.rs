@@ -22,6 +22,8 @@ use super::limiters::{Limiters, MIN_COUNTED_BYTES, RequestMemory};
 
 /// The size of a gRPC message header, which has a compression flag and the length.
 const HEADER_BYTES: usize = 5;
+/// The first byte of the header of a compressed gRPC message.
+const COMPRESSED_FLAG: u8 = 1;
 /// A message with at most this many fields needs no permits.
 const MAX_FIELDS_WITHOUT_PERMITS: usize = 256;
 
@@ -44,11 +46,16 @@ impl BodyAdmission {
         let state = (self, body, BytesMut::new(), is_first);
         let frames = futures::stream::try_unfold(state, |(admission, mut body, mut buffer, is_first)| async move {
             let message = admission.next_message(&mut body, &mut buffer, is_first).await?;
-            Ok::<_, Status>((!message.is_empty()).then(|| (Frame::data(message), (admission, body, buffer, false))))
+            if message.is_empty() {
+                return Ok::<_, Status>(None);
+            }
+            let is_first = false;
+            Ok(Some((Frame::data(message), (admission, body, buffer, is_first))))
         });
         Body::new(StreamBody::new(frames))
     }
 
+    /// Whether the body may have several messages. This is allowed for `IngestImages`, health checks and reflection.
     fn is_stream(&self) -> bool {
         self.message_type
             .as_deref()
@@ -59,6 +66,7 @@ impl BodyAdmission {
         if self.message_type.is_some() {
             self.limiters.max_message_bytes
         } else {
+            // Limit health checks and reflection to messages that are too small to need a memory reservation.
             MIN_COUNTED_BYTES
         }
     }
@@ -80,7 +88,8 @@ impl BodyAdmission {
                 self.memory.reserve_message(length)?;
                 if buffer.len() >= HEADER_BYTES + length {
                     let message = buffer.split_to(HEADER_BYTES + length).freeze();
-                    // Copy the remainder, which would otherwise keep the large allocation alive.
+                    // The bytes left in `buffer` share an allocation with `message`. Copy them, so that a large
+                    // allocation is freed as soon as the message is dropped.
                     if length > MIN_COUNTED_BYTES {
                         *buffer = BytesMut::from(&buffer[..]);
                     }
@@ -101,7 +110,7 @@ impl BodyAdmission {
 
     /// Decompresses a message if necessary. For an oversized message, returns only the header, which tonic rejects.
     async fn decompress(&self, message: Bytes) -> Result<Bytes, ApiError> {
-        let is_compressed = message[0] == 1;
+        let is_compressed = message[0] == COMPRESSED_FLAG;
         if !self.is_gzip || !is_compressed {
             return Ok(message);
         }
@@ -123,18 +132,20 @@ impl BodyAdmission {
         };
 
         let bytes = message.len();
+        // If the message is not valid protobuf, assume the worst case of one field per byte.
         let count_fields = move || processing_cost(&name, &message).unwrap_or(bytes);
-        let fields = if bytes <= MIN_COUNTED_BYTES {
+        let field_count = if bytes <= MIN_COUNTED_BYTES {
             count_fields()
         } else {
             self.limiters.run_blocking(self.client, count_fields).await?
         };
 
-        // A stream can be idle for a long time, so its handler acquires permits for each write instead.
-        if fields > MAX_FIELDS_WITHOUT_PERMITS && !self.is_stream() {
+        // These permits are held until the handler returns, which for a stream can take arbitrarily long. The handler
+        // of the ingest stream therefore acquires its own permits for each image.
+        if field_count > MAX_FIELDS_WITHOUT_PERMITS && !self.is_stream() {
             self.memory.set_field_permits(
                 self.limiters
-                    .acquire_field_permits(self.client, self.is_read, fields)
+                    .acquire_field_permits(self.client, self.is_read, field_count)
                     .await,
             );
         }
@@ -256,15 +267,17 @@ mod tests {
     #[tokio::test]
     async fn messages_with_many_fields_only_wait_for_the_same_client() {
         let limiters = limiters();
+        // Each pair of bytes encodes one empty entry of `images`: the field's tag, and a length of 0.
         let empty_images = [0x12, 0].repeat(8192);
         let input = [&message(empty_images.len())[..HEADER_BYTES], &empty_images].concat();
         let admit = |client| {
             let (body, memory) = request(&limiters, client, "UpsertImagesRequest", vec![input.clone()]);
             body.collect().now_or_never().map(|_| memory)
         };
-        let mut running: Vec<_> = (0..99).map_while(|_| admit(1)).collect();
-        assert!(running.len() == 15 && admit(2).is_some());
-        running.pop();
+        let mut running_requests: Vec<_> = (0..99).map_while(|_| admit(1)).collect();
+        // Each request needs slightly more than 1/16 of a client's permits.
+        assert!(running_requests.len() == 15 && admit(2).is_some());
+        running_requests.pop();
         assert!(admit(1).is_some());
     }
 }

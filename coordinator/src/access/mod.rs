@@ -48,11 +48,11 @@ pub struct AccessError {
     problem: String,
 }
 
-/// Checks credentials. Clones share the files, which are reloaded when they change.
+/// Checks credentials. All clones share the API keys and the JWT key set, which are reloaded when their files change.
 #[derive(Debug, Clone)]
 pub(crate) struct Access {
     keys: Option<Reloadable<Keys>>,
-    tokens: Option<Reloadable<TokenValidator>>,
+    token_validator: Option<Reloadable<TokenValidator>>,
     /// The caller of all requests if authentication is disabled.
     unrestricted: Arc<Caller>,
 }
@@ -60,17 +60,17 @@ pub(crate) struct Access {
 impl Access {
     pub(crate) fn new(args: &AccessArgs) -> Result<Self, AccessError> {
         let keys = args.api_keys.as_ref().map(|file| Keys::watch(file)).transpose()?;
-        let tokens = args.jwt_config().as_ref().map(JwtConfig::watch).transpose()?;
+        let token_validator = args.jwt_config().as_ref().map(JwtConfig::watch).transpose()?;
         Ok(Self {
             keys,
-            tokens,
+            token_validator,
             unrestricted: Arc::new(Caller::unrestricted()),
         })
     }
 
     /// Whether callers need credentials.
     pub(crate) fn requires_credentials(&self) -> bool {
-        self.keys.is_some() || self.tokens.is_some()
+        self.keys.is_some() || self.token_validator.is_some()
     }
 
     /// Authenticates a request by its headers.
@@ -82,8 +82,8 @@ impl Access {
         let credential = bearer_credential(headers).ok_or_else(|| unauthenticated("it has no credentials"))?;
         let caller = if keys::is_key(credential) {
             self.keys.as_ref().and_then(|keys| keys.get().authenticate(credential))
-        } else if let Some(tokens) = &self.tokens {
-            tokens
+        } else if let Some(token_validator) = &self.token_validator {
+            token_validator
                 .get()
                 .authenticate(credential)
                 .inspect_err(|problem| tracing::debug!(%problem, "rejected a token"))

@@ -1,5 +1,5 @@
-//! Throttles misbehaving clients by delaying the error responses to their rejected requests. Without the delay, a
-//! client could use as many resources as a regular client by retrying too early or by sending large invalid requests.
+//! Throttles misbehaving clients by delaying the error responses to their rejected requests. Rejecting a request also
+//! takes resources. Without the delay, a client could waste them with early retries or large invalid requests.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -14,10 +14,11 @@ use super::caller::ClientId;
 /// Once this many clients are tracked, those without a pending delay are removed.
 const MAX_CLIENTS: usize = 4096;
 /// The rate at which a client can send rejected bytes without being delayed.
-const REJECTED_BYTES_PER_SECOND: f64 = 16_777_216.0;
+const REJECTED_BYTES_PER_SECOND: f64 = 16.0 * 1024.0 * 1024.0;
 /// Rejected requests below this size cause no delay.
 const MIN_COUNTED_BYTES: usize = 256 << 10;
-/// The maximum delay of a rejection. With a lower cap, the requests of a flood would all be retried at the same time.
+/// The maximum delay of a rejection. Growing delays spread out a burst of rejections, but all rejections that reach
+/// this cap are sent, and then retried, at about the same time. The cap must therefore be high.
 const MAX_DELAY: Duration = Duration::from_secs(10);
 
 /// The penalty for a rejected request. It determines how long the client's next rejection is delayed.
@@ -31,7 +32,8 @@ pub(crate) enum RejectionCost {
 }
 
 impl RejectionCost {
-    /// The cost of a request that is rejected before its body is read. It allows 1,024 rejections per second.
+    /// The cost of a request that is rejected before its body is read. Its size is unknown, so it counts as 16 KiB.
+    /// At [`REJECTED_BYTES_PER_SECOND`], that allows 1,024 such rejections per second.
     pub(super) const BEFORE_BODY_READ: Self = Self::Bytes(16 << 10);
 
     /// Returns the cost of rejecting a request of `bytes` with `error`.
@@ -65,14 +67,14 @@ impl RejectionThrottle {
         }
 
         let delayed_until = clients.entry(client).or_insert(now);
-        let wait = delayed_until.saturating_duration_since(now);
+        let delay = delayed_until.saturating_duration_since(now);
         *delayed_until = match cost {
-            RejectionCost::RetryAfter(time) => now + wait.max(time),
+            RejectionCost::RetryAfter(time) => now + delay.max(time),
             RejectionCost::Bytes(bytes) => {
-                now + (wait + Duration::from_secs_f64(bytes as f64 / REJECTED_BYTES_PER_SECOND)).min(MAX_DELAY)
+                now + (delay + Duration::from_secs_f64(bytes as f64 / REJECTED_BYTES_PER_SECOND)).min(MAX_DELAY)
             }
         };
-        wait
+        delay
     }
 }
 
@@ -86,13 +88,15 @@ mod tests {
     fn only_clients_that_retry_too_early_are_delayed() {
         let throttle = RejectionThrottle::default();
         let now = Instant::now();
-        let reject = |client, after| {
-            throttle.record_rejection(ClientId(client), RejectionCost::RetryAfter(RETRY_DELAY), now + after)
+        let reject = |client, elapsed| {
+            throttle.record_rejection(ClientId(client), RejectionCost::RetryAfter(RETRY_DELAY), now + elapsed)
         };
         assert_eq!(reject(1, Duration::ZERO), Duration::ZERO);
         assert_eq!(reject(1, RETRY_DELAY / 4), RETRY_DELAY * 3 / 4);
         assert_eq!(reject(2, RETRY_DELAY / 4), Duration::ZERO);
         assert_eq!(reject(1, RETRY_DELAY * 2), Duration::ZERO);
+
+        // Reject many new clients over time. Clients whose delay has passed are evicted, which bounds the map.
         for client in 0..2 * MAX_CLIENTS as u32 {
             reject(u64::from(client) + 9, RETRY_DELAY * (4 + client / 64));
         }
@@ -104,8 +108,8 @@ mod tests {
         let throttle = RejectionThrottle::default();
         let now = Instant::now();
         let bytes_per_second = REJECTED_BYTES_PER_SECOND as usize;
-        let reject = |client, bytes, after| {
-            throttle.record_rejection(ClientId(client), RejectionCost::Bytes(bytes), now + after)
+        let reject = |client, bytes, elapsed| {
+            throttle.record_rejection(ClientId(client), RejectionCost::Bytes(bytes), now + elapsed)
         };
         assert_eq!(
             reject(1, bytes_per_second, Duration::ZERO),

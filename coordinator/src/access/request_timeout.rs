@@ -11,7 +11,7 @@ use tonic::codegen::http::HeaderMap;
 /// so that it expires at about the same time as the client's own timer.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RequestTimeout {
-    started: tokio::time::Instant,
+    started_at: tokio::time::Instant,
     client_timeout: Option<Duration>,
     max_timeout: Duration,
 }
@@ -22,7 +22,7 @@ impl RequestTimeout {
             .get(TIMEOUT_HEADER)
             .and_then(|value| parse_timeout(value.to_str().ok()?));
         Self {
-            started: tokio::time::Instant::now(),
+            started_at: tokio::time::Instant::now(),
             client_timeout,
             max_timeout,
         }
@@ -47,8 +47,9 @@ impl RequestTimeout {
     /// Returns a deadline slightly before the timeout, so that a detailed error arrives before gRPC cancels the
     /// request.
     pub(crate) fn deadline(self) -> Deadline {
+        // The margin is 5 % of the timeout, but at most 100 ms.
         let margin = (self.duration() / 20).min(Duration::from_millis(100));
-        Deadline::after(self.duration().saturating_sub(self.started.elapsed() + margin))
+        Deadline::after(self.duration().saturating_sub(self.started_at.elapsed() + margin))
     }
 
     /// Returns the deadline for a stream message that arrives now. The server's limits apply to each message, whereas
@@ -56,9 +57,9 @@ impl RequestTimeout {
     pub(crate) fn message_deadline(self) -> Deadline {
         let client_timeout = self
             .client_timeout
-            .map(|client_timeout| client_timeout.saturating_sub(self.started.elapsed()));
+            .map(|client_timeout| client_timeout.saturating_sub(self.started_at.elapsed()));
         Self {
-            started: tokio::time::Instant::now(),
+            started_at: tokio::time::Instant::now(),
             client_timeout,
             ..self
         }
@@ -97,6 +98,7 @@ mod tests {
 
     #[test]
     fn errors_mention_the_server_limit_that_shortened_the_deadline() {
+        // The request started 20 s ago. `seconds` is the time left for the request, and for a new stream message.
         for (client_timeout, seconds, expected_suffix) in [
             (Some("200S"), [180, 180], "late"),
             (Some("1H"), [580, 600], "600 s (--max-request-seconds)"),
@@ -106,7 +108,7 @@ mod tests {
                 client_timeout.map(|value| (TIMEOUT_HEADER.parse().unwrap(), value.parse().unwrap())),
             );
             let mut timeout = RequestTimeout::new(&headers, Duration::from_secs(600));
-            timeout.started -= Duration::from_secs(20);
+            timeout.started_at -= Duration::from_secs(20);
             assert_eq!(
                 [timeout.deadline(), timeout.message_deadline()]
                     .map(|deadline| deadline.remaining().as_secs().next_multiple_of(10)),

@@ -1,7 +1,7 @@
 //! Limits how many requests of one client compete for the CPU at the same time.
 //!
-//! Async workers run their tasks in order, both here and on the shard nodes. Without this limit, every step of a
-//! request would queue behind all requests of a client that floods the server.
+//! Tokio's worker threads run tasks first in, first out, both on the coordinator and on the shard nodes. Without this
+//! limit, a request would queue behind all requests of a client that floods the server, each time that it is woken up.
 
 use std::time::Duration;
 
@@ -12,7 +12,8 @@ use tokio::time::{Instant, timeout_at};
 /// A request that is still running after this time releases its permit. It is probably not using the CPU, but waiting
 /// for the image encoder or for a leader election.
 const TIME_SLICE: Duration = Duration::from_millis(25);
-/// If the time slice's timer fires at least this late, the workers are saturated, and the request keeps its permit.
+/// If the time slice's timer fires at least this late, the worker threads are saturated. The request is then probably
+/// slow because it is waiting for the CPU, so it keeps its permit for another time slice.
 const SATURATION_LAG: Duration = Duration::from_millis(5);
 
 /// A client needs no permits once it has been the only client for this long.
@@ -67,14 +68,17 @@ impl FairScheduler {
         }
 
         let permit = self.semaphores[kind as usize].acquire(client, 1).await;
-        // Yield while holding the permit. Otherwise, tasks that never await anything would never contend for permits.
+        // Yield once while holding the permit. A task that never awaits would otherwise release its permit before the
+        // next task asks for one, so the permits would never run out, and the client would not be limited.
         tokio::task::yield_now().await;
         let mut task = std::pin::pin!(task());
         loop {
-            let end = Instant::now() + TIME_SLICE;
-            match timeout_at(end, &mut task).await {
+            let slice_end = Instant::now() + TIME_SLICE;
+            match timeout_at(slice_end, &mut task).await {
                 Ok(output) => return output,
-                Err(_) if end.elapsed() < SATURATION_LAG => break,
+                // The timer fired on time, so the CPU is not the bottleneck. Continue without the permit.
+                Err(_) if slice_end.elapsed() < SATURATION_LAG => break,
+                // The timer fired late, so the CPU is saturated. Keep the permit.
                 Err(_) => {}
             }
         }
@@ -110,6 +114,7 @@ mod tests {
         for _ in 0..3 {
             assert!(poll!(&mut stuck_tasks).is_pending() && poll!(&mut queued_task).is_pending());
             tokio::join!(quick_task(2, WorkKind::Read), quick_task(1, WorkKind::Write));
+            // Simulate saturation by polling the stuck tasks well after the end of their time slice.
             tokio::time::sleep(TIME_SLICE + 2 * SATURATION_LAG).await;
         }
         tokio::select! {

@@ -12,7 +12,8 @@ pub(crate) enum Scope<'a> {
     CollectionUid(&'a str, u64),
     /// The cluster as a whole.
     Cluster,
-    /// The handler checks access itself: the collection arrives later in a stream, or the response is filtered.
+    /// The check is left to the handler. Either the collection is only named in the messages of a stream, or the
+    /// handler limits its response to the collections that the caller may access.
     Deferred,
 }
 

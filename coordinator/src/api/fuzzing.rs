@@ -15,7 +15,7 @@ pub fn requests(bytes: &[u8]) {
     let entry = &RPC_TABLE.entries[usize::from(*rpc_index) % RPC_TABLE.entries.len()];
     if let Err(error) = (entry.fuzz)(bytes) {
         assert!(!error.fields.is_empty(), "{error:?} names no field");
-        // An error is sent in headers, so its size must not depend on the request.
+        // gRPC sends errors in HTTP headers, whose size is limited. An error must stay small even for a huge request.
         let error_bytes = error.to_rpc_status().encoded_len();
         assert!(error_bytes < 64 << 10, "the error has {error_bytes} bytes");
     }
@@ -34,7 +34,7 @@ mod tests {
     use crate::reads::pages;
 
     #[test]
-    fn every_file_of_the_corpus_is_harmless() {
+    fn every_corpus_file_runs_without_panicking() {
         let corpus = concat!(env!("CARGO_MANIFEST_DIR"), "/../integration-tests/fuzz/corpus/requests");
         let files: Vec<_> = std::fs::read_dir(corpus)
             .unwrap()
@@ -46,7 +46,8 @@ mod tests {
         }
     }
 
-    /// Also writes the seeds to the directory in `OMMA_FUZZ_SEEDS`, if that is set.
+    /// Runs the seed (the fuzzer's initial input) of each RPC. If `OMMA_FUZZ_SEEDS` names a directory, the seeds are
+    /// also written to it.
     #[test]
     fn every_seed_runs_without_panicking() {
         let seed_dir = std::env::var_os("OMMA_FUZZ_SEEDS").map(|folder| PathBuf::from(folder).join("requests"));
@@ -84,6 +85,7 @@ mod tests {
         let image = image();
         let filter = query.filter.clone();
         let attributes = omma_common::schema::values::encode_attributes(image.attributes.clone(), Default::default());
+        // "own" is the vector field for client-supplied embeddings in the fuzzer's collection.
         let values = [
             ("own", Embeddings::from(vec![0.6, 0.8]).to_value()),
             ("omma.attributes", attributes),

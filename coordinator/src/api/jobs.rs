@@ -22,14 +22,18 @@ use crate::api::rpc::request_id::request_identity;
 use crate::context::Context;
 use crate::reads::{self, pages};
 use crate::router::GroupReader;
-use crate::scatter::freshness::Freshness;
+use crate::scatter::read_consistency::ReadConsistency;
 use crate::validate;
 
 /// The group ID of a job part for which no shard group has reported progress yet.
 const UNREPORTED_GROUP: u32 = 0;
 
 pub(super) async fn list(context: Context, request: pb::ListJobsRequest) -> Result<pb::ListJobsResponse, ApiError> {
-    let name = Some(request.collection.as_str()).filter(|name| !name.is_empty());
+    let name = if request.collection.is_empty() {
+        None
+    } else {
+        Some(request.collection.as_str())
+    };
     if let Some(name) = name {
         validate::resource_name("collection", name)?;
     }
@@ -92,8 +96,10 @@ pub(super) async fn list_skipped(
     let reader = GroupReader {
         context: &context,
         collection: &collection,
-        freshness: &Freshness::linearizable(),
+        read_consistency: &ReadConsistency::linearizable(),
     };
+    // Ask the shard groups for the images that the job has already passed without computing the field. A part's cursor
+    // tells how far the job has progressed in that group.
     let cursors = job.parts.iter().map(|part| (part.group_id, part.cursor)).collect();
     let skipped_by = Some(SkippedBy { field_id, cursors });
     let list_request = ListGroupRequest {
@@ -112,16 +118,17 @@ pub(super) async fn list_skipped(
             needs_content,
             ..
         } = image;
+        // Duplicate detection records its reason with the image. For a backfill, which computes a new field from stored
+        // data, the reason is inferred. `needs_content` means that the client must upload the image file again.
+        let is_ocr_field = collection
+            .schema()
+            .get(field_id)
+            .is_some_and(|field| field.is_ocr_text());
         let reason = match (field_id, read_matches(&values).skip_reason()) {
             (DUPLICATE_MATCHES, SkipReason::Unspecified) => SkipReason::NoThumbnail,
             (DUPLICATE_MATCHES, reason) => reason,
-            _ if collection
-                .schema()
-                .get(field_id)
-                .is_some_and(|field| field.is_ocr_text()) =>
-            {
-                SkipReason::NeedsContent
-            }
+            // OCR needs the original file. Other fields only need the file if no thumbnail is stored.
+            _ if is_ocr_field => SkipReason::NeedsContent,
             _ if needs_content => SkipReason::NoThumbnail,
             _ => SkipReason::Unusable,
         };
@@ -186,6 +193,7 @@ async fn set_state(
     job_id: u64,
     state: JobState,
 ) -> Result<pb::Job, ApiError> {
+    // A backfill is part of adding a field, which only admins may do.
     if read(context, job_id).await?.kind() == JobKind::Backfill {
         context.caller.check_role(Role::Admin)?;
     }
@@ -206,6 +214,7 @@ async fn set_state(
 /// Converts a job to its public form, and sums the progress of its parts. `all_jobs` and `epoch` must come from the
 /// same cluster map as the job.
 fn to_public(job: &JobEntry, all_jobs: &[JobEntry], epoch: u64) -> pb::Job {
+    // A read that passes this session token sees all changes that the job has reported so far.
     let mut session = Session::default();
     session.require(METADATA_GROUP, epoch);
     for part in job.parts.iter().filter(|part| part.group_id != UNREPORTED_GROUP) {
@@ -219,9 +228,12 @@ fn to_public(job: &JobEntry, all_jobs: &[JobEntry], epoch: u64) -> pb::Job {
     let images_per_second = active_parts.fold(0.0, |sum, part| sum + part.images_per_second);
     // The remaining work is unknown until all groups have reported.
     let all_groups_reported = job.parts.iter().all(|part| part.group_id != UNREPORTED_GROUP);
-    let time_left = Duration::try_from_secs_f64(remaining_count as f64 / images_per_second)
-        .ok()
-        .filter(|_| all_groups_reported);
+    let time_left = if all_groups_reported {
+        // The conversion fails if the throughput is zero, in which case there is no estimate.
+        Duration::try_from_secs_f64(remaining_count as f64 / images_per_second).ok()
+    } else {
+        None
+    };
 
     let kind = match job.work {
         Some(Work::DeleteMatching(_)) => JobKind::DeleteMatching,
@@ -302,7 +314,10 @@ mod tests {
         assert_eq!(time_left(JobState::Running, parts.clone()).unwrap().seconds, 10);
         assert_eq!(time_left(JobState::Paused, parts), None);
         assert_eq!(
-            time_left(JobState::Running, vec![part(1, 30, 2.0), part(0, 0, 0.0)]),
+            time_left(
+                JobState::Running,
+                vec![part(1, 30, 2.0), part(UNREPORTED_GROUP, 0, 0.0)]
+            ),
             None
         );
     }

@@ -2,6 +2,10 @@
 //! [`Scope`] (the resource to authorize), and the REST routes. The scope `Deferred` means that the handler checks
 //! access itself.
 //!
+//! `unary` adds a plain RPC, and `idempotent` adds an RPC whose response is saved and replayed to retries. Their
+//! `_in_collection` variants also look up the request's collection, and pass it to the handler. `treat_as_read` makes
+//! the audit log and the scheduler handle a frequent admin RPC like a read. It does not change the required role.
+//!
 //! Authorization, the audit log, the gRPC services, the OpenAPI document and the fuzzer are all derived from this
 //! table. An RPC without an entry is denied.
 
@@ -27,7 +31,7 @@ const POST: Method = Method::POST;
 const PATCH: Method = Method::PATCH;
 const DELETE: Method = Method::DELETE;
 
-/// Prefer to add new RPCs at the end, because the fuzzer's corpus refers to them by position.
+/// All public RPCs. Prefer to add new RPCs at the end, because the fuzzer's corpus refers to them by position.
 pub(crate) static RPC_TABLE: LazyLock<RpcTable> = LazyLock::new(|| {
     let mut table = RpcTable::new();
     add_image_rpcs(&mut table);
@@ -164,15 +168,18 @@ fn add_backup_rpcs(table: &mut RpcTable) {
         .unary_in_collection(Admin, snapshots::read, snapshots::scope_of_read_request)
         .json_route(GET, "/v1/collections/{collection}/backup");
     table
-        .unary_in_collection(Admin, restore::images, |request| {
+        .unary_in_collection(Admin, restore::restore_images, |request| {
             Scope::new(&request.collection, request.collection_uid)
         })
         .json_route(POST, "/v1/collections/{collection}/restore/images");
     table
-        .idempotent(Admin, restore::collection, |request| Collection(&request.collection))
+        .idempotent(Admin, restore::restore_collection, |request| {
+            Collection(&request.collection)
+        })
         .json_route(POST, "/v1/collections/{collection}/restore");
 }
 
+/// Adds the RPCs for cluster administration. A move transfers a replica to another node, or images to another shard.
 fn add_cluster_rpcs(table: &mut RpcTable) {
     table
         .unary(Admin, cluster::cluster_status, |_| Cluster)
@@ -323,6 +330,7 @@ fn add_duplicate_rpcs(table: &mut RpcTable) {
         .json_route(GET, "/v1/collections/{collection}/compare/{reference}");
 }
 
+/// Adds the RPCs that recommend images, train a projection of embeddings from labels, and return weights or embeddings.
 fn add_learning_rpcs(table: &mut RpcTable) {
     table
         .unary_in_collection(Read, search::recommend, |request| {
@@ -421,12 +429,13 @@ mod tests {
             .iter()
             .any(|verb| entry.info.name.trim_start_matches("Batch").starts_with(verb));
             let is_upload = entry.info.name == "UploadModelFile";
-            assert!(
-                (is_read || is_upload) == entry.info.is_read && (is_read || !entry.roles.contains(&Read)),
-                "{}",
-                entry.path
-            );
+            assert_eq!(entry.info.is_read, is_read || is_upload, "{}", entry.path);
+            if entry.roles.contains(&Read) {
+                assert!(is_read, "{}", entry.path);
+            }
         }
+
+        // No role grants access to a path that is not exactly the path of a public RPC.
         for path in [
             "",
             "/omma.v1.SearchService/",

@@ -13,11 +13,12 @@ use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::metrics::{FAN_OUT_SECONDS, MERGE_SECONDS};
 use crate::router::GroupReader;
-use crate::scatter::freshness::Freshness;
+use crate::scatter::read_consistency::ReadConsistency;
 use crate::search::{self, MAX_CONCURRENT_ENCODINGS, PageToken, Plan, SearchOptions};
 use crate::validate::{self, filter};
 
-/// Limits on all filters of a batch together, after parameter substitution. Each group receives them in one message.
+/// Limits on the total size of all filters in a batch, after parameter substitution. They are needed because each shard
+/// group receives all filters of the batch in one message.
 const MAX_BATCH_FILTER_VALUES: usize = 1 << 17;
 const MAX_BATCH_FILTER_BYTES: usize = 4 << 20;
 
@@ -32,11 +33,11 @@ pub(super) async fn search_one(
         request.include_thumbnail,
     )?;
     options.allow_partial = request.allow_partial;
-    let freshness = &validate::freshness(request.consistency, &request.session_tokens)?;
+    let read_consistency = &validate::read_consistency(request.consistency, &request.session_tokens)?;
     let reader = GroupReader {
         context: &context,
         collection: &collection,
-        freshness,
+        read_consistency,
     };
     let query = request
         .query
@@ -44,6 +45,7 @@ pub(super) async fn search_one(
         .ok_or_else(|| ApiError::invalid_field("query", "must be set"))?;
 
     let mut plan = search::plan(reader, "query", query).await?;
+    // Pagination is stateless: a later page repeats the search, and excludes the hits that the client's token lists.
     let token = PageToken::first_page(&request.collection, &collection, query)
         .resume(&request.page_token, &context.coordinator.limits)?;
     plan.query.previous_pages.clone_from(&token.previous_pages);
@@ -55,8 +57,8 @@ pub(super) async fn search_one(
     let mut remaining_bytes = MAX_PAGE_BYTES;
     let response = Box::pin(result.into_page(reader, options, token, &mut remaining_bytes)).await?;
     let timings = response.timings.unwrap_or_default();
-    for (stage, duration) in [(&FAN_OUT_SECONDS, timings.fan_out), (&MERGE_SECONDS, timings.merge)] {
-        stage.observe_duration(duration.unwrap_or_default().try_into().unwrap_or_default());
+    for (histogram, duration) in [(&FAN_OUT_SECONDS, timings.fan_out), (&MERGE_SECONDS, timings.merge)] {
+        histogram.observe_duration(duration.unwrap_or_default().try_into().unwrap_or_default());
     }
     Ok(response)
 }
@@ -73,13 +75,14 @@ pub(super) async fn batch_search(
         request.include_thumbnail,
     )?;
     options.allow_partial = request.allow_partial;
-    let freshness = &validate::freshness(request.consistency, &request.session_tokens)?;
+    let read_consistency = &validate::read_consistency(request.consistency, &request.session_tokens)?;
     let reader = GroupReader {
         context: &context,
         collection: &collection,
-        freshness,
+        read_consistency,
     };
 
+    // Planning embeds the queries. It gets an earlier deadline, which leaves time to run the queries that are ready.
     let plans = plan_all(
         GroupReader {
             context: &context.with_deadline(context.deadline.for_batch_items()),
@@ -94,8 +97,10 @@ pub(super) async fn batch_search(
         .iter()
         .map(|plan| plan.as_ref().err().map(ApiError::to_rpc_status))
         .collect();
-    let plans: Vec<_> = plans.into_iter().flatten().collect();
+    let plans: Vec<_> = plans.into_iter().filter_map(Result::ok).collect();
     let mut plan_results = search::execute(reader, &plans, options).await?.into_iter();
+
+    // Throttle clients that send large invalid queries, by delaying the response.
     let query_sizes = request.queries.iter().map(Message::encoded_len);
     context
         .delay_rejected_items(query_sizes.zip(errors.iter().map(Option::as_ref)))
@@ -113,7 +118,8 @@ pub(super) async fn batch_search(
             continue;
         }
         let result = plan_results.next().unwrap_or_default();
-        // If no model can encode the text and no keyword matches it, only this query fails, not the whole batch.
+        // This error means that the query's text could not be embedded, and that keyword search found nothing either.
+        // Only this query fails, not the whole batch.
         if let Some(error) = &result.encoding_error {
             results.push(failure(error.to_rpc_status()));
             continue;
@@ -129,6 +135,7 @@ pub(super) async fn batch_search(
             remaining_bytes = 0;
             results.push(failure(response_full_error().to_rpc_status()));
         } else {
+            // `into_page` has already reduced the budget. Make sure that at least the page's encoded size is deducted.
             remaining_bytes = remaining_bytes.min(available_bytes - page_bytes);
             results.push(pb::BatchSearchResult {
                 response: Some(page),
@@ -144,34 +151,35 @@ fn response_full_error() -> ApiError {
     ApiError::new(Reason::MessageTooLarge, message).with_limit("page bytes", MAX_PAGE_BYTES)
 }
 
+/// Returns a plan or an error for each query. Fails as a whole only if the filters are too large in total.
 async fn plan_all(reader: GroupReader<'_>, queries: &[pb::Query]) -> Result<Vec<Result<Plan, ApiError>>, ApiError> {
     let plan = |(i, query)| async move {
         search::plan(reader, &format!("queries[{i}]"), query)
             .await
             .map_err(ApiError::retryable_if_timed_out)
     };
-    let mut pending = futures::stream::iter(queries.iter().enumerate().map(plan).collect::<Vec<_>>())
+    let mut plan_stream = futures::stream::iter(queries.iter().enumerate().map(plan).collect::<Vec<_>>())
         .buffered(MAX_CONCURRENT_ENCODINGS);
 
     let mut plans = Vec::new();
-    let mut values = 0;
-    let mut bytes = 0;
-    while let Some(plan) = pending.next().await {
+    let mut filter_value_count = 0;
+    let mut filter_bytes = 0;
+    while let Some(plan) = plan_stream.next().await {
         if let Some(query_filter) = plan.as_ref().ok().and_then(|plan| plan.query.filter.as_ref()) {
-            values += filter::list_value_count(query_filter);
-            bytes += query_filter.encoded_len();
+            filter_value_count += filter::list_value_count(query_filter);
+            filter_bytes += query_filter.encoded_len();
         }
         validate::at_most(
             "queries",
             ["have filters with at least", "values"],
-            values,
+            filter_value_count,
             "batch filter values",
             MAX_BATCH_FILTER_VALUES,
         )?;
         validate::at_most(
             "queries",
             ["have filters of at least", "bytes"],
-            bytes,
+            filter_bytes,
             "batch filter bytes",
             MAX_BATCH_FILTER_BYTES,
         )?;
@@ -200,6 +208,7 @@ async fn fail_if_collection_is_stale<T>(
     };
 
     let scope = Scope::CollectionUid(&reader.collection.entry.name, reader.collection.entry.uid);
+    // `reload_collection` only succeeds if the current collection differs from the cached one.
     let was_stale = reader
         .context
         .reload_collection(scope, reader.collection, error.clone())
@@ -213,12 +222,12 @@ pub(super) async fn recommend(
     collection: Arc<Collection>,
     request: Arc<pb::RecommendRequest>,
 ) -> Result<pb::RecommendResponse, ApiError> {
-    let freshness = &validate::freshness(request.consistency, &request.session_tokens)?;
+    let read_consistency = &validate::read_consistency(request.consistency, &request.session_tokens)?;
     search::recommend(
         GroupReader {
             context: &context,
             collection: &collection,
-            freshness,
+            read_consistency,
         },
         &request,
     )
@@ -233,7 +242,7 @@ pub(super) async fn embed(
     let reader = GroupReader {
         context: &context,
         collection: &collection,
-        freshness: &Freshness::linearizable(),
+        read_consistency: &ReadConsistency::linearizable(),
     };
     let (field, outcomes) = search::embed(
         GroupReader {

@@ -1,5 +1,8 @@
 //! Caches the cluster map and the group leaders. The cache polls the shard nodes about once a second, and immediately
 //! when a request finds it stale.
+//!
+//! The cluster map is a snapshot of the cluster metadata: the nodes, the Raft groups and the collections. Polls also
+//! return the score calibration of each model, which converts its raw similarity scores to relevances from 0 to 1.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -35,13 +38,15 @@ const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
 /// that overloaded shard nodes do not take coordinators out of service.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The minimum difference between a projection's `match_threshold` and its `unrelated_score`, the typical score of
-/// unrelated images. Calibration divides by this difference. If it is smaller, the projection counts as uncalibrated.
+/// The minimum difference between the score from which images match (`match_threshold`) and the typical score of
+/// unrelated images (`unrelated_score`), for a projection: a learned linear transformation of embeddings. Calibration
+/// divides by this difference, so a projection with a smaller difference counts as uncalibrated.
 const MIN_CALIBRATION_RANGE: f32 = 1e-4;
 
 /// The newest known cluster map and leaders.
 #[derive(Debug)]
 pub(crate) struct ClusterCache {
+    /// The addresses from `--shard-nodes`, through which the other nodes are discovered.
     seeds: Vec<String>,
     pub(crate) nodes: NodePool,
     map: watch::Sender<Option<Arc<ClusterMap>>>,
@@ -120,11 +125,11 @@ impl ClusterCache {
                 supports_text: false,
             });
         }
-        self.traits
-            .lock()
-            .get(base_space_id(field.space_id()))
-            .copied()
-            .filter(|_| field.has_model())
+        if !field.has_model() {
+            return None;
+        }
+        // A model has a second vector space for uncropped images, but its properties are stored under the base space.
+        self.traits.lock().get(base_space_id(field.space_id())).copied()
     }
 
     /// Returns the score calibration of a field, which is empty if it is unknown.
@@ -216,7 +221,7 @@ impl ClusterCache {
         let Ok(()) = self.refreshes.run(run).await;
     }
 
-    /// Returns a map whose epoch is at least `epoch`.
+    /// Returns a map whose epoch, the version of its routing information, is at least `epoch`.
     pub(crate) async fn map_with_min_epoch(&self, epoch: u64, deadline: Deadline) -> Result<Arc<ClusterMap>, ApiError> {
         if self.map().await?.epoch < epoch {
             self.refresh().await;
@@ -308,19 +313,19 @@ impl ClusterCache {
 
     /// Stores `map` if it is newer than the cached one, and drops the state of models and nodes that were removed.
     fn install_map(&self, map: Arc<ClusterMap>) {
-        let is_newer = self.map.send_if_modified(|cached| {
-            if cached
+        let is_newer = self.map.send_if_modified(|cached_map| {
+            if cached_map
                 .as_ref()
-                .is_some_and(|cached| cached.version >= map.version || cached.cluster_id != map.cluster_id)
+                .is_some_and(|cached_map| cached_map.version >= map.version || cached_map.cluster_id != map.cluster_id)
             {
                 return false;
             }
-            if cached.is_none() {
+            if cached_map.is_none() {
                 let nodes = map.nodes.len();
                 let groups = map.groups.len();
                 tracing::info!(cluster = map.cluster_id, nodes, groups, "found the cluster");
             }
-            *cached = Some(Arc::clone(&map));
+            *cached_map = Some(Arc::clone(&map));
             true
         });
 
@@ -349,9 +354,9 @@ impl ClusterCache {
         let Some(metadata) = &response.metadata else {
             return true;
         };
-        let Some(cached) = self
+        let Some(cached_map) = self
             .cached_map()
-            .filter(|cached| cached.cluster_id != metadata.cluster_id)
+            .filter(|cached_map| cached_map.cluster_id != metadata.cluster_id)
         else {
             return true;
         };
@@ -364,7 +369,7 @@ impl ClusterCache {
         }
 
         tracing::warn!(
-            before = cached.cluster_id,
+            before = cached_map.cluster_id,
             now = metadata.cluster_id,
             "the shard nodes now belong to a different cluster"
         );
@@ -376,9 +381,11 @@ impl ClusterCache {
 }
 
 fn disconnected_reason(has_map: bool, map_age: Option<Duration>) -> Option<String> {
-    match map_age.filter(|_| has_map) {
-        None => Some("no shard node has sent a cluster map yet".to_owned()),
-        Some(age) => (age > DISCONNECT_TIMEOUT).then(|| format!("no shard node has responded for {} s", age.as_secs())),
+    match map_age {
+        Some(age) if has_map => {
+            (age > DISCONNECT_TIMEOUT).then(|| format!("no shard node has responded for {} s", age.as_secs()))
+        }
+        _ => Some("no shard node has sent a cluster map yet".to_owned()),
     }
 }
 

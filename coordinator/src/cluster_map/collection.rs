@@ -1,4 +1,7 @@
 //! A collection in the cluster map, and the lookup of its fields by name.
+//!
+//! A field holds one value for each image, such as the embedding from one model. A regions field holds embeddings of
+//! parts of each image, and its `input` names the field that has the embedding of the whole image.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{FieldId, GroupId};
@@ -79,11 +82,12 @@ impl Collection {
 
     /// Returns whether no field has been added or dropped since `header` was created.
     pub(crate) fn has_same_fields(&self, header: &GroupRequestHeader) -> bool {
+        // Adding a field raises `last_field_id`. If none was added, dropping a field lowers the number of fields.
         (self.last_field_id, self.entry.fields.len()) == (header.last_field_id, header.fields.len())
     }
 
-    /// Returns the header of a request to `group`. [`super::ClusterMap::prepare_request`] completes it for each
-    /// attempt.
+    /// Returns the header of a request to `group`. [`super::ClusterMap::prepare_request`] adds the values that can
+    /// change between retries, such as the routing version and the current time.
     pub(crate) fn request_header(&self, group: GroupId) -> GroupRequestHeader {
         GroupRequestHeader {
             group_id: group,

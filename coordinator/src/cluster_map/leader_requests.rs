@@ -1,4 +1,4 @@
-//! Sends requests to the leader of a Raft group, and updates the cached leader from their errors.
+//! Sends requests to the leader of a Raft group, and updates the cached leader when a request fails.
 //!
 //! Retries happen in rounds. If a follower redirects the request with a leader hint, the request is retried at once,
 //! but only once per round. After any other transient failure, the cluster map is refreshed, and a new round begins
@@ -76,11 +76,13 @@ impl Attempts {
     /// the only replica.
     fn begin_round(&mut self, replicas: &[NodeId]) {
         self.followed_hint = false;
-        let last_node = self
-            .failed_nodes
-            .pop()
-            .filter(|node| replicas.iter().any(|id| id != node));
-        self.failed_nodes = last_node.into_iter().collect();
+        let last_failed_node = self.failed_nodes.pop();
+        self.failed_nodes.clear();
+        if let Some(node) = last_failed_node
+            && replicas.iter().any(|replica| *replica != node)
+        {
+            self.failed_nodes.push(node);
+        }
     }
 
     /// Returns the error to report after the last attempt.
@@ -90,7 +92,10 @@ impl Attempts {
         let mut cause = "no replica is known".to_owned();
         if let Some(NodeRequestError { retry, error }) = self.last_error {
             let is_final = matches!(retry, RetryAction::RefreshMap | RetryAction::Stop);
-            if is_final && !(maybe_written && is_transient(&error)) {
+            // A transient error only says that the last attempt had no effect. If an earlier attempt may have been
+            // applied, returning that error would wrongly tell the client that nothing was written.
+            let would_hide_write = maybe_written && is_transient(&error);
+            if is_final && !would_hide_write {
                 return error;
             }
             slots_moved = error.reason == Reason::SlotsMoved;
@@ -112,8 +117,8 @@ impl Attempts {
     }
 }
 
-/// Sends `request` to the leader of `group`. Retries until it succeeds, fails permanently, finds that its hash slots
-/// have moved to another group, or runs out of time.
+/// Sends `request` to the leader of `group`. Retries until it succeeds, fails permanently, runs out of time, or
+/// finds that resharding has moved the request's hash slots (partitions of the image IDs) to another group.
 ///
 /// Attempts with an unknown outcome are retried too, so a write must have a request ID.
 pub(crate) async fn send_to_leader<R: NodeRequest>(
@@ -165,7 +170,11 @@ pub(crate) fn client_for_node(
     node: NodeId,
     leader: &Leader,
 ) -> Result<Arc<NodeClient>, ApiError> {
-    let hinted_address = leader.address.as_deref().filter(|_| leader.node_id == Some(node));
+    let hinted_address = if leader.node_id == Some(node) {
+        leader.address.as_deref()
+    } else {
+        None
+    };
     let unknown_address = || {
         ApiError::new(
             Reason::NodeUnreachable,
@@ -184,7 +193,7 @@ pub(crate) async fn wait_for_new_leader(cluster: &ClusterCache, group: GroupId, 
         let leader = leaders.get(group);
         leader.term > term && leader.node_id.is_some_and(|id| id != node)
     };
-    // This cannot fail, because `cluster` has the sender.
+    // `wait_for` only fails if the channel's sender is dropped, but `cluster` owns the sender and outlives this call.
     drop(cluster.leaders.subscribe().wait_for(is_replaced).await);
     ApiError::new(
         Reason::OutcomeUnknown,

@@ -1,4 +1,5 @@
-//! Tracks the last known leader of each Raft group.
+//! Tracks the last known leader of each Raft group. Leaders are learned by polling the nodes, and from leader hints: a
+//! follower that rejects a request names the leader in its error.
 
 use std::collections::BTreeMap;
 

@@ -18,6 +18,7 @@ use crate::node_client::NodeRequest;
 /// The nodes, shard groups and collections of the cluster at one metadata version.
 #[derive(Debug, Clone)]
 pub(crate) struct ClusterMap {
+    /// The version of the cluster metadata as a whole.
     pub(crate) version: u64,
     /// The version of the routing information. Requests carry it, so that nodes can detect a stale map.
     pub(crate) epoch: u64,
@@ -29,13 +30,16 @@ pub(crate) struct ClusterMap {
     pub(crate) aliases: BTreeMap<String, String>,
     /// The vector space of the model that the shard nodes were started with.
     pub(crate) encoder_space: Option<VectorSpace>,
-    /// Sorted by collection UID and ID. Embeddings are only included if the map was read for a backup.
+    /// The saved queries that new images are matched against, sorted by collection UID and subscription ID. Their
+    /// embeddings are only included if the map was read for a backup.
     subscriptions: Vec<SubscriptionEntry>,
     /// Ordered by name.
     pub(crate) models: Vec<Model>,
     /// Ordered by ID.
     pub(crate) jobs: Vec<JobEntry>,
+    /// Whether an admin has paused moving replicas between nodes, and slots between shard groups.
     pub(crate) moves_paused: bool,
+    /// The transfers of slots between shard groups for resharding.
     pub(crate) slot_moves: Vec<SlotMove>,
     /// The ID of the latest slot move.
     pub(crate) last_move_id: u64,
@@ -55,20 +59,21 @@ impl ClusterMap {
         if let Some(header) = request.header() {
             header.epoch = self.epoch;
 
-            // The request may have been built with an older schema. Replace its fields, so that a group that has just
-            // received slots does not store new images without a field whose backfill has already finished.
-            let current = self
+            // The request may have been built before a field was added, so update the schema in its header. Otherwise,
+            // a group that has just received slots could store new images without that field. If the field's backfill
+            // job has already finished, nothing would compute the missing values later.
+            let collection = self
                 .collections_by_uid
                 .get(&header.collection_uid)
-                .filter(|current| current.cluster_id == header.cluster_id);
-            if let Some(current) = current.filter(|current| !current.has_same_fields(header)) {
+                .filter(|collection| collection.cluster_id == header.cluster_id);
+            if let Some(collection) = collection.filter(|collection| !collection.has_same_fields(header)) {
                 let GroupRequestHeader {
                     fields,
                     last_field_id,
                     default_field,
                     embedding_field,
                     ..
-                } = current.request_header(header.group_id);
+                } = collection.request_header(header.group_id);
                 *header = GroupRequestHeader {
                     fields,
                     last_field_id,
@@ -78,7 +83,9 @@ impl ClusterMap {
                 };
             }
 
+            // Only collections whose images can expire need the current time.
             header.now = (!header.expiry_attribute.is_empty()).then(|| SystemTime::now().into());
+            // A replica may only serve the request once it has applied the log entry that gave the group its slots.
             header.slot_assignment_log_index = self
                 .groups
                 .get(&header.group_id)
@@ -163,6 +170,7 @@ impl ClusterMap {
             slot_moves: metadata.slot_moves,
             last_move_id: metadata.last_move_id,
             target_groups: match metadata.target_groups {
+                // No number has been requested, so the current number stays.
                 0 => groups.len() as u32,
                 target => target,
             },

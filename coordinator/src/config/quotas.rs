@@ -1,4 +1,9 @@
-//! Flags for cluster-wide quotas. They can only be lowered, because the cluster metadata must fit into one message.
+//! Flags for cluster-wide quotas. Each default is also the highest allowed value: the cluster metadata lists the items
+//! that the quotas count, and must fit into one gRPC message.
+//!
+//! A field holds one value for each image. Tags, map and projection fields compute their values from an embedding with
+//! a matrix of weights: automatic tags, a position on a 2D map, or a learned embedding. A subscription is a saved query
+//! that new images are matched against.
 
 use omma_common::limits::{
     MAX_ALIASES, MAX_BACKGROUND_FIELDS, MAX_CLUSTER_SUBSCRIPTIONS, MAX_COLLECTIONS, MAX_FILTER_JOBS, MAX_JOBS,
@@ -9,6 +14,7 @@ use omma_proto::internal::v1::Quotas;
 use super::parse_in_range;
 
 const MAX_PROJECTION_MIB: usize = (MAX_PROJECTION_BYTES >> 20) as usize;
+/// The limit for the whole cluster is twice the limit for one collection.
 const MAX_SUBSCRIPTION_MIB: usize = (2 * MAX_SUBSCRIPTION_BYTES) >> 20;
 
 /// Quotas that all tenants share. A tenant can use up to 50 % of the capacity that other tenants are not using.

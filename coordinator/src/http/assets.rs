@@ -102,7 +102,7 @@ static ASSETS: LazyLock<HashMap<&str, Asset>> = LazyLock::new(|| {
 struct Asset {
     content_type: &'static str,
     content: &'static str,
-    /// Compressed on first use. `None` if that failed.
+    /// The content, compressed on first use. `None` if the compression failed.
     gzipped: OnceLock<Option<Bytes>>,
 }
 
@@ -194,31 +194,31 @@ mod tests {
     #[test]
     fn every_script_and_style_sheet_of_the_folder_is_served() {
         let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/http/web_ui")).unwrap();
-        let on_disk: BTreeSet<String> = folder
+        let files_on_disk: BTreeSet<String> = folder
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
             .filter(|name| name.ends_with(".js") || name.ends_with(".css"))
             .collect();
 
-        let served: BTreeSet<String> = ASSETS.keys().map(|name| (*name).to_owned()).collect();
-        assert_eq!(served, on_disk);
+        let served_files: BTreeSet<String> = ASSETS.keys().map(|name| (*name).to_owned()).collect();
+        assert_eq!(served_files, files_on_disk);
     }
 
     #[test]
     fn exactly_the_static_imports_of_the_app_are_preloaded() {
-        let mut reachable = BTreeSet::new();
-        let mut pending = vec!["app.js"];
-        while let Some(name) = pending.pop() {
-            if reachable.insert(name) {
+        let mut imported_modules = BTreeSet::new();
+        let mut modules_to_visit = vec!["app.js"];
+        while let Some(name) = modules_to_visit.pop() {
+            if imported_modules.insert(name) {
                 let imports = ASSETS[name]
                     .content
                     .lines()
                     .filter_map(|line| line.split_once(" from './"));
-                pending.extend(imports.map(|(_, path)| path.trim_end_matches("';")));
+                modules_to_visit.extend(imports.map(|(_, path)| path.trim_end_matches("';")));
             }
         }
 
-        let preloaded: BTreeSet<&str> = STARTUP_MODULES.iter().map(|(name, _)| *name).collect();
-        assert_eq!(preloaded, reachable);
+        let preloaded_modules: BTreeSet<&str> = STARTUP_MODULES.iter().map(|(name, _)| *name).collect();
+        assert_eq!(preloaded_modules, imported_modules);
     }
 
     #[tokio::test]
@@ -248,10 +248,13 @@ mod tests {
     #[test]
     fn a_cached_file_is_not_sent_again() {
         let mut headers = accept_encoding("gzip");
-        let first = serve("style.css", &headers);
-        assert_eq!(first.headers()[header::CONTENT_TYPE], "text/css; charset=utf-8");
+        let first_response = serve("style.css", &headers);
+        assert_eq!(
+            first_response.headers()[header::CONTENT_TYPE],
+            "text/css; charset=utf-8"
+        );
 
-        headers.insert(header::IF_NONE_MATCH, first.headers()[header::ETAG].clone());
+        headers.insert(header::IF_NONE_MATCH, first_response.headers()[header::ETAG].clone());
         assert_eq!(serve("style.css", &headers).status(), StatusCode::NOT_MODIFIED);
         assert_eq!(serve("../mod.rs", &headers).status(), StatusCode::NOT_FOUND);
     }

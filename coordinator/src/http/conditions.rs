@@ -22,8 +22,8 @@ pub(super) fn check_preconditions_supported(
         (header::IF_UNMODIFIED_SINCE, false),
     ];
     for (name, is_supported) in preconditions {
-        let max_count = usize::from(is_supported);
-        if headers.get_all(&name).iter().count() > max_count {
+        let header_count = headers.get_all(&name).iter().count();
+        if header_count > 1 || (header_count == 1 && !is_supported) {
             let message = "is not supported here: for a single image, PUT accepts one If-Match or If-None-Match \
                            header, and PATCH and DELETE accept one If-Match header";
             return Err(ApiError::invalid_field(name.as_str(), message));

@@ -51,6 +51,7 @@ pub(crate) fn get_endpoint() -> Endpoint {
 /// Returns the endpoint for POST requests, which have the image or its ID in the body.
 pub(crate) fn post_endpoint() -> Endpoint {
     Endpoint {
+        // Use the default OpenAPI operation ID, the RPC's name, instead of inheriting the ID of the GET endpoint.
         operation_id: None,
         body: BodyKind::ImageFile(SchemaGenerator::subschema_for::<DuplicateQuery>),
         ..get_endpoint()

@@ -44,11 +44,12 @@ pub(crate) struct Endpoint {
     pub(super) operation_id: Option<&'static str>,
     /// The OpenAPI description. Defaults to the RPC's comment in its proto file.
     pub(super) description: Option<&'static str>,
-    /// Whether all fields of the RPC's request may be set in the query string. [`COMMON_PARAMETERS`] always may.
+    /// Whether all fields of the RPC's request may be set in the query string. If not, the query string can only
+    /// set the fields in [`COMMON_PARAMETERS`].
     pub(super) has_fields_in_query: bool,
     /// The schema of additional query parameters.
     pub(super) extra_parameters: Option<SchemaFn>,
-    /// Whether unknown query parameters are stored as attributes instead of being rejected.
+    /// Whether unknown query parameters are stored as image attributes instead of being rejected.
     pub(super) has_attributes_in_query: bool,
     pub(super) body: BodyKind,
     /// The name of the multipart form part that holds the image file.
@@ -136,6 +137,7 @@ fn parse_message<Req: Message + Default + DeserializeOwned>(rest_request: &RestR
         ));
     }
 
+    // Protobuf does not encode unset fields, so this merge only changes the fields that the parameters set.
     message
         .merge(parameters.encode_to_vec().as_slice())
         .map_err(|e| ApiError::invalid_field("body", e))?;
@@ -223,7 +225,8 @@ impl Route {
             *filter = json!({ "type": "string", "description": description });
         }
 
-        // Image files, embeddings and lists of objects can only be sent in a body.
+        // Image files, embeddings and lists of objects can only be sent in a body. So drop lists of anything but
+        // strings, and base64 fields, which have a `contentEncoding` in their schema.
         let fits_query_string = |schema: &Value| schema.get("items").is_none_or(|items| items["type"] == "string");
         schemas.retain(|_, schema| fits_query_string(schema) && schema.get("contentEncoding").is_none());
         schemas

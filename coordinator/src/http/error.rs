@@ -114,7 +114,11 @@ impl RestError {
             .and_then(|retry| retry.retry_delay)
         {
             // The header only takes whole seconds, so round up.
-            let seconds = delay.as_secs() + u64::from(delay.subsec_nanos() > 0);
+            let seconds = if delay.subsec_nanos() > 0 {
+                delay.as_secs() + 1
+            } else {
+                delay.as_secs()
+            };
             response
                 .headers_mut()
                 .insert(header::RETRY_AFTER, HeaderValue::from(seconds));
@@ -141,7 +145,7 @@ fn http_status(code: Code) -> StatusCode {
         // nginx's convention for "client closed request".
         Code::Cancelled => StatusCode::from_u16(499).unwrap_or(StatusCode::BAD_REQUEST),
         Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
-        // `Aborted` usually maps to 409, but HTTP clients do not retry that.
+        // `Aborted` usually maps to 409. It maps to 503 here, because HTTP clients do not retry a 409.
         Code::Unavailable | Code::Aborted => StatusCode::SERVICE_UNAVAILABLE,
         Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
         Code::Unknown | Code::Internal | Code::DataLoss => StatusCode::INTERNAL_SERVER_ERROR,
@@ -158,11 +162,11 @@ mod tests {
     fn status_indicates_whether_to_retry() {
         for reason in Reason::ALL {
             let response = RestError::from(ApiError::new(*reason, "x")).to_response();
-            let retry_signals = [
-                matches!(response.status().as_u16(), 429 | 503),
-                response.headers().contains_key(header::RETRY_AFTER),
-            ];
-            assert_eq!(retry_signals, [reason.retry_millis().is_some(); 2], "{reason:?}");
+            let is_retryable = reason.retry_millis().is_some();
+            let has_retryable_status = matches!(response.status().as_u16(), 429 | 503);
+            let has_retry_after = response.headers().contains_key(header::RETRY_AFTER);
+            assert_eq!(has_retryable_status, is_retryable, "{reason:?}");
+            assert_eq!(has_retry_after, is_retryable, "{reason:?}");
         }
     }
 

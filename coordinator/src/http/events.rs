@@ -46,7 +46,7 @@ async fn serve(call: RestCall) -> RestResult {
         .await?;
     let text = pages.map(|page| match page {
         Ok(page) => Ok::<_, Infallible>(format_events(&page)),
-        // The event name "error" is taken: `EventSource` uses it for connection errors.
+        // The event is named "failure", because the browser's `EventSource` uses "error" for connection errors.
         Err(status) => Ok(format!(
             "event: failure\ndata: {}\n\n",
             json!(RestError::from(status).to_json())

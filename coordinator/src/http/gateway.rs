@@ -47,29 +47,29 @@ const RESPONSE_BUDGET_DIVISOR: usize = 4;
 #[derive(Debug, Clone)]
 pub(crate) struct Gateway {
     services: Services,
-    pub(super) limits: Arc<Limiters>,
+    pub(super) limiters: Arc<Limiters>,
     access: Access,
     /// The maximum size of a request body, or of one line of an NDJSON body.
-    pub(super) max_bytes: usize,
-    /// Set only by `omma serve --originals`.
+    pub(super) max_body_bytes: usize,
+    /// Renders images from their original files on disk. Set only by `omma serve --originals`.
     pub(crate) original_renderer: Option<Arc<OriginalRenderer>>,
 }
 
 impl Gateway {
-    /// Creates a gateway. `max_bytes` is the maximum size of a gRPC message.
-    pub(crate) fn new<S>(services: S, max_bytes: usize, limits: Arc<Limiters>, access: Access) -> Self
+    /// Creates a gateway. `max_message_bytes` is the maximum size of a gRPC message.
+    pub(crate) fn new<S>(services: S, max_message_bytes: usize, limiters: Arc<Limiters>, access: Access) -> Self
     where
         S: tower::Service<http::Request<GrpcBody>, Response = http::Response<GrpcBody>, Error = Infallible>,
         S: Clone + Send + Sync + 'static,
         S::Future: Send + 'static,
     {
-        // Base64 takes four characters for three bytes.
-        let max_bytes = max_bytes / 3 * 4;
+        // A JSON body may be larger than its gRPC message, because base64 takes four characters for three bytes.
+        let max_body_bytes = max_message_bytes / 3 * 4;
         Self {
             services: BoxCloneSyncService::new(services),
-            limits,
+            limiters,
             access,
-            max_bytes,
+            max_body_bytes,
             original_renderer: None,
         }
     }
@@ -78,9 +78,9 @@ impl Gateway {
     pub(super) fn too_large_error(&self, input_name: &str) -> ApiError {
         let message = format!(
             "{input_name} is larger than {} bytes: split it into smaller requests",
-            self.max_bytes
+            self.max_body_bytes
         );
-        ApiError::new(Reason::MessageTooLarge, message).with_limit("body bytes", self.max_bytes)
+        ApiError::new(Reason::MessageTooLarge, message).with_limit("body bytes", self.max_body_bytes)
     }
 
     /// Identifies the client whose limits apply. The address alone is not enough, since tenants may share a proxy.
@@ -94,10 +94,10 @@ impl Gateway {
 
     /// Reserves `bytes` of the request memory budget for `client`.
     pub(super) fn reserve_memory(&self, client: ClientId, bytes: usize) -> Result<QuotaGuard, ApiError> {
-        self.limits
+        self.limiters
             .memory
             .try_reserve(client.0, bytes)
-            .ok_or_else(|| out_of_memory(self.limits.memory.total()))
+            .ok_or_else(|| out_of_memory(self.limiters.memory.total()))
     }
 
     /// Counts the response body against the client's memory budget until the body has been sent.
@@ -107,7 +107,7 @@ impl Gateway {
         response: http::Response<Body>,
     ) -> Result<http::Response<Body>, ApiError> {
         let body_bytes = response.body().size_hint().lower() as usize;
-        let max_reserved_bytes = self.limits.memory.total() / RESPONSE_BUDGET_DIVISOR;
+        let max_reserved_bytes = self.limiters.memory.total() / RESPONSE_BUDGET_DIVISOR;
         let memory = self.reserve_memory(client, body_bytes.min(max_reserved_bytes))?;
         Ok(hold_until_sent(response.map(GrpcBody::new), memory).map(Body::new))
     }
@@ -120,32 +120,32 @@ impl Gateway {
         parse: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
         if bytes > MAX_INLINE_BODY_BYTES {
-            return self.limits.run_blocking(client, parse).await;
+            return self.limiters.run_blocking(client, parse).await;
         }
         // Parsing has its own concurrency limit. Otherwise a client could send any number of invalid bodies, because
         // they are rejected before the RPC's limit applies.
         Ok(self
-            .limits
+            .limiters
             .scheduler
             .run(client.0, WorkKind::Parsing, || async { parse() })
             .await)
     }
 
-    /// Reads and decompresses the entire body, and reserves memory for it. `copies` is the number of copies of the body
-    /// that will be in memory at the same time.
+    /// Reads and decompresses the entire body, and reserves memory for it. `copy_count` is the number of copies of the
+    /// body that will be in memory at the same time.
     async fn read_body(
         &self,
         client: ClientId,
         headers: &HeaderMap,
         mut body: Body,
-        copies: usize,
+        copy_count: usize,
     ) -> Result<(Bytes, QuotaGuard), ApiError> {
-        let mut memory = self.limits.memory.empty_reservation(client.0);
+        let mut memory = self.limiters.memory.empty_reservation(client.0);
         let mut reserve = |buffered_bytes: usize, new_bytes: usize| {
-            if buffered_bytes + new_bytes > self.max_bytes {
+            if buffered_bytes + new_bytes > self.max_body_bytes {
                 return Err(self.too_large_error("the body"));
             }
-            if !memory.try_grow(new_bytes * copies) {
+            if !memory.try_grow(new_bytes * copy_count) {
                 return Err(out_of_memory(memory.total()));
             }
             Ok(())
@@ -159,9 +159,10 @@ impl Gateway {
 
         let mut content = buffer.freeze();
         if is_gzip(headers)? && !content.is_empty() {
+            // The decompressed body goes into a new, empty buffer. The gzip trailer declares its size.
             reserve(0, gzip::declared_size(&content))?;
             content = self
-                .limits
+                .limiters
                 .run_blocking(client, move || gzip::inflate(&content, Vec::new()))
                 .await??
                 .into();
@@ -180,11 +181,12 @@ impl Gateway {
         let client = self.client_id(&request.headers, connection);
         let boundary = form::boundary(&request.headers)?;
         // Parsing a multipart form copies it once.
-        let copies = if boundary.is_some() { 2 } else { 1 };
-        let (content, memory) = self.read_body(client, &request.headers, body, copies).await?;
+        let copy_count = if boundary.is_some() { 2 } else { 1 };
+        let (content, memory) = self.read_body(client, &request.headers, body, copy_count).await?;
 
         let bytes = content.len();
         let parse = move || {
+            // Keep the memory reserved until parsing ends.
             let _memory = memory;
             match boundary {
                 Some(boundary) => request.form = Some(Form::parse(content, boundary, request.schema.file_part)?),
@@ -285,11 +287,11 @@ impl RestCall {
         let reservation = gateway
             .reserve_memory(
                 client,
-                (DECODED_SIZE_FACTOR * bytes).min(gateway.limits.memory.total() / RESPONSE_BUDGET_DIVISOR),
+                (DECODED_SIZE_FACTOR * bytes).min(gateway.limiters.memory.total() / RESPONSE_BUDGET_DIVISOR),
             )
             .map_err(map_error)?;
         let response = gateway
-            .limits
+            .limiters
             .run_blocking(client, move || json_response(&response))
             .await?;
         drop(reservation);
@@ -317,8 +319,9 @@ impl RestCall {
         let services = gateway.services.clone();
         let body_connection = connection.clone();
 
+        // A request stream cannot yield errors. If the body is invalid, the stream stores the error here, and ends.
         let body_error = Arc::new(Mutex::new(None));
-        let error_slot = body_error.clone();
+        let shared_body_error = body_error.clone();
         let message = stream::once(async move {
             match gateway
                 .read_message(rest_request, body, body_connection.as_ref(), build_message)
@@ -326,7 +329,7 @@ impl RestCall {
             {
                 Ok(message) => Some(message),
                 Err(error) => {
-                    *error_slot.lock() = Some(error);
+                    *shared_body_error.lock() = Some(error);
                     None
                 }
             }

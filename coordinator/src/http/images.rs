@@ -1,4 +1,8 @@
 //! The image routes that need custom handlers, because they transfer files or use precondition headers.
+//!
+//! An image has attributes, which are key-value pairs for filters, and one embedding for each vector field of its
+//! collection. A field is client-supplied if the client computes the embeddings instead of the server. Regions are
+//! parts of an image that get their own embeddings, so that searches can find small objects.
 
 use std::collections::BTreeMap;
 
@@ -419,10 +423,10 @@ pub(crate) fn delete_endpoint() -> Endpoint {
 async fn serve_delete(call: RestCall) -> RestResult {
     let is_conditional = call.rest_request.headers.contains_key(header::IF_MATCH);
     let build_message = |request: &RestRequest| {
-        let if_match = conditions::if_match(&request.headers)?
-            .map(|etag| (request.image_id(), etag))
-            .into_iter()
-            .collect();
+        let mut if_match = BTreeMap::new();
+        if let Some(etag) = conditions::if_match(&request.headers)? {
+            if_match.insert(request.image_id(), etag);
+        }
         Ok(pb::DeleteImagesRequest {
             ids: vec![request.image_id()],
             if_match,
@@ -459,7 +463,7 @@ mod tests {
 
     #[test]
     fn no_spelling_of_an_option_is_stored_as_an_attribute() {
-        // Taken from the schema, so that a new option cannot be forgotten.
+        // Take the option names from the JSON schema, so that a new option cannot be forgotten.
         let schema = serde_json::to_value(schemars::schema_for!(NewImage)).unwrap();
         let fields = schema["properties"].as_object().unwrap().keys().map(String::as_str);
         let options = fields
@@ -473,16 +477,18 @@ mod tests {
                 option.replace('_', "-"),
                 option.replace('_', ""),
             ];
+            // Add a typo for long names. "embedding" is itself only detected as a typo of "embeddings", so a further
+            // typo in it is not detected.
             if option.len() > 7 && option != "embedding" {
                 spellings.push(option[1..].to_owned());
             }
 
             for name in spellings {
-                let stored = attribute_names(&name, "true").unwrap_or_default();
-                assert!(stored.is_empty(), "{name}");
+                let stored_names = attribute_names(&name, "true").unwrap_or_default();
+                assert!(stored_names.is_empty(), "{name}");
 
-                let explicit = format!("{{{name:?}: true}}");
-                assert_eq!(attribute_names("attributes", &explicit).unwrap(), [name]);
+                let attributes_json = format!("{{{name:?}: true}}");
+                assert_eq!(attribute_names("attributes", &attributes_json).unwrap(), [name]);
             }
         }
     }

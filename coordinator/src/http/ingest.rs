@@ -44,7 +44,7 @@ struct LineReader {
     /// The request fields that all lines share. The template's `request_id` holds the `Idempotency-Key` header.
     template: pb::IngestImagesRequest,
     /// Sends read and parse errors to the response stream.
-    errors: mpsc::Sender<IngestResult>,
+    error_sender: mpsc::Sender<IngestResult>,
 }
 
 /// The result for one input line. If `line` is absent, the whole stream has failed.
@@ -115,12 +115,12 @@ impl LineReader {
             scanned_bytes = self.buffer.len();
             if self.is_eof {
                 self.line_number += 1;
-                let last = std::mem::take(&mut self.buffer);
-                return Ok((!last.trim_ascii().is_empty()).then_some(last));
+                let last_line = std::mem::take(&mut self.buffer);
+                return Ok((!last_line.trim_ascii().is_empty()).then_some(last_line));
             }
             match next_chunk(&mut self.body).await? {
                 None => self.is_eof = true,
-                Some(_) if scanned_bytes > self.gateway.max_bytes => {
+                Some(_) if scanned_bytes > self.gateway.max_body_bytes => {
                     return Err(self.gateway.too_large_error("a line"));
                 }
                 Some(data) => {
@@ -144,14 +144,15 @@ impl LineReader {
                 }
                 Err(error) => Err(error),
             };
-            let image = match parse_result {
-                Ok(image) => image,
+            // The outer error means that the stream cannot continue. The inner error only concerns this line.
+            let line_result = match parse_result {
+                Ok(line_result) => line_result,
                 Err(error) => {
-                    let _ = self.errors.send(IngestResult::from_error(error)).await;
+                    let _ = self.error_sender.send(IngestResult::from_error(error)).await;
                     return None;
                 }
             };
-            let (id, error) = match image {
+            let (id, error) = match line_result {
                 Ok(image) => {
                     let sequence = self.line_number;
                     let image = Some(image);
@@ -166,8 +167,8 @@ impl LineReader {
                 Err((id, error)) => (id, IngestResult::from_error(error)),
             };
 
-            // Sending fails if the client has stopped reading the response.
-            self.errors
+            // Report the invalid line. If that fails, the client has stopped reading the response, so end the stream.
+            self.error_sender
                 .send(IngestResult {
                     line: Some(self.line_number),
                     id: Some(id),
@@ -222,7 +223,7 @@ async fn serve(call: RestCall) -> RestResult {
     let template: pb::IngestImagesRequest = rest_request.parse_parameters()?;
     check_request_id(&template.request_id).map_err(|error| ApiError::invalid_field("Idempotency-Key", error))?;
 
-    let (errors, error_receiver) = mpsc::channel(ERROR_QUEUE_CAPACITY);
+    let (error_sender, error_receiver) = mpsc::channel(ERROR_QUEUE_CAPACITY);
     let reader = LineReader {
         gateway: gateway.clone(),
         client: gateway.client_id(&rest_request.headers, connection.as_ref()),
@@ -232,7 +233,7 @@ async fn serve(call: RestCall) -> RestResult {
         line_number: 0,
         is_eof: false,
         template,
-        errors,
+        error_sender,
     };
     let images = stream::unfold(reader, |mut reader| async move {
         reader.next_image().await.map(|image| (image, reader))

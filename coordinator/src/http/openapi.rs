@@ -31,7 +31,7 @@ pub(super) fn document(routes: &[Route]) -> Value {
     let mut schemas = generator.take_definitions(apply_transforms);
     schemas.values_mut().for_each(flatten_enum);
     // A `Filter` is a string, or an object that can contain more filters. Give that object its own named schema,
-    // because client generators only support recursion through named objects.
+    // because client generators only support recursion through named objects. The object is the second `anyOf` entry.
     if let Some(object) = schemas
         .get_mut("Filter")
         .and_then(|filter| filter.pointer_mut("/anyOf/1"))
@@ -52,6 +52,7 @@ pub(super) fn document(routes: &[Route]) -> Value {
     let mut document = json!({
         "openapi": "3.1.0",
         "info": { "title": "Omma", "version": env!("CARGO_PKG_VERSION"), "description": API_DESCRIPTION },
+        // The empty alternative makes authentication optional.
         "security": [{}, { "key": [] }],
         "paths": paths,
         "components": {
@@ -93,16 +94,16 @@ fn flatten_enum(schema: &mut Value) {
     let Some(alternatives) = schema["oneOf"].as_array() else {
         return;
     };
-    let mut names = Vec::new();
+    let mut names: Vec<&Value> = Vec::new();
     let mut description = schema["description"].as_str().unwrap_or_default().to_owned();
     for alternative in alternatives {
-        names.extend(
-            alternative["enum"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .chain(alternative.get("const")),
-        );
+        // schemars lists undocumented variants together in an `enum`, and each documented variant as a `const`.
+        if let Some(undocumented_names) = alternative["enum"].as_array() {
+            names.extend(undocumented_names);
+        }
+        if let Some(name) = alternative.get("const") {
+            names.push(name);
+        }
         if let Some(comment) = alternative["description"].as_str() {
             description += &format!("\n- {}: {comment}", alternative["const"]);
         }
@@ -120,6 +121,7 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
     };
     let error = json!({ JSON: { "schema": generator.subschema_for::<Error>() } });
 
+    // For the RPC `/omma.v1.SearchService/BatchSearch`, the default ID is `BatchSearch`, and the tag is `Search`.
     let mut operation = json!({
         "operationId": endpoint.operation_id.or_else(|| route.rpc.rsplit('/').next()),
         "description": endpoint.description.unwrap_or(route.description),
@@ -140,11 +142,11 @@ fn parameters(route: &Route, generator: &mut SchemaGenerator) -> Vec<Value> {
     let string_schema = json!({ "type": "string" });
     let fields = schema_properties((route.request_schema)(generator));
     let schemas = route.path_schemas(generator);
-    let in_path = route
+    let path_parameters = route
         .path_parameters()
         .map(|name| json!({ "name": name, "in": "path", "required": true, "schema": schemas[name] }));
-    let in_query = route.query_schemas(generator).into_iter().map(|(name, mut schema)| {
-        // Declare `box` as a string, because generated clients would split an object into several parameters.
+    let query_parameters = route.query_schemas(generator).into_iter().map(|(name, mut schema)| {
+        // Declare the bounding box as a string, because generated clients split an object into several parameters.
         if name == "box" {
             schema = json!({ "type": "string", "description": schema["description"] });
         }
@@ -155,27 +157,25 @@ fn parameters(route: &Route, generator: &mut SchemaGenerator) -> Vec<Value> {
     });
 
     let is_single_image_write = route.path.ends_with("/{id}") && route.method != Method::GET;
-    let headers = [
-        (
-            fields.contains_key("request_id"),
-            "Idempotency-Key",
-            json!({ "type": "string", "maxLength": MAX_REQUEST_ID_BYTES }),
-        ),
-        (
-            fields.contains_key("session_tokens"),
-            SESSION_HEADER,
-            string_schema.clone(),
-        ),
-        (is_single_image_write, "If-Match", string_schema.clone()),
-        (
-            is_single_image_write && route.method == Method::PUT,
-            "If-None-Match",
-            json!({ "type": "string", "enum": ["*"] }),
-        ),
-    ];
-    let in_headers = headers.into_iter().filter(|(is_supported, ..)| *is_supported);
-    let in_headers = in_headers.map(|(_, name, schema)| json!({ "name": name, "in": "header", "schema": schema }));
-    in_path.chain(in_query).chain(in_headers).collect()
+    let header = |name: &str, schema: &Value| json!({ "name": name, "in": "header", "schema": schema });
+    let mut header_parameters = Vec::new();
+    if fields.contains_key("request_id") {
+        let key_schema = json!({ "type": "string", "maxLength": MAX_REQUEST_ID_BYTES });
+        header_parameters.push(header("Idempotency-Key", &key_schema));
+    }
+    if fields.contains_key("session_tokens") {
+        header_parameters.push(header(SESSION_HEADER, &string_schema));
+    }
+    if is_single_image_write {
+        header_parameters.push(header("If-Match", &string_schema));
+    }
+    if is_single_image_write && route.method == Method::PUT {
+        header_parameters.push(header("If-None-Match", &json!({ "type": "string", "enum": ["*"] })));
+    }
+    path_parameters
+        .chain(query_parameters)
+        .chain(header_parameters)
+        .collect()
 }
 
 fn request_body(route: &Route, generator: &mut SchemaGenerator) -> Option<Value> {

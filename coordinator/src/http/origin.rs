@@ -18,7 +18,8 @@ const CROSS_ORIGIN_MESSAGE: &str = "cross-origin requests are not allowed withou
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
-/// Tells browsers which sites may embed a response. This covers plain HTTP, where browsers send no fetch metadata.
+/// Tells browsers which sites may embed a response. Over plain HTTP, browsers send no fetch metadata, so the
+/// server cannot recognize a cross-site request for an image. This header makes the browser block the response instead.
 const RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
 
 /// The response headers for allowed origins.
@@ -74,9 +75,13 @@ pub(super) fn check_host_and_origin(headers: &HeaderMap, config: &HttpArgs) -> R
             .http_origin
             .iter()
             .any(|candidate| origin.eq_ignore_ascii_case(candidate.trim_end_matches('/')));
-        HeaderValue::from_str(origin).ok().filter(|_| is_allowed)
+        if is_allowed {
+            HeaderValue::from_str(origin).ok()
+        } else {
+            None
+        }
     };
-    // Browsers send `Origin` with every state-changing request.
+    // Browsers send `Origin` with every state-changing request, so checking it prevents cross-site request forgery.
     let (is_cross_origin, allowed_origin) = if headers.contains_key(header::ORIGIN) {
         let origin = header_value(header::ORIGIN).unwrap_or_default();
         if origin
@@ -88,10 +93,11 @@ pub(super) fn check_host_and_origin(headers: &HeaderMap, config: &HttpArgs) -> R
         (true, find_allowed_origin(origin))
     } else {
         // Requests without `Origin` include embedded images and link navigation. Navigation is always allowed.
-        let is_other_site = matches!(header_value(FETCH_SITE), Some("cross-site" | "same-site"));
+        // "same-site" means another origin on the same site, such as another port or subdomain.
+        let is_other_origin = matches!(header_value(FETCH_SITE), Some("cross-site" | "same-site"));
         let referrer = header_value(header::REFERER).and_then(parse_origin);
         (
-            is_other_site && header_value(FETCH_MODE) != Some("navigate"),
+            is_other_origin && header_value(FETCH_MODE) != Some("navigate"),
             referrer.as_deref().and_then(find_allowed_origin),
         )
     };
@@ -143,7 +149,9 @@ mod tests {
             ("", None, false),
         ] {
             let mut headers = HeaderMap::from_iter([(header::HOST, HeaderValue::from_static(host))]);
-            headers.extend(origin.map(|origin| (header::ORIGIN, HeaderValue::from_static(origin))));
+            if let Some(origin) = origin {
+                headers.insert(header::ORIGIN, HeaderValue::from_static(origin));
+            }
             assert_eq!(
                 check_host_and_origin(&headers, &config).is_ok(),
                 is_allowed,

@@ -113,7 +113,7 @@ async fn serve(call: RestCall) -> RestResult {
         )
     };
     let permit = gateway
-        .limits
+        .limiters
         .renders
         .acquire(client.0)
         .await

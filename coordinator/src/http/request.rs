@@ -99,8 +99,8 @@ impl RestRequest {
             add_field::<T>(&mut fields, name, value)?;
         }
 
-        // Join repeated headers, and convert invalid bytes lossily. Dropping such values would silently disable a
-        // malformed idempotency key, whereas this makes validation reject it.
+        // Join repeated headers, and replace invalid UTF-8, so that a malformed value reaches validation and is
+        // rejected. If a malformed idempotency key were dropped instead, the write would silently not be idempotent.
         let header_value = |name| {
             self.headers
                 .get_all(name)
@@ -162,7 +162,7 @@ pub(super) fn check_json_complexity(path: &str, json: &[u8]) -> Result<(), ApiEr
     /// The maximum number of strings and objects. Each field can have two: its name and its value.
     const MAX_ELEMENTS: usize = 2 * MAX_FIELDS;
 
-    // Each string or object takes at least two bytes.
+    // Each string or object takes at least two bytes, so an input this short cannot exceed the limit.
     if json.len() <= 2 * MAX_ELEMENTS {
         return Ok(());
     }
@@ -217,7 +217,8 @@ fn parse_parameter(name: &str, values: &[&str], schema: &Value) -> Result<Value,
     value.ok_or_else(|| ApiError::invalid_field(name, format!("cannot be {:?}", values.concat())))
 }
 
-/// Adds a value to `fields` if `T` has a field with that name. All fields of `T` must have a default.
+/// Adds a value to `fields` if `T` has a field with that name. To find that out, it deserializes a `T` from an
+/// object with only this field, so all fields of `T` must have a default.
 fn add_field<T: DeserializeOwned>(fields: &mut Map<String, Value>, name: &str, value: Value) -> Result<(), ApiError> {
     match T::deserialize(&json!({ name: value })) {
         Ok(_) => {

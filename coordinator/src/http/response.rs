@@ -13,7 +13,8 @@ use super::request::SESSION_HEADER;
 /// The result of a route handler.
 pub(super) type RestResult = Result<Response<Body>, RestError>;
 
-/// Builds a JSON response. If the body has a session token, it is also set as a header.
+/// Builds a JSON response. If the body, or the background job in the body, has a session token, the token is also set
+/// as a header. Clients pass this token to later reads for read-your-writes consistency.
 pub(super) fn json_response(body: &impl Serialize) -> Response<Body> {
     let value = json!(body);
     let headers = [

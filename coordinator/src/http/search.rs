@@ -88,6 +88,7 @@ struct WeightedField {
 }
 
 impl WeightedField {
+    /// Parses `NAME` or `NAME:WEIGHT`.
     fn parse(text: &str) -> Result<Self, ApiError> {
         let (name, weight) = text
             .split_once(':')
@@ -277,6 +278,7 @@ fn build_request(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiErr
         json_query = body.with_defaults(json_query);
     }
 
+    // In gRPC, the output options and the page token belong to the request rather than to the query.
     let request = pb::SearchRequest {
         include_attributes: json_query.include_attributes,
         attribute_names: std::mem::take(&mut json_query.attribute_names),
@@ -286,6 +288,7 @@ fn build_request(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiErr
     };
     let mut query = json_query.into_proto(NO_PATH_PREFIX)?;
 
+    // The query image may also be uploaded as the file of a multipart form, or as the raw request body.
     let image = match &rest_request.form {
         Some(form) if !form.files.is_empty() => Some(form.single_file()?),
         None if !rest_request.is_json() && !rest_request.body.is_empty() => Some(rest_request.body.clone()),
@@ -331,6 +334,7 @@ pub(crate) fn post_endpoint() -> Endpoint {
 
 async fn serve_search(call: RestCall) -> RestResult {
     let result = call.respond_json::<_, pb::SearchResponse>(build_request).await;
+    // A REST request has no enclosing `query` object, so an error about `query.k` is reported for `k`.
     Ok(result.unwrap_or_else(|error| error.to_response_without_prefix("query.")))
 }
 

@@ -57,11 +57,11 @@ pub(crate) async fn serve(
 
 /// Serves all requests of one connection.
 async fn serve_connection(connection: Connection, router: Router, config: Arc<HttpArgs>, shutdown: Shutdown) {
-    let info = connection.connect_info();
+    let connection_info = connection.connect_info();
     // Completes when the server wants to close this connection gracefully.
-    let drain_signal = info.wait_until_draining();
+    let drain_signal = connection_info.wait_until_draining();
     let service = service_fn(move |mut request: Request<hyper::body::Incoming>| {
-        request.extensions_mut().insert(info.clone());
+        request.extensions_mut().insert(connection_info.clone());
         let router = router.clone();
         let config = config.clone();
         async move { Ok::<_, Infallible>(handle_request(request.map(Body::new), router, &config).await) }
@@ -72,7 +72,7 @@ async fn serve_connection(connection: Connection, router: Router, config: Arc<Ht
         .header_read_timeout(HEADER_TIMEOUT)
         .max_buf_size(MAX_BUFFER_BYTES);
     let mut connection_future = std::pin::pin!(http.serve_connection(TokioIo::new(connection), service));
-    // Errors are caused by the client: it disconnected, or did not speak HTTP.
+    // Connection errors are ignored, because the client causes them: it disconnected, or did not speak HTTP.
     tokio::select! {
         _ = connection_future.as_mut() => return,
         () = drain_signal => {}
@@ -83,7 +83,9 @@ async fn serve_connection(connection: Connection, router: Router, config: Arc<Ht
 }
 
 async fn handle_request(mut request: Request<Body>, router: Router, config: &HttpArgs) -> Response<Body> {
+    // `Ok(Some(_))` is an allowed cross-origin request, `Ok(None)` any other allowed request, and `Err` a rejection.
     let origin = origin::check_host_and_origin(request.headers(), config);
+    // An image ID in the path may contain slashes. Escape them, so that the router sees the ID as one path segment.
     escape_id(request.uri_mut());
     let mut response = match &origin {
         // A CORS preflight request.

@@ -21,6 +21,7 @@ pub(crate) fn update_endpoint() -> Endpoint {
     }
 }
 
+/// Sends the update to the `UpdateAttributes` RPC as a batch with one entry.
 async fn serve(call: RestCall) -> RestResult {
     let build_message = |request: &RestRequest| {
         let mut update: pb::AttributeUpdate = request.parse_json_body()?;
@@ -39,8 +40,10 @@ async fn serve(call: RestCall) -> RestResult {
     };
 
     let response = call.call_rpc(build_message).await;
+    // The REST client did not send a batch, so the position in the batch is removed from the field paths in errors.
+    let field_prefix_to_strip = "updates[0].";
     single_write_response(
         response.map(|batch: pb::UpdateAttributesResponse| (batch.results, batch.session_token)),
-        "updates[0].",
+        field_prefix_to_strip,
     )
 }

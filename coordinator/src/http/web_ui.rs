@@ -1,5 +1,5 @@
-//! The HTML page of the web UI, and the security headers of all HTTP responses. [`super::assets`] serves its scripts
-//! and styles.
+//! The HTML page of the web UI, and the security headers of all HTTP responses. [`super::assets`] serves the scripts
+//! and styles of the web UI.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ pub(super) fn add_security_headers(response: &mut Response<Body>) {
 /// What the HTML page needs to know about the server.
 #[derive(Debug, Clone)]
 pub(crate) struct WebUiConfig {
-    /// The URL of the gRPC port, for the commands that the web UI shows.
+    /// The URL of the gRPC port, for the example CLI commands that the web UI shows.
     pub(crate) endpoint: String,
     /// The current cluster metadata. It has each collection's `image_url`, the URL template for its original images.
     pub(crate) cluster_map: watch::Receiver<Option<Arc<ClusterMap>>>,
@@ -90,7 +90,7 @@ fn policy_source(template: &str) -> Option<String> {
 /// Returns the response to a request that was rejected for its `Host` or `Origin`.
 ///
 /// This is normally `rejection`. The static files of the web UI are still served, so that the UI can tell the user
-/// which flag is missing. They reveal nothing, because they are the same on every server.
+/// which server flag would allow the request. These files reveal nothing, because they are the same on every server.
 pub(super) fn rejected_origin_response(rejection: Response<Body>, request: &Request<Body>) -> Response<Body> {
     let accepted_types = request
         .headers()

@@ -18,8 +18,10 @@ use crate::scatter::retry_budget::MAX_RETRY_TIME;
 /// A node that still completes other requests is merely busy, and hedging would only multiply the load.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Sends `request` to the least busy node. Tries another node if the first one fails or stalls, or if `check` rejects
-/// its response. `check` also receives the node's address. `task` describes the request in error messages.
+/// Sends `request` to the least busy node. Tries another node if the first node fails or stalls, or if `check` rejects
+/// its response. `check` also receives the node's address.
+///
+/// `task` is a verb phrase that describes the request in error messages, such as "encode the text".
 pub(crate) async fn send<R: NodeRequest, T>(
     context: &Context,
     task: &str,
@@ -27,6 +29,7 @@ pub(crate) async fn send<R: NodeRequest, T>(
     check: impl Fn(&str, R::Response) -> Result<T, ApiError>,
 ) -> Result<T, ApiError> {
     let cluster = context.cluster();
+    // The candidates are the nodes that replicate the cluster metadata: healthy nodes first, then by ascending load.
     let nodes = cluster.preferred_replicas(&*cluster.map().await?, METADATA_GROUP);
     let mut last_error = ApiError::new(
         Reason::NodeUnreachable,
@@ -38,7 +41,8 @@ pub(crate) async fn send<R: NodeRequest, T>(
     let mut retry_deadline = None;
 
     loop {
-        // When a connection reaches its maximum age, all requests fail until it has been reestablished.
+        // If all nodes have been tried and the last was unreachable, back off and try them all again. The outage may be
+        // brief: a connection is closed when it reaches its maximum age, and requests fail until it is reestablished.
         if untried_nodes.len() == 0 && attempts.is_empty() && last_error.reason == Reason::NodeUnreachable {
             let retry_deadline = *retry_deadline.get_or_insert_with(|| context.deadline.capped_at(MAX_RETRY_TIME));
             if backoff.sleep(retry_deadline).await {
@@ -54,16 +58,19 @@ pub(crate) async fn send<R: NodeRequest, T>(
             None => {}
         }
 
+        // Wait for an attempt to finish. The outcome is `None` if the most recently tried node has stalled.
         let outcome = match untried_nodes.len() {
-            // No timeout is needed, because every attempt has the request's deadline.
+            // There is no other node to fall back to, so just wait. Every attempt ends at the request's deadline.
             0 => attempts.next().await,
             untried_count => loop {
                 let last_tried_node = &nodes[nodes.len() - untried_count - 1];
-                let progress = || last_tried_node.completed_any_node_requests.load(Ordering::Relaxed);
-                let previous_progress = progress();
+                let completed_count = || last_tried_node.completed_any_node_requests.load(Ordering::Relaxed);
+                let previous_count = completed_count();
                 match tokio::time::timeout(STALL_TIMEOUT, attempts.next()).await {
-                    Err(_) if progress() != previous_progress => {}
-                    result => break result.unwrap_or_default(),
+                    Ok(outcome) => break outcome,
+                    // The node has completed other requests, so it is busy rather than frozen. Keep waiting.
+                    Err(_) if completed_count() != previous_count => {}
+                    Err(_) => break None,
                 }
             },
         };

@@ -45,8 +45,10 @@ pub(crate) async fn count_by_period(
 ) -> Result<pb::CountImagesResponse, ApiError> {
     let mut response = count_in_groups(reader, filter, attributes, period, max_values).await?;
 
-    // A duplicate that is marked as hidden becomes visible again if the copy that was kept in its place is deleted. The
-    // stored marks therefore overcount. Count them again with a filter on the mark, which checks for the kept copy.
+    // The `HIDDEN_ATTRIBUTE` facet needs a correction. Deduplication keeps one copy of an image visible, and sets this
+    // attribute on the other copies. If the visible copy is deleted, the other copies count as visible again, but they
+    // keep the attribute, so the facet above is too high. A filter on the attribute does check that the visible copy
+    // still exists, so the facet is computed again with such a filter.
     for hidden_counts in response
         .attributes
         .iter_mut()
@@ -70,6 +72,7 @@ pub(crate) async fn count_by_period(
     Ok(response)
 }
 
+/// Sends the count request to all shard groups, and sums their results.
 async fn count_in_groups(
     reader: GroupReader<'_>,
     filter: Option<&pb::Filter>,
@@ -77,6 +80,7 @@ async fn count_in_groups(
     period: pb::Period,
     max_values: usize,
 ) -> Result<pb::CountImagesResponse, ApiError> {
+    // Conditions on hidden duplicates depend on images in other shard groups, so the coordinator resolves them first.
     let filter = hidden::rewrite_filter(reader, filter.cloned(), &node::GetKeptCopiesRequest::default()).await?;
     let request = node::CountGroupRequest {
         filter,
@@ -86,9 +90,9 @@ async fn count_in_groups(
     };
     let counts = reader.scatter_or_fail(&request).await?;
 
-    let mut missing = MissingCounts::default();
+    let mut missing_totals = MissingCounts::default();
     for group in &counts {
-        missing.add(&group.missing_counts);
+        missing_totals.add(&group.missing_counts);
     }
     let fields = fields_used_by(reader.collection.schema(), request.filter.as_ref(), attributes);
     let merge_attribute = |(i, name): (usize, &String)| {
@@ -98,12 +102,13 @@ async fn count_in_groups(
     Ok(pb::CountImagesResponse {
         image_count: counts.iter().map(|count| count.image_count).sum(),
         attributes: attributes.iter().enumerate().map(merge_attribute).collect(),
-        missing_counts: missing.by_name(&fields),
+        missing_counts: missing_totals.by_name(&fields),
         ..Default::default()
     })
 }
 
-/// For each field that `filter` uses, counts the images that lack it. Sends no request if the filter uses no field.
+/// For each computed field that `filter` tests, such as tags, counts the images that have no value for that field yet.
+/// Sends no request if the filter tests no such field.
 pub(crate) async fn missing_counts(
     reader: GroupReader<'_>,
     filter: Option<&pb::Filter>,

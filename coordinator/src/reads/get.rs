@@ -38,11 +38,14 @@ pub(crate) async fn embeddings(
     field: FieldView<'_>,
     ids: &[String],
 ) -> Result<HashMap<String, Vec<f32>>, ApiError> {
-    /// A batch must fit into one message, even if its images are panoramas with several embeddings each.
+    /// The number of images per request. The response must fit into one gRPC message even if all images are panoramas,
+    /// which store one embedding for each of several crops.
     const BATCH_SIZE: usize = 250;
 
     let mut embeddings = HashMap::new();
     for batch in ids.chunks(BATCH_SIZE) {
+        // Each batch gets its own context, which releases the memory reserved for the responses once the batch is read.
+        // Only the extracted embeddings count against the memory budget of the whole request.
         let images = images(
             GroupReader {
                 context: &reader.context.for_step(),
@@ -75,7 +78,7 @@ pub(crate) async fn images(
     let GroupReader {
         context,
         collection,
-        freshness,
+        read_consistency,
     } = reader;
     let send = |map: Arc<ClusterMap>| {
         try_join_all(
@@ -86,15 +89,16 @@ pub(crate) async fn images(
                         header: Some(collection.request_header(group)),
                         ids,
                         field_ids: field_ids.to_vec(),
-                        consistency: freshness.consistency as i32,
-                        min_applied_index: freshness.min_applied_index(group),
+                        consistency: read_consistency.consistency as i32,
+                        min_applied_index: read_consistency.min_applied_index(group),
                         client: context.client.0,
                     };
                     reader.send_to_group(group, RetryBudget::independent(context.deadline), request)
                 }),
         )
     };
-    let responses = retry_if_moved(context, freshness.min_epoch(), send).await?;
+    // If resharding has moved some of the images to another shard group, retry with a newer cluster map.
+    let responses = retry_if_moved(context, read_consistency.min_epoch(), send).await?;
 
     let images_by_id: HashMap<String, GroupImage> = responses
         .into_iter()

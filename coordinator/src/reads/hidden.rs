@@ -17,7 +17,8 @@ use crate::router::GroupReader;
 /// Rewrites the filter of a read, so that its conditions on the hidden mark match only images that have a kept copy.
 ///
 /// `requirements` holds the other restrictions of the read, such as an ID prefix or the keywords of a search. If a kept
-/// copy does not meet them, its duplicates are not excluded as hidden. Otherwise, the read would return no copy at all.
+/// copy does not meet these restrictions, its duplicates are treated as visible. Hiding them too would leave no copy of
+/// the image in the results.
 ///
 /// # Errors
 /// Fails if a shard group does not respond.
@@ -37,6 +38,8 @@ pub(crate) async fn rewrite_filter(
     for occurrence in hidden_conditions(&mut filter) {
         let mut request = GetKeptCopiesRequest::default();
         if occurrence.is_negated {
+            // The condition is "not hidden". It may only exclude a duplicate if the read can return the kept copy, so
+            // the kept copy must satisfy both `requirements` and the rest of the filter (`kept_copy_filter`).
             request.clone_from(requirements);
             let conditions: Vec<Filter> = request
                 .filter
@@ -64,6 +67,8 @@ async fn has_marked_images(reader: GroupReader<'_>) -> Result<bool, ApiError> {
     Ok(!images.is_empty())
 }
 
+/// Finds the kept copies that marked images refer to, but that do not exist or do not satisfy `request`. Each kept copy
+/// is identified by a key, which is a hash of its content.
 async fn find_orphans(reader: GroupReader<'_>, request: &GetKeptCopiesRequest) -> Result<OrphanedKeys, ApiError> {
     let responses = reader.scatter_or_fail(request).await?;
     reader

@@ -30,12 +30,13 @@ const MAX_FIELD_NAME_OVERHEAD: usize = 96;
 
 /// A page of images.
 pub(crate) struct Page {
-    /// The collection that the first page was read from.
+    /// The collection that the first page was read from. Later pages use the same collection, even if an alias changes.
     pub(crate) collection: Arc<Collection>,
     pub(crate) images: Vec<GroupImage>,
     pub(crate) next_page_token: String,
+    /// If the filter matched no image, the attributes that may be misspelled or compared with the wrong type.
     pub(crate) hints: AttributeHints,
-    /// See `ListImagesResponse.missing_counts`.
+    /// For each computed field that the filter or the order uses, the number of images that have no value for it yet.
     pub(crate) missing_counts: BTreeMap<String, u64>,
 }
 
@@ -46,7 +47,7 @@ pub(crate) async fn read_page(
     request: &pb::ListImagesRequest,
     select_fields: impl Fn(Schema) -> Vec<FieldId>,
 ) -> Result<Page, ApiError> {
-    let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
+    let read_consistency = validate::read_consistency(request.consistency, &request.session_tokens)?;
     let filter = filter::validate("filter", request.filter.as_ref())?;
     if !request.id_prefix.is_empty() {
         validate::image_id("id_prefix", &request.id_prefix)?;
@@ -58,17 +59,17 @@ pub(crate) async fn read_page(
     // A token consists of the request hash, the collection's UID and the last sort key.
     let token = pages::decode_token(&request.page_token)?;
     let hash = request_hash(request);
-    let (collection, after) = match token.strip_prefix(&hash).and_then(<[u8]>::split_first_chunk) {
+    let (collection, start_after_key) = match token.strip_prefix(&hash).and_then(<[u8]>::split_first_chunk) {
         None if token.is_empty() => (collection, Bytes::new()),
         None => {
             let problem = "is not from an earlier page with the same collection, filter, prefix and order";
             return Err(ApiError::invalid_field("page_token", problem));
         }
-        Some((uid, after)) => {
+        Some((uid, start_after_key)) => {
             let pinned_collection = context
                 .collection(Scope::CollectionUid(&request.collection, u64::from_be_bytes(*uid)))
                 .await?;
-            (pinned_collection, Bytes::copy_from_slice(after))
+            (pinned_collection, Bytes::copy_from_slice(start_after_key))
         }
     };
 
@@ -76,9 +77,10 @@ pub(crate) async fn read_page(
     let reader = GroupReader {
         context,
         collection: &collection,
-        freshness: &freshness,
+        read_consistency: &read_consistency,
     };
-    // A hidden duplicate is only left out if the copy that was kept in its place also has the ID prefix.
+    // Deduplication keeps one copy of an image visible (the kept copy), and marks the other copies as hidden. A hidden
+    // copy may only be left out of the list if its kept copy is listed, so the kept copy must have the ID prefix too.
     let kept_copy_requirements = node::GetKeptCopiesRequest {
         filter: (!request.id_prefix.is_empty()).then(|| begins_with(words::ID_ATTRIBUTE, &request.id_prefix)),
         ..Default::default()
@@ -88,18 +90,18 @@ pub(crate) async fn read_page(
         id_prefix: request.id_prefix.clone(),
         order: request.order.clone(),
         count: page_size as u32,
-        after,
+        after: start_after_key,
         field_ids: select_fields(collection.schema()),
         ..Default::default()
     };
     let group_pages = reader.scatter_or_fail(&group_request).await?;
 
-    let mut missing = MissingCounts::default();
+    let mut missing_totals = MissingCounts::default();
     for page in &group_pages {
-        missing.add(&page.missing_counts);
+        missing_totals.add(&page.missing_counts);
     }
     let sort_attribute = request.order.as_ref().map(|order| &order.attribute);
-    let missing_counts = missing.by_name(&fields_used_by(
+    let missing_counts = missing_totals.by_name(&fields_used_by(
         collection.schema(),
         group_request.filter.as_ref(),
         sort_attribute,
@@ -109,10 +111,12 @@ pub(crate) async fn read_page(
     let next_page_token = last_key
         .map(|last_key| token_after(request, &collection, &last_key))
         .unwrap_or_default();
-    let unmatched_filter = group_request
-        .filter
-        .as_ref()
-        .filter(|_| images.is_empty() && next_page_token.is_empty());
+    let found_nothing = images.is_empty() && next_page_token.is_empty();
+    let unmatched_filter = if found_nothing {
+        group_request.filter.as_ref()
+    } else {
+        None
+    };
     let hints = unknown_attributes::find_hints(reader, unmatched_filter.as_slice()).await;
     Ok(Page {
         collection,
@@ -167,7 +171,8 @@ pub(crate) async fn scan(
         ..Default::default()
     };
     loop {
-        let (images, next) = read_merged_page(
+        // Each page gets its own context, so that memory reservations do not accumulate over the scan.
+        let (images, next_key) = read_merged_page(
             GroupReader {
                 context: &reader.context.for_step(),
                 ..reader
@@ -175,7 +180,7 @@ pub(crate) async fn scan(
             &request,
         )
         .await?;
-        match (visit(images)?, next) {
+        match (visit(images)?, next_key) {
             (ControlFlow::Continue(()), Some(after)) => request.after = after,
             _ => return Ok(()),
         }
@@ -240,14 +245,18 @@ fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupI
             return (images, Some(last_key));
         }
         last_key = entry.sort_key;
-        images.extend(entry.image);
+        if let Some(image) = entry.image {
+            images.push(image);
+        }
     }
-    (images, cutoff_key.map(|_| last_key))
+    let has_more = cutoff_key.is_some();
+    (images, has_more.then_some(last_key))
 }
 
 /// Returns an upper bound on the size of a stored image in the public response.
 fn response_size(image: &GroupImage) -> usize {
-    // Embeddings are stored as f16 but sent as f32, so the values of user-defined fields are counted twice.
+    // Embeddings are stored as f16 but sent as f32, which doubles their size. They are in user-defined fields, whose
+    // IDs follow the reserved IDs. The size of these fields is therefore added a second time.
     let user_field_bytes: usize = image
         .values
         .range(LAST_RESERVED_ID + 1..)
@@ -290,12 +299,12 @@ mod tests {
                     let has_more = page_len < remaining.len();
                     node::ListGroupResponse { images: images.collect(), has_more, ..Default::default() }
                 });
-                let (images, next) = merge_pages(pages.collect(), count);
+                let (images, next_key) = merge_pages(pages.collect(), count);
                 prop_assert!(images.len() <= count);
                 listed_ids.extend(images.into_iter().map(|image| image.id.parse::<u16>().unwrap()));
-                let Some(next) = next else { break };
-                prop_assert!(next > after, "a page without progress");
-                after = next;
+                let Some(next_key) = next_key else { break };
+                prop_assert!(next_key > after, "a page without progress");
+                after = next_key;
             }
             prop_assert_eq!(listed_ids, all_ids);
         }

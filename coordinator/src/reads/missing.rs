@@ -1,5 +1,7 @@
-//! Reports how many images lack the fields that a read depends on. A filter treats a value that is not computed yet as
-//! absent, so without these counts a response would omit images silently.
+//! Reports how many images lack the fields that a read depends on.
+//!
+//! Some fields, such as tags, are computed in the background, and filters can test their values as attributes. A filter
+//! treats a value that is not computed yet as absent, so without these counts a response would omit images silently.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +32,8 @@ impl MissingCounts {
     }
 }
 
-/// Returns the fields that compute an attribute of `filter`, or one of the `other_attributes`, such as a sort key.
+/// Returns the fields that provide the attributes which a read uses: the attributes that `filter` tests, and
+/// `other_attributes`, such as a sort key. Attributes that clients set belong to no such field, and are skipped.
 pub(crate) fn fields_used_by<'a, 'b>(
     schema: Schema<'a>,
     filter: Option<&Filter>,

@@ -1,4 +1,4 @@
-//! Operations that read from the shard groups. RPC handlers and search stages share them.
+//! Read operations on the shard groups, which are used by both the RPC handlers and the search pipeline.
 
 pub(crate) mod any_node;
 pub(crate) mod count;

@@ -25,13 +25,17 @@ pub(crate) fn validate_page_size(requested_size: i32) -> Result<usize, ApiError>
 
 /// Returns the encoded size of `entry` as an element of a repeated field.
 pub(crate) fn encoded_size(entry: &impl Message) -> usize {
-    prost::encoding::message::encoded_len(1, entry)
+    /// The exact number does not matter, because all protobuf field numbers up to 15 take one byte.
+    const FIELD_NUMBER: u32 = 1;
+    prost::encoding::message::encoded_len(FIELD_NUMBER, entry)
 }
 
-/// Returns a surcharge in bytes for the attributes in `values`, which counts toward the size limit of a page. A short
-/// string takes about twenty times its encoded size once decoded, so pages with many strings must be shorter.
+/// Returns how many bytes the attributes in `values` count toward the size limit of a page, in addition to their
+/// encoded size. A short string takes about twenty times its encoded size in memory once it is decoded, so a page must
+/// hold fewer images if they have many strings.
 pub(crate) fn decoding_overhead(values: &Values) -> usize {
-    /// The protobuf tag that starts each attribute name and each string. Counting it avoids decoding the values.
+    /// The protobuf tag that starts each attribute name and each string. Counting the bytes with this value estimates
+    /// the number of strings without decoding them.
     const STRING_TAG: u8 = 0x0A;
     const BYTES_PER_STRING: usize = 16;
     let encoded_values = [ATTRIBUTES, FILE_ATTRIBUTES]
@@ -42,7 +46,7 @@ pub(crate) fn decoding_overhead(values: &Values) -> usize {
 
 /// Reserves the memory for decoding these values, and returns their [`decoding_overhead`].
 pub(crate) fn reserve_decoding_overhead(context: &Context, values: &Values) -> Result<usize, ApiError> {
-    /// The estimated number of bytes in memory for each byte of the surcharge.
+    /// The estimated number of bytes in memory for each byte that `decoding_overhead` returns.
     const MEMORY_FACTOR: usize = 3;
 
     let overhead = decoding_overhead(values);

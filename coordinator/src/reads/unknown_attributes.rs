@@ -20,10 +20,11 @@ const MAX_CHECKED_ATTRIBUTES: usize = 16;
 /// Hints are optional, so they must not delay the response for long.
 const HINT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The names of attributes that may explain an empty result. See `SearchResponse.unknown_attributes` and
-/// `SearchResponse.mistyped_attributes`.
+/// The names of attributes that may explain an empty result. They are returned to the client as hints.
 pub(crate) struct AttributeHints {
+    /// The attributes that the filter requires, but that no image has.
     pub(crate) unknown: Vec<String>,
+    /// The attributes that the filter compares with a value of the wrong type.
     pub(crate) mistyped: Vec<String>,
 }
 
@@ -49,19 +50,21 @@ async fn find_mistyped(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<Stri
         ..reader
     };
 
-    let pending: Vec<_> = retyped_filters
+    let count_requests: Vec<_> = retyped_filters
         .into_iter()
         .map(|filter| image_count(reader, Some(filter)))
         .collect();
-    let counts = join_all(pending).await;
+    let counts = join_all(count_requests).await;
     let mistyped_names: BTreeSet<String> = names
         .into_iter()
         .zip(counts)
-        .filter_map(|(name, count)| (count > Some(0)).then_some(name))
+        .filter(|(_, count)| count.is_some_and(|count| count > 0))
+        .map(|(name, _)| name)
         .collect();
     mistyped_names.into_iter().collect()
 }
 
+/// Returns a context whose deadline allows at most [`HINT_TIMEOUT`], and at most half of the request's remaining time.
 fn hint_context(context: &Context) -> Context {
     context.with_deadline(
         context
@@ -74,6 +77,7 @@ fn hint_context(context: &Context) -> Context {
 /// collection is empty.
 pub(crate) async fn find_unknown(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
     let names: BTreeSet<_> = filters.iter().flat_map(|filter| required_attributes(filter)).collect();
+    // Attributes that Omma defines cannot be misspelled: the mark on hidden duplicates, and values of computed fields.
     let is_user_attribute =
         |name: &String| name != HIDDEN_ATTRIBUTE && reader.collection.schema().field_by_attribute(name).is_none();
     let names: Vec<_> = names
@@ -86,11 +90,11 @@ pub(crate) async fn find_unknown(reader: GroupReader<'_>, filters: &[&Filter]) -
         ..reader
     };
 
-    let pending: Vec<_> = names
+    let count_requests: Vec<_> = names
         .iter()
         .map(|name| image_count(reader, Some(exists(name))))
         .collect();
-    let counts = join_all(pending).await;
+    let counts = join_all(count_requests).await;
     let unknown: Vec<String> = names
         .iter()
         .zip(counts)
@@ -98,13 +102,15 @@ pub(crate) async fn find_unknown(reader: GroupReader<'_>, filters: &[&Filter]) -
         .map(|(name, _)| name.clone())
         .collect();
 
-    if !unknown.is_empty() && image_count(reader, None).await > Some(0) {
+    // In an empty collection, every attribute would be reported as unknown.
+    if !unknown.is_empty() && image_count(reader, None).await.is_some_and(|count| count > 0) {
         unknown
     } else {
         Vec::new()
     }
 }
 
+/// Counts the images that match `filter`. Returns `None` if the request fails or times out.
 async fn image_count(reader: GroupReader<'_>, filter: Option<Filter>) -> Option<u64> {
     Some(count_images(reader, filter.as_ref()).await.ok()?.image_count)
 }

@@ -1,5 +1,8 @@
 //! Retries requests during resharding, which moves hash slots between shard groups. A group rejects requests for slots
 //! that it no longer owns. These requests are then sent again with a newer cluster map.
+//!
+//! Each image ID hashes to a slot, and the cluster map assigns the slots to groups. The map's epoch is a version number
+//! that increases when nodes or groups change. A round is one attempt to send all pending requests with the same map.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -16,7 +19,7 @@ use crate::context::Context;
 /// The `min_epoch` of a request that any version of the cluster map can route.
 pub(crate) const ANY_EPOCH: u64 = 0;
 
-/// The results of one attempt, in which all requests were routed with the same cluster map.
+/// The results of one round, in which all requests were routed with the same cluster map.
 pub(crate) struct Round<A> {
     pub(crate) results: A,
     /// The epoch of the cluster map.
@@ -44,13 +47,13 @@ impl<Request, T> RoundResults for Vec<(Request, Result<T, ApiError>)> {
 
 /// Sends work to shard groups in rounds, until no part of it has to be retried because of a slot move.
 ///
-/// Each round calls `send` with the `pending` work and a cluster map whose epoch is at least `min_epoch`. If slots have
+/// Each round calls `send` with `pending_work` and a cluster map whose epoch is at least `min_epoch`. If slots have
 /// moved, the map is refreshed. `handle_round` then either breaks with the final result, or continues with the
 /// remaining work. It may only continue if [`Round::should_retry`] is set.
 pub(crate) async fn follow_moves<Pending, T, F: Future<Output: RoundResults>>(
     context: &Context,
     min_epoch: u64,
-    mut pending: Pending,
+    mut pending_work: Pending,
     send: impl Fn(Arc<ClusterMap>, Pending) -> F,
     mut handle_round: impl FnMut(Round<F::Output>) -> ControlFlow<Result<T, ApiError>, Pending>,
 ) -> Result<T, ApiError> {
@@ -61,7 +64,7 @@ pub(crate) async fn follow_moves<Pending, T, F: Future<Output: RoundResults>>(
             .map_with_min_epoch(min_epoch, context.deadline)
             .await?;
         let epoch = map.epoch;
-        let results = send(map, pending).await;
+        let results = send(map, pending_work).await;
         let should_retry =
             results.has_moved_slots() && context.cluster().wait_for_new_map(&mut backoff, context.deadline).await;
         match handle_round(Round {
@@ -69,7 +72,7 @@ pub(crate) async fn follow_moves<Pending, T, F: Future<Output: RoundResults>>(
             epoch,
             should_retry,
         }) {
-            ControlFlow::Continue(remaining) => pending = remaining,
+            ControlFlow::Continue(remaining_work) => pending_work = remaining_work,
             ControlFlow::Break(result) => return result,
         }
     }

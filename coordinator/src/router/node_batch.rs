@@ -18,7 +18,8 @@ use crate::node_client::NodeClient;
 /// A node and the shard groups to query on it. The node is `None` for groups without a known leader or replica.
 type NodeBatch<'a, T> = (Option<Arc<NodeClient>>, Vec<(&'a Group, T)>);
 
-/// Partitions shard groups by their preferred node. Each group carries a payload of type `T`.
+/// Partitions shard groups by the node to query: the group's leader if the read needs it, and otherwise the preferred
+/// replica. Each group's payload, such as its retry budget, is passed through unchanged.
 pub(super) fn group_by_node<'a, T>(
     reader: GroupReader<'_>,
     map: &ClusterMap,
@@ -27,7 +28,7 @@ pub(super) fn group_by_node<'a, T>(
     let cluster = reader.context.cluster();
     let mut batches = Vec::<NodeBatch<T>>::new();
     for (group, payload) in groups {
-        let node = if reader.freshness.needs_leader() {
+        let node = if reader.read_consistency.needs_leader() {
             let leader = cluster.leaders.borrow().get(group.group_id);
             leader
                 .node_id
@@ -58,18 +59,18 @@ pub(super) async fn search(
     let GroupReader {
         context,
         collection,
-        freshness,
+        read_consistency,
     } = reader;
     let to_requested_group = |group: &&Group| RequestedGroup {
         group_id: group.group_id,
         slot_assignment_log_index: group.slot_assignment_log_index,
         slots: group.slots.clone(),
-        min_applied_index: freshness.min_applied_index(group.group_id),
+        min_applied_index: read_consistency.min_applied_index(group.group_id),
     };
     let request = map.prepare_request(&SearchGroupsRequest {
         header: Some(collection.request_header(groups.first()?.group_id)),
         queries: request.queries.clone(),
-        consistency: freshness.consistency as i32,
+        consistency: read_consistency.consistency as i32,
         field_ids: request.field_ids.clone(),
         client: context.client.0,
         groups: groups.iter().map(to_requested_group).collect(),
@@ -78,13 +79,14 @@ pub(super) async fn search(
     let started = Instant::now();
     let hedge = &context.coordinator.search_hedge;
     let has_other_replicas = groups.iter().any(|group| group.replicas.len() > 1);
-    // Wait for twice the usual hedge delay, because this request covers several groups.
+    // If the node is slow and other replicas exist, give up, so that the caller queries each group separately. This
+    // request covers several groups, so it gets twice the time after which a request for one group would be hedged.
     let response = tokio::select! {
         biased;
         response = node.send(context.deadline, request) => Some(response.ok()?),
         () = wait_for_fallback(reader, groups, 2 * hedge.delay()), if has_other_replicas => None,
     };
-    if !freshness.needs_leader() {
+    if !read_consistency.needs_leader() {
         hedge.record_latency(started.elapsed());
     }
 
@@ -101,7 +103,7 @@ async fn wait_for_fallback(reader: GroupReader<'_>, groups: &[&Group], delay: st
         .iter()
         .map(|group| (group.group_id, cluster.leaders.borrow().get(group.group_id)))
         .collect();
-    // Most requests complete within the delay, and never have to watch the leaders.
+    // Sleep before subscribing to leader changes. Most requests complete within the delay, and thus avoid that cost.
     tokio::time::sleep(delay).await;
     let wait_for_election = |(group, leader): (GroupId, Leader)| {
         Box::pin(wait_for_new_leader(
@@ -111,7 +113,7 @@ async fn wait_for_fallback(reader: GroupReader<'_>, groups: &[&Group], delay: st
             leader.term,
         ))
     };
-    if reader.freshness.needs_leader() {
+    if reader.read_consistency.needs_leader() {
         select_all(leaders.into_iter().map(wait_for_election)).await;
     }
 }

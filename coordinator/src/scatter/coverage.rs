@@ -8,12 +8,13 @@ use omma_proto::v1::{Coverage, GroupFailure};
 
 /// How long to wait for slow groups if the client accepts partial results.
 const PARTIAL_RESULT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The maximum number of group IDs in an error's metadata. A longer value could be truncated in the middle of an ID.
+/// The maximum number of group IDs in an error's metadata. Metadata values are truncated if they are too long, which
+/// could cut a longer list in the middle of an ID.
 const MAX_REPORTED_GROUPS: usize = 20;
 
 /// Returns how long to wait for shard groups. The rest of the time is reserved for merging and sending the response.
-pub(crate) fn fan_out_timeout(remaining: Duration, allow_partial: bool) -> Duration {
-    let timeout = remaining.mul_f64(0.9);
+pub(crate) fn fan_out_timeout(remaining_time: Duration, allow_partial: bool) -> Duration {
+    let timeout = remaining_time.mul_f64(0.9);
     if allow_partial {
         timeout.min(PARTIAL_RESULT_TIMEOUT)
     } else {
@@ -43,8 +44,8 @@ pub(crate) fn check_coverage(
     failures: &[(GroupId, ApiError)],
     allow_partial: bool,
 ) -> Result<(), ApiError> {
-    // A field was dropped during the search. Fail even if some groups still had the field, so that the caller retries
-    // with the remaining fields.
+    // `FieldNotFound` means that a searched field was removed from the schema during the search. Fail even if some
+    // groups still had the field, so that the caller retries with the remaining fields.
     if let Some((_, error)) = failures.iter().find(|(_, error)| error.reason == Reason::FieldNotFound) {
         return Err(error.clone());
     }

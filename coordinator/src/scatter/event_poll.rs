@@ -1,4 +1,5 @@
 //! Wakes readers when their subscriptions have new events. A reader is a request or stream that waits for events.
+//! A subscription is a stored query, which produces an event whenever a newly written image matches it.
 //!
 //! All readers on a coordinator share one poll of each shard group, so the load on the shard nodes does not grow with
 //! the number of readers.
@@ -52,11 +53,9 @@ impl EventPoll {
 
             let changed_keys = poll(cluster, &map, &mut applied_indexes).await;
             for (key, readers) in self.0.lock().iter() {
-                if changed_keys
-                    .as_ref()
-                    .is_none_or(|changed_keys| changed_keys.contains(key))
-                    || !map.has_subscription(*key)
-                {
+                let may_have_events = changed_keys.as_ref().is_none_or(|keys| keys.contains(key));
+                let is_deleted = !map.has_subscription(*key);
+                if may_have_events || is_deleted {
                     readers.send_replace(());
                 }
             }
@@ -64,15 +63,18 @@ impl EventPoll {
     }
 }
 
-/// Returns the subscriptions that have events after `applied_indexes`, and advances these log indexes. Returns `None`
-/// if the set is unknown, in which case all readers must be woken.
+/// Returns the subscriptions that may have new events since the previous poll. `applied_indexes` holds the Raft log
+/// index up to which each group has been polled, and is advanced.
+///
+/// Returns `None` if a group fails, or if its history does not reach back to the previous poll. Any subscription may
+/// then have new events, so all readers must be woken.
 async fn poll(
     cluster: &ClusterCache,
     map: &ClusterMap,
     applied_indexes: &mut BTreeMap<GroupId, u64>,
 ) -> Option<HashSet<SubscriptionKey>> {
     let deadline = Deadline::after(POLL_TIMEOUT);
-    let mut pending = Vec::new();
+    let mut poll_requests = Vec::new();
     for &group_id in map.groups.keys() {
         let header = Some(GroupRequestHeader {
             group_id,
@@ -83,10 +85,10 @@ async fn poll(
             header,
             after_index: applied_indexes.get(&group_id).copied().unwrap_or(0),
         };
-        pending.push(send_to_leader(cluster, group_id, deadline, request));
+        poll_requests.push(send_to_leader(cluster, group_id, deadline, request));
     }
 
-    let responses = try_join_all(pending).await.ok()?;
+    let responses = try_join_all(poll_requests).await.ok()?;
     *applied_indexes = map
         .groups
         .keys()

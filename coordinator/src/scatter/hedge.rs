@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn the_delay_approaches_the_95th_percentile() {
-        // 1 to 100 ms in a scrambled order, many times over.
+        // The samples are uniform from 1 to 100 ms. Multiplying by 37, which is coprime to 100, shuffles their order.
         let mut estimate = INITIAL_DELAY.as_secs_f64();
         for i in 0..20_000u64 {
             estimate = update_estimate(estimate, ((i * 37) % 100 + 1) as f64 / 1e3);

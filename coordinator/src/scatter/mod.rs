@@ -2,7 +2,7 @@
 
 pub(crate) mod coverage;
 pub(crate) mod event_poll;
-pub(crate) mod freshness;
 pub(crate) mod hedge;
+pub(crate) mod read_consistency;
 pub(crate) mod replica;
 pub(crate) mod retry_budget;

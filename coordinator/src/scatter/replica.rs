@@ -81,16 +81,24 @@ async fn race<T>(
                     hedge.record_latency(started.elapsed());
                     return Ok(response);
                 }
-                // The request itself is invalid, so other replicas would reject it too.
+                // The request itself is invalid, so other replicas would reject it too. Overload, data loss and
+                // internal errors are exceptions, because they may affect only this replica.
                 Some((_, Err(error))) if error.retry == RetryAction::Stop
                     && !matches!(error.error.reason, Reason::Overloaded | Reason::DataLoss | Reason::Internal) =>
                 {
                     return Err(Some(error));
                 }
                 Some((_, Err(error))) => {
-                    // Keep a SLOTS_MOVED error, because a newer map resolves it even if other nodes are unreachable.
-                    last_error = last_error.filter(|error| error.retry == RetryAction::RefreshMap).or(Some(error));
-                    in_flight.extend(attempts.next().map(timed));
+                    // `RefreshMap` means that resharding has moved the images to another group. Do not overwrite that
+                    // error: the caller can succeed with a newer cluster map, even if the other replicas are down.
+                    let needs_new_map =
+                        last_error.as_ref().is_some_and(|error| error.retry == RetryAction::RefreshMap);
+                    if !needs_new_map {
+                        last_error = Some(error);
+                    }
+                    if let Some(next_attempt) = attempts.next() {
+                        in_flight.push(timed(next_attempt));
+                    }
                 }
             },
             () = &mut delay => {
@@ -188,7 +196,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn moved_slots_take_precedence_over_unreachable_nodes() {
+    async fn a_stale_map_error_takes_precedence_over_unreachable_nodes() {
         for nodes in [
             [RetryAction::RefreshMap, RetryAction::OutcomeUnknown],
             [RetryAction::OtherReplica, RetryAction::RefreshMap],
@@ -201,7 +209,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_final_error_or_a_round_without_nodes_ends_the_race() {
+    async fn the_race_fails_on_a_permanent_error_or_when_no_replica_remains() {
         let nodes = vec![(Duration::ZERO, Err(RetryAction::Stop)), (Duration::ZERO, Ok(2))];
         assert_eq!(run_race(nodes).await.0, Err(Some(RetryAction::Stop)));
         assert_eq!(run_race(vec![]).await.0, Err(None));

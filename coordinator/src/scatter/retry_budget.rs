@@ -18,10 +18,11 @@ pub(crate) struct RetryBudget {
     pub(crate) deadline: Deadline,
     /// No retry starts after this deadline.
     pub(super) retry_deadline: Deadline,
-    /// Dropped when the group has responded or turned out to be unavailable.
+    /// While any group of a search holds its guard, the grace period cannot start. The guard is dropped when the group
+    /// has responded or turned out to be unavailable. `None` in an independent budget, which has no grace period.
     pending_guard: Option<watch::Sender<()>>,
     /// Completes [`GRACE_PERIOD`] after all groups of the search have dropped their `pending_guard`.
-    end_of_grace: BoxFuture<'static, ()>,
+    grace_period_end: BoxFuture<'static, ()>,
 }
 
 impl RetryBudget {
@@ -31,27 +32,28 @@ impl RetryBudget {
             deadline,
             retry_deadline: deadline.capped_at(MAX_RETRY_TIME),
             pending_guard: None,
-            end_of_grace: pending().boxed(),
+            grace_period_end: pending().boxed(),
         }
     }
 
-    /// Creates one budget for each group of a search that allows partial results.
-    pub(crate) fn shared(deadline: Deadline, groups: usize) -> Vec<Self> {
+    /// Creates one budget for each group of a search that allows partial results. The budgets share one grace period,
+    /// so that an unavailable group does not delay the results of the other groups for long.
+    pub(crate) fn shared(deadline: Deadline, group_count: usize) -> Vec<Self> {
         let (pending_guard, receiver) = watch::channel(());
         let new_budget = |_| {
             let mut receiver = receiver.clone();
-            let end_of_grace = async move {
+            let grace_period_end = async move {
                 // Nothing is ever sent, so this returns when all senders have been dropped.
                 let _ = receiver.changed().await;
                 tokio::time::sleep(GRACE_PERIOD).await;
             };
             Self {
                 pending_guard: Some(pending_guard.clone()),
-                end_of_grace: end_of_grace.boxed(),
+                grace_period_end: grace_period_end.boxed(),
                 ..Self::independent(deadline)
             }
         };
-        (0..groups).map(new_budget).collect()
+        (0..group_count).map(new_budget).collect()
     }
 
     /// Marks the group as unavailable, awaits `backoff`, and returns whether to retry. There is no retry if `backoff`
@@ -60,7 +62,7 @@ impl RetryBudget {
         drop(self.pending_guard.take());
         tokio::select! {
             should_retry = backoff => should_retry,
-            () = &mut self.end_of_grace => false,
+            () = &mut self.grace_period_end => false,
         }
     }
 }

@@ -1,9 +1,12 @@
 //! Combines the embeddings of a query's targets (its weighted images and texts) into one embedding, and derives the
 //! score scale of the result.
 //!
+//! A score scale consists of the typical score of unrelated images, and the threshold from which an image counts as a
+//! match. The difference between these two scores is the scale's span. A calibrated model has one scale for text
+//! queries and one for image queries.
+//!
 //! Text scores vary much less than image scores, so images would dominate a plain sum. Each embedding is therefore
-//! divided by the span of its scale, which is the match threshold minus the score of unrelated images. An image then
-//! matches the sum if it matches the targets on average.
+//! divided by the span of its scale. An image then matches the sum if it matches the targets on average.
 
 use omma_common::vector;
 use omma_proto::internal::v1::{Calibration, ScoreScale};
@@ -56,6 +59,9 @@ pub(super) fn weighted_sum(
     let norm = dot(&sum, &sum).sqrt();
     vector::normalize(&mut sum, dimension).ok()?;
 
+    // The score against the sum is linear in the scores against the targets. The combined threshold is therefore the
+    // weighted sum of the scores, measured in spans, that a barely matching image is expected to have for each target.
+    // Each target adds its absolute weight to the combined span. Dividing by `norm` accounts for the normalization.
     let scale = scales.map(|scales| {
         let mut threshold = 0.0;
         let mut total_weight = 0.0;
@@ -195,7 +201,8 @@ mod tests {
     #[test]
     fn hits_may_resemble_a_closely_related_negative_target() {
         let targets = [image([1.0, 0.0], 1.0), image([0.8, 0.6], -0.5)];
-        // The image is at the match threshold of the first target, and halfway to that of the second.
+        // The image scores 0.7 against the first target, which is the match threshold. It scores 0.55 against the
+        // second target, which is halfway between an unrelated image and the match threshold.
         assert_near(margin(&targets, [0.7, (0.55 - 0.7 * 0.8) / 0.6]), 0.0);
     }
 

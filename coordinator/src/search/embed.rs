@@ -1,4 +1,8 @@
 //! Implements the `Embed` RPC, which embeds images and text exactly as a search would.
+//!
+//! Each input is treated as the only target of a query, which is the image or text to search with. A vector field
+//! determines the model. A projection field stores a learned linear transform of the embeddings in another field, its
+//! base field. Any other vector field is its own base field.
 
 use futures::StreamExt;
 use omma_common::error::{ApiError, Reason};
@@ -35,10 +39,11 @@ pub(crate) async fn embed(
                 .model_traits(field)
                 .is_none_or(|traits| traits.supports_text)
         };
+        // Invalid inputs do not affect the choice of the field. Their errors are returned with the results.
         let all_targets: Vec<_> = inputs.iter().flatten().flatten().cloned().collect();
         let selected_fields = select_fields("inputs", reader.collection, &[], &all_targets, supports_text)?;
         let (selected_field, _weight) = selected_fields[0];
-        // For a projection field, use its input field, because queries and upserts take unprojected embeddings.
+        // For a projection field, use its base field, because queries and upserts take unprojected embeddings.
         selected_field.base_field()
     } else {
         validate::resource_name("field", &request.field)?;
@@ -51,11 +56,11 @@ pub(crate) async fn embed(
         weight: 1.0,
         with_regions: false,
     };
-    let pending: Vec<_> = inputs
+    let pending_results: Vec<_> = inputs
         .into_iter()
         .map(|targets| embed_input(&encoder, targets))
         .collect();
-    let results = futures::stream::iter(pending)
+    let results = futures::stream::iter(pending_results)
         .buffered(MAX_CONCURRENT_ENCODINGS)
         .collect()
         .await;
@@ -86,6 +91,7 @@ async fn embed_input(
 ) -> Result<pb::EmbedResult, ApiError> {
     let targets = targets?;
     let base = encoder.field.base_field();
+    let is_projection = base.id != encoder.field.id;
     if let [
         QueryTarget {
             path,
@@ -93,7 +99,7 @@ async fn embed_input(
             ..
         },
     ] = &targets[..]
-        && base.id != encoder.field.id
+        && is_projection
     {
         return Err(ApiError::invalid_field(
             path,

@@ -2,6 +2,10 @@
 //! node can encode images and text.
 //!
 //! A projection field stores a learned linear transform of the embeddings in its input field, which is called its base.
+//! Any other vector field is its own base. Regions are parts of a stored image that have their own embeddings.
+//!
+//! A text encoder may leave two kinds of words out of the embedding. It turns color words into a filter on the images'
+//! colors, and it reports words outside its vocabulary as unknown.
 
 use std::time::{Duration, Instant};
 
@@ -28,7 +32,7 @@ use crate::validate::{self, QueryTarget};
 #[derive(Debug)]
 pub(super) struct EncodedQuery<'a> {
     pub(super) field: FieldView<'a>,
-    /// See `WeightedField.weight`.
+    /// The weight of this field when the scores of several fields are fused.
     pub(super) weight: f32,
     /// The embedding as packed floats. `None` if the query consists only of colors and unknown words.
     pub(super) embedding: Option<Bytes>,
@@ -39,7 +43,7 @@ pub(super) struct EncodedQuery<'a> {
     pub(super) details: EncodingDetails,
 }
 
-/// The inputs of geometric verification.
+/// The inputs of geometric verification, which locates the query image in the hits by comparing thumbnails.
 #[derive(Debug)]
 pub(super) struct QueryImage {
     pub(super) thumbnail: Bytes,
@@ -62,7 +66,8 @@ pub(super) struct EncodingDetails {
     pub(super) boost: Option<Filter>,
     /// The words that are not in the model's vocabulary.
     pub(super) unknown_words: Vec<String>,
-    /// The words that the text encoder considers everyday vocabulary. See `Word.is_common`.
+    /// The words that the text encoder considers everyday vocabulary. Keyword search gives them a lower score in file
+    /// names, and no typo tolerance.
     pub(super) common_words: Vec<String>,
     pub(super) timings: SearchTimings,
 }
@@ -121,10 +126,11 @@ impl<'a> QueryEncoder<'a> {
             thumbnail,
             details,
         } = self.encode_target(target).await?;
-        let image = embedding
-            .clone()
-            .filter(|_| !thumbnail.is_empty())
-            .map(|embedding| QueryImage { thumbnail, embedding });
+        let image = if thumbnail.is_empty() {
+            None
+        } else {
+            embedding.clone().map(|embedding| QueryImage { thumbnail, embedding })
+        };
         let scale = if is_text(target) {
             calibration.text_queries
         } else {
@@ -150,8 +156,8 @@ impl<'a> QueryEncoder<'a> {
             let encoding = self.encode_target(target).await?;
             Ok::<_, ApiError>((self.project(encoding.embedding).await?, encoding.details))
         };
-        let pending: Vec<_> = targets.iter().map(encode_and_project).collect();
-        let encodings = try_join_all(pending).await?;
+        let pending_encodings: Vec<_> = targets.iter().map(encode_and_project).collect();
+        let encodings = try_join_all(pending_encodings).await?;
 
         let mut merged_details = EncodingDetails {
             timings: slowest_timings(encodings.iter().map(|(_, details)| details)),
@@ -338,7 +344,7 @@ impl<'a> QueryEncoder<'a> {
         let mut encoding = any_node::send(self.reader.context, task, request, check_dimension)
             .await
             .map_err(|mut error| {
-                // The node does not know where the target is in the client's request.
+                // The node does not know where the target is in the client's request, so put that path into its error.
                 for (field_path, _) in &mut error.fields {
                     path.clone_into(field_path);
                 }
@@ -376,15 +382,15 @@ impl From<node::EncodeImageResponse> for EncodedTarget {
 impl From<node::EncodeTextResponse> for EncodedTarget {
     fn from(response: node::EncodeTextResponse) -> Self {
         let node::EncodeTextResponse {
-            encoding: subject,
+            encoding,
             unknown_words,
             boost,
             common_words,
         } = response;
-        let embedding = match subject {
+        let embedding = match encoding {
             Some(Encoding::Embedding(embedding)) => Some(embedding),
             Some(Encoding::OnlyColors(_)) => None,
-            // An empty embedding fails the dimension check.
+            // The response is malformed. Use an empty embedding, which the dimension check in `run_encoder` rejects.
             None => Some(Bytes::new()),
         };
         Self {

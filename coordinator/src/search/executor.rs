@@ -1,4 +1,8 @@
 //! Executes plans: retrieves and merges the hits of all shard groups, and then runs each plan's stages.
+//!
+//! - A plan is one compiled query. Its stages are post-processing steps, which rerank or drop the merged hits.
+//! - A retrieval fetches the top hits of a plan. A stage may request another retrieval if too few hits remain.
+//! - A round is one request to every shard group. A retrieval usually takes a single round.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -21,8 +25,8 @@ use crate::router::GroupReader;
 const MAX_CONCURRENT_PLANS: usize = 4;
 /// The maximum number of retrievals for one plan: the first one, and those that its stages request.
 const MAX_RETRIEVALS: usize = 3;
-/// In a grouped search, each hit carries fingerprints of its `group_by` values. If their total size exceeds this limit,
-/// the merge takes milliseconds, and therefore runs on a blocking thread.
+/// In a search with `group_by`, each hit carries fingerprints (hashes) of its values of that attribute. If their total
+/// size exceeds this limit, the merge takes milliseconds, and therefore runs on a blocking thread.
 const MAX_INLINE_MERGE_BYTES: usize = 64 << 10;
 
 /// Executes `plans`, and returns their results in the same order. The first retrieval sends all plans in one request
@@ -39,16 +43,17 @@ pub(crate) async fn execute(
     let retrievals: Vec<_> = plans.iter().map(|plan| (plan, plan.first_retrieval())).collect();
     let rankings = retrieve(reader, options, retrievals, &mut report).await?;
 
-    let pending: Vec<_> = plans
+    let pending_results: Vec<_> = plans
         .iter()
         .zip(rankings)
         .map(|(plan, ranking)| finish_plan(reader, options, plan, ranking, report.clone()))
         .collect();
-    let mut results: Vec<PlanResult> = futures::stream::iter(pending)
+    let mut results: Vec<PlanResult> = futures::stream::iter(pending_results)
         .buffered(MAX_CONCURRENT_PLANS)
         .try_collect()
         .await?;
 
+    // An empty result may be due to a misspelled or mistyped attribute in the filter. If so, tell the client.
     if report.all_groups_responded() && results.iter().any(|result| result.hits.is_empty()) {
         Box::pin(response::add_hints_to_empty_results(reader, plans, &mut results)).await;
     }
@@ -63,12 +68,12 @@ async fn finish_plan(
     mut ranking: Ranking,
     mut report: FanOutReport,
 ) -> Result<PlanResult, ApiError> {
-    for attempt in 1..=MAX_RETRIEVALS {
+    for retrieval_number in 1..=MAX_RETRIEVALS {
         let mut context = StageContext {
             reader,
             options,
             plan,
-            attempt,
+            retrieval_number,
             report: &mut report,
         };
         let StageOutcome::Retrieve(retrieval) = run_stages(&mut context, &mut ranking).await? else {
@@ -100,8 +105,8 @@ async fn run_stages(context: &mut StageContext<'_>, ranking: &mut Ranking) -> Re
     Ok(StageOutcome::Done)
 }
 
-/// Queries all shard groups until the hits of every retrieval are known. Only grouped queries can need more than one
-/// round.
+/// Queries all shard groups until the hits of every retrieval are known. Only queries with `group_by` can need more
+/// than one round, to replace the hits that exceed the limit per attribute value.
 async fn retrieve(
     reader: GroupReader<'_>,
     options: SearchOptions<'_>,
@@ -123,9 +128,9 @@ async fn retrieve(
     }
 
     while !merges.iter().all(Merge::is_complete) {
-        let open_merges = merges.iter().filter(|merge| !merge.is_complete());
+        let incomplete_merges = merges.iter().filter(|merge| !merge.is_complete());
         let request = SearchGroupRequest {
-            queries: open_merges.map(Merge::next_query).collect(),
+            queries: incomplete_merges.map(Merge::next_query).collect(),
             field_ids: field_ids.iter().copied().collect(),
             ..Default::default()
         };

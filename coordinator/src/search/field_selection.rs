@@ -1,4 +1,5 @@
-//! Selects the vector fields that a query searches.
+//! Selects the vector fields that a query searches. A field must be able to encode all targets of the query, which are
+//! the images, texts or embeddings to search with.
 //!
 //! A projection field stores a learned linear transform of another field's embeddings. That input field is called its
 //! base. Any other vector field is its own base.
@@ -28,7 +29,8 @@ pub(super) fn select_fields<'a>(
     let can_encode = |field: FieldView| {
         targets.iter().all(|target| match target.input {
             Target::Text(_) => field.has_model() && supports_text(field),
-            // A cropped query is compared with the embeddings of image regions, which a projection field lacks.
+            // A crop is compared with the embeddings of parts of the stored images, which a projection field lacks.
+            // `has_model` is false for a projection field.
             _ if target.crop.is_some() => field.has_model(),
             Target::Image(_) => field.base_field().has_model(),
             Target::Embedding(_) | Target::ImageId(_) => true,
@@ -42,6 +44,8 @@ pub(super) fn select_fields<'a>(
     if requested_fields.is_empty() {
         let default_field = collection.default_field(&path)?;
         let field = if let Some(target) = embedding_target {
+            // An embedding that names no field is taken to belong to the collection's first vector field. The default
+            // field can only be searched if it is that field, or a projection of that field.
             let embedding_field = collection.default_embedding_field(&target.path)?;
             if default_field.base_field().id == embedding_field.id && can_encode(default_field) {
                 default_field

@@ -17,7 +17,8 @@ use crate::validate::QueryTarget;
 const PERFECT_MATCH_BONUS: f32 = 3.0;
 /// The span to assume for an uncalibrated model.
 const DEFAULT_SPAN: f32 = 0.1;
-/// The span for a query that consists only of colors, whose score is binary.
+/// The span for a query that consists only of color words, such as "red". Such a query has no embedding, and its score
+/// only says whether an image has these colors.
 const COLOR_SPAN: f32 = 0.5;
 
 /// The keywords of a query, and their weight in the hybrid score.
@@ -27,7 +28,9 @@ pub(super) struct KeywordQuery {
 }
 
 impl KeywordQuery {
-    /// Extracts the keywords from the text targets. Returns `None` if there are none, or if `weight` is 0.
+    /// Extracts the keywords from the texts among `targets`, the weighted images and texts that make up the query.
+    /// Returns `None` if there are no keywords, or if `weight` is 0.
+    ///
     /// `common_words` are the words that the text encoder considers everyday vocabulary.
     pub(super) fn new(
         collection: &Collection,
@@ -55,10 +58,12 @@ impl KeywordQuery {
                 }
             }
         }
+        // Let adjacent words also match their concatenation, as in the file name "newyork.jpg".
         words::add_compounds(&mut words);
 
         let attributes = searched_attributes(collection);
-        // Combined with an image, text only refines the query, so keyword matches count for less.
+        // If the query also has an image, the text only refines it, so keyword matches should count for less. Scale
+        // their weight by the square of the text's share of the query.
         let weight = weight * f32::powi(text_weight / total_weight, 2);
         (weight > 0.0 && !words.is_empty()).then_some(Self {
             words: Words { words, attributes },
@@ -68,11 +73,10 @@ impl KeywordQuery {
 
     /// Adds the keyword retriever to a semantic search plan.
     pub(super) fn add_to(self, plan: &mut Plan) {
-        let span = plan
-            .scale
-            .map_or(DEFAULT_SPAN, |scale| scale.match_threshold - scale.unrelated_score);
-        let span = if plan.vector_signals().next().is_some() {
-            span
+        let has_vector_retriever = plan.vector_signals().next().is_some();
+        let span = if has_vector_retriever {
+            plan.scale
+                .map_or(DEFAULT_SPAN, |scale| scale.match_threshold - scale.unrelated_score)
         } else {
             COLOR_SPAN
         };
@@ -86,6 +90,7 @@ impl KeywordQuery {
 
     /// Returns a plan for keyword search only.
     pub(super) fn into_plan(self) -> Plan {
+        // As in hybrid search, a perfect keyword match (a score of 1) is `PERFECT_MATCH_BONUS` spans above no match.
         let scale = Some(ScoreScale {
             unrelated_score: 0.0,
             match_threshold: 1.0 / PERFECT_MATCH_BONUS,

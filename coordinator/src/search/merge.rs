@@ -1,7 +1,8 @@
 //! Merges the hits of all shard groups for one query.
 //!
-//! Most queries need one round. A collapsed query (`group_by`) allows only a few hits per attribute value. Its merge
-//! discards the hits over that limit, and may need more rounds to replace them.
+//! A round is one request to every shard group, and most queries need only one. A collapsed query (`group_by`) allows
+//! only a few hits per attribute value. Its merge discards the hits over that limit, and may need more rounds to
+//! replace them.
 //!
 //! A shard group's response says nothing about images that rank below its last hit, so hits are only accepted down to
 //! that cutoff. The next round repeats the query without the accepted hits. Each round adds at least one hit.
@@ -16,6 +17,7 @@ pub(super) struct Merge {
     /// The query for the next round. It excludes the hits that have been accepted.
     query: GroupQuery,
     ranking: Ranking,
+    /// Counts the accepted hits for each `group_by` value, and enforces the limit per value.
     collapser: Collapser,
     is_complete: bool,
 }
@@ -43,6 +45,8 @@ impl Merge {
     pub(super) fn next_query(&self) -> GroupQuery {
         let mut query = self.query.clone();
         if !self.ranking.hits.is_empty() {
+            // The shard groups must know which `group_by` values already have hits. Pagination has the same need, so
+            // the hashes of the accepted hits' values are sent as if these hits were on an earlier page.
             let previous_pages = query.previous_pages.get_or_insert_default();
             let accepted_values = self.ranking.hits.iter().flat_map(|hit| &hit.collapse_fingerprints);
             previous_pages.values = previous_pages.values.iter().chain(accepted_values).copied().collect();
@@ -54,6 +58,8 @@ impl Merge {
     pub(super) fn add_round(&mut self, groups: Vec<GroupHits>) {
         let limit = self.query.limit as usize;
         let previous_count = self.ranking.hits.len();
+        // A shard group that has returned `limit` hits may have more. The cutoff is the best-ranked last hit of any
+        // such group. Without `group_by`, no hits are discarded, so no cutoff is needed.
         let truncated_groups = groups
             .iter()
             .filter(|group| self.query.collapse.is_some() && group.hits.len() >= limit);
@@ -70,7 +76,8 @@ impl Merge {
         }
 
         if self.query.collapse.is_none() {
-            // Keep the hits beyond the limit as extra candidates, because they may be the top hits of one retriever.
+            // A reranker may ask for the best images of a single retriever (`extra_hits`), whatever their fused score.
+            // The hits beyond the limit may include such images, so they are kept as extra candidates.
             let needs_extra_candidates = self.query.retrievers.iter().any(|retriever| retriever.extra_hits > 0);
             self.ranking.hits = plan::merge(candidates, if needs_extra_candidates { usize::MAX } else { limit });
             extra_candidates.extend(self.ranking.hits.drain(limit.min(self.ranking.hits.len())..));
@@ -95,7 +102,7 @@ impl Merge {
     }
 
     pub(super) fn into_ranking(mut self) -> Ranking {
-        // A later round may have found a better image that was stored in the meantime.
+        // Sort again, because a later round may have found a better image that was stored between the rounds.
         self.ranking.hits.sort_by(by_rank);
         self.ranking.reached_limit = self.ranking.hits.len() >= self.query.limit as usize;
         self.ranking

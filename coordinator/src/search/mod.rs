@@ -1,10 +1,12 @@
 //! Search. A query is compiled into a [`Plan`] with two parts. Each shard group evaluates the first part: the
-//! retrievers, the filter and the score fusion. The coordinator then runs the plan's stages on the merged hits.
+//! retrievers, the filter and the score fusion. The coordinator then merges the hits, and runs the second part: the
+//! stages, which are post-processing steps such as reranking.
 //!
 //! 1. `planner` builds the plan. `query_parser` extracts dates from the text, `field_selection` selects the fields,
-//!    `encode` and `combine` embed the targets, and `retrievers` and `keywords` build the query for the shard groups.
-//! 2. `executor` runs it. `merge` combines the groups' hits, `stages` rerank or drop them, and `report` tracks
-//!    failures.
+//!    `encode` and `combine` embed the query's images and text, and `retrievers` and `keywords` build the query for
+//!    the shard groups.
+//! 2. `executor` runs the plan. `merge` combines the groups' hits, `stages` rerank or drop hits, and `report` tracks
+//!    which groups have failed.
 //! 3. `response` and `page` build the response, and `token` encodes the position of the next page.
 
 mod combine;

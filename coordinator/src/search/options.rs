@@ -15,7 +15,7 @@ use crate::validate;
 pub(crate) struct SearchOptions<'a> {
     /// When the coordinator started to handle the request.
     pub(super) started: Instant,
-    /// Whether the response may lack some shard groups.
+    /// Whether the response may omit the hits of shard groups that fail or time out.
     pub(crate) allow_partial: bool,
     pub(super) include_attributes: bool,
     /// The attributes to return. Empty means all.
@@ -59,8 +59,8 @@ impl<'a> SearchOptions<'a> {
         attributes
     }
 
-    /// Returns the context for one round of requests to the shard groups. Its deadline leaves time to merge and
-    /// respond.
+    /// Returns the context for querying the shard groups. Its deadline is earlier than the client's, which leaves time
+    /// to merge the hits and send the response.
     pub(super) fn fan_out_context(self, context: &Context) -> Context {
         let timeout = fan_out_timeout(context.deadline.remaining(), self.allow_partial);
         context.with_deadline(context.deadline.capped_at(timeout))

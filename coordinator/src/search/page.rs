@@ -17,8 +17,9 @@ use crate::router::GroupReader;
 #[derive(Debug, Clone)]
 pub(super) struct PageHit {
     pub(super) hit: pb::Hit,
-    /// In a grouped search, the fingerprints of the hit's values of the grouping attribute.
-    pub(super) collapsed_by: Bytes,
+    /// In a search with `group_by`, the concatenated hashes of the hit's values of that attribute. The page token lists
+    /// them, so that the limit of hits per value applies across pages.
+    pub(super) collapse_fingerprints: Bytes,
     /// The encoded attributes and fields, which are only decoded if the hit fits on the page.
     pub(super) values: Values,
 }
@@ -28,7 +29,7 @@ pub(super) struct PageHit {
 pub(crate) struct PlanResult {
     pub(super) hits: Vec<PageHit>,
     /// Whether there are `k` hits, so that another page may follow.
-    pub(super) is_full: bool,
+    pub(super) has_k_hits: bool,
     /// Set if no model could encode the query, and keyword search found nothing either. The search fails with this
     /// error.
     pub(crate) encoding_error: Option<ApiError>,
@@ -48,7 +49,7 @@ impl PlanResult {
     ) -> Result<pb::SearchResponse, ApiError> {
         let Self {
             mut hits,
-            is_full,
+            has_k_hits,
             encoding_error,
             response,
         } = self;
@@ -56,34 +57,36 @@ impl PlanResult {
             return Err(error);
         }
 
-        let mut bytes = 0;
+        let mut page_bytes = 0;
         let mut fitting_count = 0;
         for batch in hits.chunks_mut(get::BATCH_SIZE_WITH_BLOBS) {
-            // Thumbnails are read after the merge, because most candidates of each group do not become hits.
-            if options.include_thumbnail && bytes < *remaining_bytes {
+            // Thumbnails are fetched only now, in a separate request. Returning them with the candidates of each shard
+            // group would be wasteful, because the merge discards most candidates.
+            if options.include_thumbnail && page_bytes < *remaining_bytes {
                 Box::pin(add_thumbnails(reader, batch)).await?;
             }
             for PageHit { hit, values, .. } in batch {
-                if bytes > *remaining_bytes {
+                if page_bytes > *remaining_bytes {
                     break;
                 }
-                bytes += pages::reserve_decoding_overhead(reader.context, values)?;
+                // Decoded attributes take more memory than encoded ones, which also counts toward the size limit.
+                page_bytes += pages::reserve_decoding_overhead(reader.context, values)?;
                 let (attributes, file_attributes) = user_and_file_attributes(values);
                 hit.attributes = options.select_attributes(attributes);
                 hit.file_attributes = options.select_attributes(file_attributes);
                 hit.fields = options.select_attributes(scalar_field_values(reader.collection.schema(), values));
 
-                bytes += pages::encoded_size(hit);
-                if bytes <= *remaining_bytes {
+                page_bytes += pages::encoded_size(hit);
+                if page_bytes <= *remaining_bytes {
                     fitting_count += 1;
                 }
             }
         }
 
-        *remaining_bytes = remaining_bytes.saturating_sub(bytes);
+        *remaining_bytes = remaining_bytes.saturating_sub(page_bytes);
         let truncated = fitting_count < hits.len();
         hits.truncate(fitting_count);
-        let next_page_token = if is_full || truncated {
+        let next_page_token = if has_k_hits || truncated {
             token.next_token(&hits)
         } else {
             String::new()

@@ -1,4 +1,8 @@
 //! The plan of a search, and the interface of its stages.
+//!
+//! Each shard group runs the plan's retrievers, which score images by vector similarity, keywords or a filter, and
+//! fuses their scores. The coordinator merges the hits of all groups, and passes them through the stages, which are
+//! post-processing steps that rerank or drop hits.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -26,12 +30,12 @@ pub(crate) struct Plan {
     pub(crate) scale: Option<ScoreScale>,
     /// The words of the query that the model does not know.
     pub(crate) unknown_words: Vec<String>,
-    /// The date and the negation that were parsed from the query text.
+    /// The date ("in 2019") and the negation ("without a hat") that were parsed from the query text.
     pub(super) parsed_query: Option<ParsedQuery>,
     /// Why no model could encode the query text. The search fails with this error unless keyword search finds
     /// something.
     pub(super) encoding_error: Option<ApiError>,
-    /// The timings of the target that took longest to encode.
+    /// The timings of the query image or text that took longest to encode.
     pub(super) timings: SearchTimings,
 }
 
@@ -39,17 +43,17 @@ impl Plan {
     /// A placeholder for `query.limit`, which the executor sets for each retrieval.
     pub(super) const UNSET_LIMIT: usize = 0;
 
-    /// The number of hits that the first stage needs.
-    pub(super) fn depth(&self) -> usize {
+    /// Returns how many hits must be retrieved, so that the last stage can output `k` hits.
+    pub(super) fn candidate_count(&self) -> usize {
         self.stages
             .iter()
             .rev()
-            .fold(self.k, |output_count, stage| stage.depth(output_count))
+            .fold(self.k, |output_count, stage| stage.candidate_count(output_count))
     }
 
     pub(super) fn first_retrieval(&self) -> Retrieval {
         Retrieval {
-            limit: self.depth(),
+            limit: self.candidate_count(),
             excluded: None,
         }
     }
@@ -69,7 +73,10 @@ impl Plan {
     }
 
     /// Returns the conditions, other than the filter, under which this plan can find an image: its keywords and vector
-    /// fields. A hidden duplicate is only dropped if the copy that was kept in its place meets these conditions.
+    /// fields.
+    ///
+    /// Deduplication keeps one copy of an image visible (the kept copy), and marks the other copies as hidden. A search
+    /// only drops a hidden copy if the kept copy meets these conditions, and can thus be returned instead.
     pub(super) fn kept_copy_requirements(&self) -> GetKeptCopiesRequest {
         GetKeptCopiesRequest {
             words: keywords::from_plan(self).cloned(),
@@ -101,7 +108,7 @@ pub(super) struct Retrieval {
 #[tonic::async_trait]
 pub(super) trait Stage: std::fmt::Debug + Send + Sync {
     /// Returns how many hits the stage needs in order to output `output_count` hits.
-    fn depth(&self, output_count: usize) -> usize {
+    fn candidate_count(&self, output_count: usize) -> usize {
         output_count
     }
 
@@ -128,13 +135,13 @@ pub(super) struct StageContext<'a> {
     pub(super) options: SearchOptions<'a>,
     pub(super) plan: &'a Plan,
     /// The number of retrievals so far, starting at 1.
-    pub(super) attempt: usize,
+    pub(super) retrieval_number: usize,
     pub(super) report: &'a mut FanOutReport,
 }
 
 impl StageContext<'_> {
-    /// Sends `request` to all shard groups, and returns their responses. A group that fails appears in the search's
-    /// coverage.
+    /// Sends `request` to all shard groups, and returns their responses. A group that fails is reported to the client
+    /// in `SearchResponse.coverage`.
     ///
     /// # Errors
     /// Fails if a group fails and the search does not allow partial results.
@@ -156,11 +163,11 @@ pub(super) struct Ranking {
     pub(super) hits: Vec<GroupHit>,
     /// Whether the retrieval reached its limit, so that more images may match.
     pub(super) reached_limit: bool,
-    /// Extra candidates that a stage may promote to hits. See `Retriever.extra_hits`.
+    /// Images that rank high for a single retriever, but not by fused score. A stage may promote them to hits.
     pub(super) extra_candidates: Vec<GroupHit>,
-    /// The IDs of the hits that passed geometric verification.
+    /// The IDs of the hits that passed geometric verification: a comparison of pixels found the query image in them.
     pub(super) verified_ids: HashSet<String>,
-    /// See `SearchTimings.rerank`.
+    /// The time that geometric verification took, if it ran.
     pub(super) rerank_time: Option<Duration>,
 }
 

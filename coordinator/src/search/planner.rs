@@ -1,4 +1,7 @@
 //! Validates a query and compiles it into a plan.
+//!
+//! A query's targets are the weighted images, texts or embeddings to search with. A plan consists of retrievers, which
+//! find and score images on each shard group, and of stages, which rerank or drop the merged hits on the coordinator.
 
 use futures::future::join_all;
 use omma_common::error::{ApiError, Reason};
@@ -20,7 +23,8 @@ use crate::reads::hidden;
 use crate::router::GroupReader;
 use crate::validate::{self, QueryTarget, filter};
 
-/// The scale of a query that consists only of a date. All of its hits score 1, which maps to full relevance.
+/// Converts scores to relevance for a query that consists only of a date. All of its hits score 1. That is so far above
+/// this match threshold that their relevance is 1 too.
 const DATE_ONLY_SCALE: ScoreScale = ScoreScale {
     unrelated_score: 0.0,
     match_threshold: 0.1,
@@ -43,13 +47,16 @@ pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query)
     let mut plan = build_plan(reader, path, query, targets, date_filter, text_weight).await?;
     plan.parsed_query = parsed_query;
 
+    // Deduplication keeps one copy of an image visible (the kept copy), and marks the other copies as hidden. If the
+    // filter excludes hidden copies, rewrite it to exclude only those whose kept copy this search can return.
     let requirements = plan.kept_copy_requirements();
     plan.query.filter = Box::pin(hidden::rewrite_filter(reader, plan.query.filter.take(), &requirements)).await?;
     Ok(plan)
 }
 
 /// Builds a plan for semantic search only, without date parsing, keyword search or lookups of hidden duplicates.
-/// Subscriptions use it, because a stored query must not depend on the collection's current contents.
+/// It is used for subscriptions, which are stored queries that future images are matched against. Their plans must not
+/// depend on the collection's current contents.
 pub(crate) async fn plan_semantic_only(
     reader: GroupReader<'_>,
     path: &str,
@@ -85,6 +92,7 @@ async fn build_plan(
         .into_iter()
         .flatten()
         .reduce(|query_filter, date_filter| all_of([query_filter, date_filter]));
+    // The query text was only a date, so there is nothing to embed. Return the images from that period.
     if targets.is_empty()
         && let Some(date_filter) = &date_filter
     {
@@ -102,8 +110,8 @@ async fn build_plan(
         });
     }
 
-    // Text is only compared with whole images. Region embeddings do not improve text queries, and text scores are
-    // calibrated on whole images.
+    // Regions are parts of a stored image that have their own embeddings. A query that has only text ignores them: they
+    // do not improve its results, and text scores are calibrated on whole images.
     let with_regions = !query.without_regions
         && targets
             .iter()
@@ -197,9 +205,10 @@ fn hybrid_plan<'a>(
             let is_text_only = targets
                 .iter()
                 .all(|target| matches!(target.input, Target::Text(_)) && target.weight > 0.0);
-            let Some(keyword_query) =
-                keyword_query.filter(|_| is_text_only && TEXT_UNSUPPORTED_REASONS.contains(&error.reason))
-            else {
+            if !is_text_only || !TEXT_UNSUPPORTED_REASONS.contains(&error.reason) {
+                return Err(error);
+            }
+            let Some(keyword_query) = keyword_query else {
                 return Err(error);
             };
             let plan = Plan {
@@ -271,10 +280,11 @@ async fn encode<'a>(
             with_regions,
         })
         .collect();
-    let pending: Vec<_> = encoders.iter().map(|encoder| encoder.encode(path, targets)).collect();
-    let mut encodings = join_all(pending).await;
+    let pending_encodings: Vec<_> = encoders.iter().map(|encoder| encoder.encode(path, targets)).collect();
+    let mut encodings = join_all(pending_encodings).await;
 
-    // If any model understands the query, skip the models that know none of its words or have no text encoder.
+    // If any model understands the query, skip the models that know none of its words or have no text encoder. A model
+    // without a text encoder fails with `InvalidArgument`.
     if encodings
         .iter()
         .flatten()

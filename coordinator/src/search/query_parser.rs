@@ -27,7 +27,8 @@ struct Word<'a> {
 }
 
 impl Word<'_> {
-    /// Returns the word in lowercase without trailing punctuation. A quoted word becomes empty, so it is never parsed.
+    /// Returns the word in lowercase without trailing punctuation. Returns an empty string for a quoted word, so that
+    /// it is never recognized as a date or a negation.
     fn normalize(self) -> String {
         if self.is_quoted {
             String::new()
@@ -37,7 +38,8 @@ impl Word<'_> {
     }
 }
 
-/// Parses the first text target that contains a negation or, if `parse_dates` is set, a date.
+/// Parses the first text among `targets` that contains a negation or, if `parse_dates` is set, a date. The targets are
+/// the weighted images and texts that make up a query. Texts with a negative weight are skipped.
 ///
 /// Returns the parsed query and the filter for the date. The date is removed from the target's text, and the target is
 /// removed if nothing else remains.
@@ -84,11 +86,15 @@ pub(super) fn date_keywords(ParsedQuery { date, text, .. }: &ParsedQuery) -> Opt
         .filter(|(first, _)| NEUTRAL_PREPOSITIONS.contains(&first.to_lowercase().as_str()));
     let date = split_at_preposition.map_or(date.as_str(), |(_, rest)| rest);
     let is_numeric_month = date.len() == "2019-07".len() && !date.contains(char::is_alphabetic);
-    (!is_numeric_month || !text.is_empty()).then_some(date)
+    if is_numeric_month && text.is_empty() {
+        return None;
+    }
+    Some(date)
 }
 
 /// Splits `text` at quotation marks, and returns each part with whether it is quoted.
 pub(super) fn quoted_parts(text: &str) -> impl Iterator<Item = (&str, bool)> {
+    // The parts alternate between unquoted and quoted.
     text.split(QUOTES).zip([false, true].into_iter().cycle())
 }
 
@@ -170,6 +176,7 @@ mod tests {
 
     #[test]
     fn dates_and_negations_are_extracted() {
+        // The expected values are the date, the text that remains after removing a date, and the negated phrase.
         for (text, expected) in [
             ("dog 2019", ["2019", "dog", ""]),
             ("Snow in March 2022, at night", ["in March 2022", "Snow at night", ""]),

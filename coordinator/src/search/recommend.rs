@@ -1,5 +1,8 @@
 //! Recommends images based on the images that a user has liked and disliked. The likes are clustered, and each cluster
 //! is called an interest. There is one search for each interest, and the hits of these searches are interleaved.
+//!
+//! Similarities are judged by the model's score scale, which consists of the typical score of unrelated images and the
+//! threshold from which two images count as a match.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -44,7 +47,7 @@ pub(crate) async fn recommend(
         &request.attribute_names,
         request.include_thumbnail,
     )?;
-    validate_history(request)?;
+    validate_likes_and_dislikes(request)?;
     let name = if request.field.is_empty() {
         &reader.collection.entry.default_field
     } else {
@@ -55,6 +58,7 @@ pub(crate) async fn recommend(
     let k = validate::k("k", request.k, &reader.context.coordinator.limits)?;
     let filter = filter::validate("filter", request.filter.as_ref())?;
     let diversity = validate::diversity("diversity", request.diversity)?;
+    // A page token is tied to a search query. Build one from the options that must stay the same for all pages.
     let token_query = pb::Query {
         filter: filter.clone(),
         collapse_duplicates: request.collapse_duplicates,
@@ -63,14 +67,15 @@ pub(crate) async fn recommend(
     let token = PageToken::first_page(&request.collection, reader.collection, &token_query)
         .resume(&request.page_token, &reader.context.coordinator.limits)?;
 
-    // A hidden duplicate is only left out if the copy that was kept in its place has an embedding in this field.
+    // Deduplication keeps one copy of an image visible (the kept copy), and marks the other copies as hidden. A hidden
+    // copy is only left out if its kept copy can be recommended instead, which requires an embedding in this field.
     let kept_copy_requirements = GetKeptCopiesRequest {
         field_ids: vec![field.id],
         ..Default::default()
     };
     let filter = Box::pin(hidden::rewrite_filter(reader, filter, &kept_copy_requirements)).await?;
 
-    let (likes, dislikes, unknown_ids) = read_history(reader, field, request).await?;
+    let (likes, dislikes, unknown_ids) = read_likes_and_dislikes(reader, field, request).await?;
     let likes = Arc::new(likes);
     let calibration = reader.context.cluster().calibration(field);
     let shared_likes = Arc::clone(&likes);
@@ -87,7 +92,8 @@ pub(crate) async fn recommend(
             previous_pages: token.previous_pages.clone(),
             ..plan::single_retriever_query(plan::knn_retriever(field.id, to_bytes(&embedding)), Plan::UNSET_LIMIT)
         };
-        // Interests may have hits in common, so each one retrieves at least `k` hits.
+        // Interests may have hits in common, so each one retrieves at least `k` hits. These are reranked for diversity
+        // if the request asks for it. Otherwise, hubs are demoted: generic images that resemble most other hits.
         let (k, stage) = match Diversify::new(field, k, diversity) {
             Some(stage) => (k, boxed(stage)),
             None => (
@@ -117,7 +123,7 @@ pub(crate) async fn recommend(
     let hits = interleave_hits(&interests, hits_by_interest, k);
     let hits = Box::pin(add_seed_ids(reader, field, &likes, hits)).await?;
     let result = PlanResult {
-        is_full: hits.len() == k,
+        has_k_hits: hits.len() == k,
         hits,
         ..results.pop().unwrap_or_default()
     };
@@ -136,10 +142,12 @@ pub(crate) async fn recommend(
     })
 }
 
-fn validate_history(request: &pb::RecommendRequest) -> Result<(), ApiError> {
+/// Checks the number and format of the liked and disliked IDs, and that no image is both liked and disliked.
+fn validate_likes_and_dislikes(request: &pb::RecommendRequest) -> Result<(), ApiError> {
     validate::list_length("likes", request.likes.len(), "ids", MAX_IDS)?;
     validate::at_most(
         "dislikes",
+        // The message reads "dislikes and likes have N entries".
         ["and likes have", "entries"],
         request.likes.len() + request.dislikes.len(),
         "ids",
@@ -162,7 +170,7 @@ fn validate_history(request: &pb::RecommendRequest) -> Result<(), ApiError> {
 }
 
 /// Reads the embeddings of the likes and the dislikes. Also returns the IDs that have no embedding.
-async fn read_history(
+async fn read_likes_and_dislikes(
     reader: GroupReader<'_>,
     field: FieldView<'_>,
     request: &pb::RecommendRequest,
@@ -237,6 +245,7 @@ fn build_interests(
             .into_iter()
             .chain(to_target(dislike_sum, -DISLIKE_WEIGHT))
             .collect();
+        // If the embeddings cancel each other out, search with the interest's first liked image instead.
         let first_like = || (likes.embeddings[interest.likes[0]].clone(), scale);
         combine::weighted_sum(&targets, calibration, dimension).unwrap_or_else(first_like)
     };
@@ -258,7 +267,7 @@ fn interleave_hits(interests: &[Interest], hits_by_interest: Vec<Vec<PageHit>>, 
             break;
         }
         let is_new = |candidate: &PageHit| {
-            seen_ids.insert(candidate.hit.id.clone()) && collapser.try_admit(&candidate.collapsed_by)
+            seen_ids.insert(candidate.hit.id.clone()) && collapser.try_admit(&candidate.collapse_fingerprints)
         };
         if let Some(hit) = queues[index].find(is_new) {
             hits.push((&interests[index], hit));
@@ -274,6 +283,7 @@ async fn add_seed_ids(
     likes: &Arc<ImageEmbeddings>,
     hits: Vec<(&Interest, PageHit)>,
 ) -> Result<Vec<PageHit>, ApiError> {
+    // If an interest has a single like, that like is the seed. Embeddings are only needed to choose between several.
     let ambiguous_ids: Vec<_> = hits
         .iter()
         .filter(|(interest, _)| interest.likes.len() > 1)

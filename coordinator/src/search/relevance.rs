@@ -1,6 +1,8 @@
 //! Converts between scores, whose range depends on the model and the query, and relevance, which ranges from 0 to 1.
 //!
-//! Relevance is a logistic function of the score (Platt scaling), so it keeps the order of hits.
+//! Relevance is a logistic function of the score (Platt scaling), so it keeps the order of hits. Its parameters come
+//! from the model's [`ScoreScale`]: the typical score of unrelated images, and the threshold from which an image counts
+//! as a match.
 
 use omma_proto::internal::v1::ScoreScale;
 
@@ -14,7 +16,7 @@ pub(crate) fn relevance(scale: ScoreScale, score: f32) -> f32 {
     1.0 / (1.0 + (-logit).exp())
 }
 
-/// Returns the score that has this relevance, which is infinite for 0 and 1.
+/// Returns the score that has this relevance. The score is negative infinity for a relevance of 0, and infinity for 1.
 pub(super) fn score_for_relevance(scale: ScoreScale, relevance: f32) -> f32 {
     let logit = (relevance / (1.0 - relevance)).ln();
     scale.match_threshold + logit / STEEPNESS * (scale.match_threshold - scale.unrelated_score)

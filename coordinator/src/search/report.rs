@@ -12,8 +12,9 @@ use crate::reads::missing::MissingCounts;
 use crate::router::GroupResults;
 use crate::scatter::coverage::{check_coverage, coverage};
 
-/// The combined outcome of all rounds of requests that one search sends to the shard groups. A group that fails in any
-/// round is reported in the response's `coverage`.
+/// The combined outcome of all requests that one search sends to the shard groups. A search may take several rounds,
+/// each of which sends one request to every group. A group that fails in any round is reported to the client in
+/// `SearchResponse.coverage`.
 #[derive(Debug, Clone, Default)]
 pub(super) struct FanOutReport {
     allow_partial: bool,
@@ -21,11 +22,11 @@ pub(super) struct FanOutReport {
     group_count: usize,
     /// The first failure of each group that has failed in any round.
     failures: Vec<(GroupId, ApiError)>,
-    /// The counts from the latest round of retrieval.
+    /// For each field, the number of images whose value is not computed yet, as of the latest round that fetched hits.
     pub(super) missing_counts: MissingCounts,
     /// The total time spent waiting for the groups' hits.
     pub(super) fan_out_time: Duration,
-    /// The total time spent merging them.
+    /// The total time spent merging the groups' hits.
     pub(super) merge_time: Duration,
 }
 
@@ -52,6 +53,7 @@ impl FanOutReport {
             }
         }
 
+        // Count each search only once, at its first failure.
         if self.failures.is_empty() && !failures.is_empty() {
             PARTIAL_SEARCHES.inc();
         }

@@ -1,4 +1,4 @@
-//! Turns the final ranking of a plan into a search response.
+//! Turns the final ranking of a plan (a compiled query) into a search response.
 
 use std::collections::BTreeMap;
 
@@ -39,16 +39,22 @@ pub(super) fn build(
         ..Default::default()
     };
 
-    let is_full = plan.k > 0 && ranking.hits.len() == plan.k;
+    let has_k_hits = plan.k > 0 && ranking.hits.len() == plan.k;
     let found_nothing = ranking.hits.is_empty() && plan.query.previous_pages.is_none();
-    let encoding_error = plan.encoding_error.clone().filter(|_| found_nothing);
+    // If the query text could not be embedded, the plan fell back to keyword search. The error is only returned if that
+    // fallback has found nothing.
+    let encoding_error = if found_nothing {
+        plan.encoding_error.clone()
+    } else {
+        None
+    };
     let to_page_hit = |hit: GroupHit| {
         let is_verified = ranking.verified_ids.contains(&hit.id);
         page_hit(plan, &vector_fields, hit, is_verified)
     };
     PlanResult {
         hits: ranking.hits.into_iter().map(to_page_hit).collect(),
-        is_full,
+        has_k_hits,
         encoding_error,
         response,
     }
@@ -72,10 +78,12 @@ fn fields_used<'a>(
 /// Converts an internal hit for the response. `vector_fields` maps each k-NN retriever's position in the plan to its
 /// field.
 fn page_hit(plan: &Plan, vector_fields: &BTreeMap<u32, FieldView>, hit: GroupHit, is_verified: bool) -> PageHit {
+    // A hit is verified if a comparison of pixels has found the query image in it. It is then certainly relevant.
     let relevance = plan
         .scale
         .map(|scale| if is_verified { 1.0 } else { relevance(scale, hit.score) });
 
+    // The scores of the individual fields are only reported if several fields were searched.
     let mut scores = BTreeMap::new();
     if vector_fields.len() > 1 {
         for (position, score) in hit.scores {
@@ -96,7 +104,7 @@ fn page_hit(plan: &Plan, vector_fields: &BTreeMap<u32, FieldView>, hit: GroupHit
             matches: hit.matches,
             ..Default::default()
         },
-        collapsed_by: hit.collapse_fingerprints,
+        collapse_fingerprints: hit.collapse_fingerprints,
         values: hit.values,
     }
 }

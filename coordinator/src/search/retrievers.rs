@@ -14,6 +14,7 @@ use super::Plan;
 use super::encode::{EncodedQuery, slowest_timings};
 
 /// Builds the plan for semantic search from the query's encoding for each field. `encodings` must not be empty.
+/// If `with_regions` is set, the plan also searches regions: parts of the stored images that have their own embeddings.
 pub(super) fn semantic_plan(encodings: &[EncodedQuery], with_regions: bool) -> Plan {
     let details = || encodings.iter().map(|encoding| &encoding.details);
     let mut unknown_words = details()
@@ -23,13 +24,14 @@ pub(super) fn semantic_plan(encodings: &[EncodedQuery], with_regions: bool) -> P
     // A word is unknown only if no model knows it.
     unknown_words.retain(|word| details().all(|details| details.unknown_words.contains(word)));
     let timings = slowest_timings(details());
+    // The text encoder may turn color words, such as "red", into a filter. Images that match this filter rank higher.
     let boost = details().find_map(|details| details.boost.clone());
 
     let embeddings: Vec<_> = encodings
         .iter()
         .filter_map(|encoding| Some((encoding, encoding.embedding.as_ref()?)))
         .collect();
-    // A query that consists only of colors has no embedding, and is a plain filter.
+    // A query that consists only of colors has no embedding, so the color filter is its only retriever.
     if embeddings.is_empty()
         && let Some(colors) = &boost
     {

@@ -1,8 +1,9 @@
 //! Page tokens for searches.
 //!
 //! An offset or a last score would not work. The index is approximate and each replica has a different graph, so the
-//! next search may find a new image that ranks above the last hit, or miss an earlier one. Stages also reorder hits. A
-//! token therefore lists all hits so far, and the next page repeats the search without them.
+//! next search may find a new image that ranks above the last hit, or miss an earlier one. Reranking also changes the
+//! order of hits. A token therefore lists fingerprints (short hashes) of the IDs of all hits so far, and the next page
+//! repeats the search without these hits.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -21,7 +22,8 @@ use crate::validate;
 /// The maximum pagination depth, as a multiple of `--max-k`. Deep pages are expensive: page n costs as much as one
 /// search for the hits of all n pages.
 const MAX_PAGES: usize = 10;
-/// The maximum number of `group_by` values in the token of a grouped search.
+/// The maximum number of `group_by` values in a token. A search with `group_by` records the values of its hits, so that
+/// the limit of hits per value applies across pages.
 const MAX_GROUP_VALUES: usize = 20_000;
 const MAX_TOKEN_BYTES: usize = 256 << 10;
 /// Only this prefix of a query image is hashed, which is enough to detect that a different one was sent by mistake.
@@ -57,6 +59,7 @@ impl PageToken {
 
     /// Returns the token of the first page. `name` is the collection name or alias in the request.
     pub(crate) fn first_page(name: &str, collection: &Collection, query: &pb::Query) -> Self {
+        // `k` and `accuracy` may change between pages, so they are cleared before the request is hashed.
         let mut query = pb::Query {
             k: 0,
             accuracy: None,
@@ -99,6 +102,7 @@ impl PageToken {
             )
         })?;
 
+        // A token without `previous_pages` means that `next_token` found more than `MAX_GROUP_VALUES` values.
         let max_hits = MAX_PAGES * limits.max_k;
         if token
             .previous_pages
@@ -120,9 +124,14 @@ impl PageToken {
         let PreviousPages { ids, values } = self.previous_pages.unwrap_or_default();
         let mut ids = Vec::from(ids);
         let mut values = Vec::from(values);
-        for PageHit { hit, collapsed_by, .. } in hits {
+        for PageHit {
+            hit,
+            collapse_fingerprints,
+            ..
+        } in hits
+        {
             ids.extend(fingerprint(&hit.id));
-            values.extend(collapsed_by);
+            values.extend(collapse_fingerprints);
         }
 
         let previous_pages = (split_fingerprints(&values).len() <= MAX_GROUP_VALUES).then(|| PreviousPages {
@@ -142,34 +151,38 @@ mod tests {
 
     #[test]
     fn exceeding_the_pagination_limit_is_an_error() {
-        let first = PageToken {
+        let first_page_token = PageToken {
             collection_uid: 7,
             request_hash: vec![1],
             previous_pages: None,
         };
         let limits = Limits::default();
-        for (values, pages) in [(0, 10), (2, 10), (5, 5), (30, 1)] {
-            let tags = value_fingerprints(Some(&strings((0..values).map(|n| n.to_string()))));
+        for (values_per_hit, allowed_pages) in [(0, 10), (2, 10), (5, 5), (30, 1)] {
+            let tags = value_fingerprints(Some(&strings((0..values_per_hit).map(|n| n.to_string()))));
             let hits = vec![
                 PageHit {
                     hit: pb::Hit::default(),
-                    collapsed_by: tags,
+                    collapse_fingerprints: tags,
                     values: Default::default()
                 };
                 limits.max_k
             ];
-            let last_token = (0..pages).fold(String::new(), |text, _| {
-                first.clone().resume(&text, &limits).unwrap().next_token(&hits)
+            let last_token = (0..allowed_pages).fold(String::new(), |text, _| {
+                first_page_token
+                    .clone()
+                    .resume(&text, &limits)
+                    .unwrap()
+                    .next_token(&hits)
             });
             assert_eq!(PageToken::parse_collection_uid(&last_token), 7);
             assert!(
-                first
+                first_page_token
                     .clone()
                     .resume(&last_token, &limits)
                     .unwrap_err()
                     .message
                     .contains("leads beyond"),
-                "{values}"
+                "{values_per_hit}"
             );
         }
     }

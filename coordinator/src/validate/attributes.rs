@@ -1,4 +1,4 @@
-//! Validates attributes. `path` is their location in the request.
+//! Validates attributes, the key-value pairs on an image. In all functions, `path` is their location in the request.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,8 @@ pub(super) fn check_user_attributes(
     check_expiry_time(path, attributes, &collection.entry.expiry_attribute)
 }
 
-/// Rejects a value of the expiry attribute that is not a timestamp, because the image would never expire.
+/// Rejects a value of the expiry attribute that is not a timestamp, because the image would never expire. The expiry
+/// attribute is the attribute that a collection designates to hold the time at which each image is deleted.
 ///
 /// Restores are exempt: a backup must be restorable whatever it contains.
 fn check_expiry_time(
@@ -78,7 +79,7 @@ pub(super) fn check_attributes(
     )?;
 
     for (name, value) in attributes {
-        // `check_name_lengths` checks the length.
+        // The length of the name is checked separately by `check_name_lengths`, because backups are exempt from it.
         if name.is_empty() || name.contains(char::is_control) {
             let problem = format!("has the name {name:?}; names must not be empty or contain control characters");
             return Err(ApiError::invalid_field(path, problem));
@@ -113,8 +114,8 @@ pub(super) fn check_file_attributes(path: &str, attributes: &BTreeMap<String, At
     Ok(())
 }
 
-/// Checks the number of strings in all lists of a new image. Images from a backup are exempt, because they may be older
-/// than this limit.
+/// Checks the total number of strings in the list-valued attributes of a new image. Images from a backup are exempt,
+/// because they may have been stored before this limit was introduced.
 pub(super) fn check_list_strings(
     path: &str,
     attributes: &BTreeMap<String, AttributeValue>,
@@ -130,7 +131,8 @@ pub(super) fn check_list_strings(
     )
 }
 
-/// Checks the length of attribute names. Images from a backup are exempt, because they may be older than this limit.
+/// Checks the length of attribute names. Images from a backup are exempt, because they may have been stored before this
+/// limit was introduced.
 pub(super) fn check_name_lengths(path: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
     let max_length = attributes.keys().map(String::len).max().unwrap_or(0);
     at_most(

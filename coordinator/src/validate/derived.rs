@@ -1,6 +1,9 @@
 //! Validates new derived fields, whose values are attributes that are computed from the embeddings of an input field.
 //! A field's source says what is computed: tags, positions on a 2D map, outlier scores, or whether a label is wrong.
 //!
+//! Tags and map fields have weights: a matrix that holds the embeddings of the tags, or the layout of the map. Their
+//! class names are the names of the tags, or of the map's clusters.
+//!
 //! In all functions, `path` is the prefix for field paths in errors: empty, or ending with a dot.
 
 use std::collections::BTreeSet;
@@ -16,37 +19,38 @@ use omma_proto::v1::Field;
 use super::fields::check_settings_match_source;
 use super::{at_most, attribute_name, bytes_at_most, min_score, projection};
 
-/// Validates the settings in `requested` that apply to `field_source`, and copies them into `field`.
+/// Validates the settings in `requested_field` that apply to `field_source`, and copies them into `field`.
 pub(super) fn apply_settings(
     path: &str,
-    requested: Field,
+    requested_field: Field,
     mut field: Field,
     field_source: &FieldSource,
     schema: Schema,
 ) -> Result<Field, ApiError> {
-    field.input = resolve_input(path, &requested, schema)?.name.clone();
+    field.input = resolve_input(path, &requested_field, schema)?.name.clone();
     // A value that depends on an image's nearest neighbors can only be computed by a background job.
     field.background = field_source.uses_neighbors;
     if field_source.uses_labels {
         attribute_name(
             &format!("{path}mislabeled.label_attribute"),
-            requested.label_attribute(),
+            requested_field.label_attribute(),
         )?;
-        field.mislabeled.clone_from(&requested.mislabeled);
+        field.mislabeled.clone_from(&requested_field.mislabeled);
     }
 
-    match requested.source.as_str() {
+    match requested_field.source.as_str() {
         source::TAGS => {
-            check_tags_or_map_settings(path, &requested, schema)?;
-            let mut tags = requested.tags.unwrap_or_default();
+            check_tags_or_map_settings(path, &requested_field, schema)?;
+            let mut tags = requested_field.tags.unwrap_or_default();
             min_score(&format!("{path}tags.min_score"), tags.min_score)?;
+            // Store the default explicitly if the request has no minimum score.
             tags.min_score = Some(tags.min_score());
             field.tags = Some(tags);
             validate_weights(&format!("{path}tags.embeddings"), &mut field, schema)?;
         }
         source::MAP => {
-            check_tags_or_map_settings(path, &requested, schema)?;
-            field.map = requested.map;
+            check_tags_or_map_settings(path, &requested_field, schema)?;
+            field.map = requested_field.map;
             validate_weights(&format!("{path}map.layout"), &mut field, schema)?;
         }
         _ => {}
@@ -79,17 +83,17 @@ fn validate_weights(weights_path: &str, field: &mut Field, schema: Schema) -> Re
 }
 
 /// Returns the input field that the request names. The default is the collection's default field or, if that is a
-/// projection, the projection's input field.
-fn resolve_input<'a>(path: &str, requested: &Field, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
+/// projection (a learned transform of another field's embeddings), the field that it transforms.
+fn resolve_input<'a>(path: &str, requested_field: &Field, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
     let name = match schema.default_field() {
-        Some(default) if requested.input.is_empty() => &default.base_field().definition().name,
-        _ => &requested.input,
+        Some(default) if requested_field.input.is_empty() => &default.base_field().definition().name,
+        _ => &requested_field.input,
     };
     projection::input_field(path, name, schema)
 }
 
 /// Checks the number and the length of the tag, cluster and attribute names in a new field, whatever its source is.
-pub(super) fn check_name_sizes(path: &str, requested: &Field) -> Result<(), ApiError> {
+pub(super) fn check_name_sizes(path: &str, requested_field: &Field) -> Result<(), ApiError> {
     let check_list = |name: &str, entries: &[String], max_entries, max_bytes| -> Result<(), ApiError> {
         let list_path = format!("{path}{name}");
         at_most(
@@ -105,10 +109,10 @@ pub(super) fn check_name_sizes(path: &str, requested: &Field) -> Result<(), ApiE
         Ok(())
     };
 
-    if let Some(tags) = &requested.tags {
+    if let Some(tags) = &requested_field.tags {
         check_list("tags.names", &tags.names, MAX_CLASS_NAMES, MAX_CLASS_NAME_BYTES)?;
     }
-    if let Some(map) = &requested.map {
+    if let Some(map) = &requested_field.map {
         check_list(
             "map.cluster_names",
             &map.cluster_names,
@@ -118,13 +122,13 @@ pub(super) fn check_name_sizes(path: &str, requested: &Field) -> Result<(), ApiE
     }
     check_list(
         "attributes",
-        &requested.attributes,
+        &requested_field.attributes,
         MAX_ATTRIBUTES,
         MAX_ATTRIBUTE_NAME_BYTES,
     )?;
     bytes_at_most(
         &format!("{path}mislabeled.label_attribute"),
-        requested.label_attribute().len(),
+        requested_field.label_attribute().len(),
         "attribute name bytes",
         MAX_ATTRIBUTE_NAME_BYTES,
     )
@@ -134,26 +138,26 @@ pub(super) fn check_name_sizes(path: &str, requested: &Field) -> Result<(), ApiE
 /// input field.
 pub(crate) fn check_tags_or_map_settings<'a>(
     path: &str,
-    requested: &Field,
+    requested_field: &Field,
     schema: Schema<'a>,
 ) -> Result<FieldView<'a>, ApiError> {
-    check_name_sizes(path, requested)?;
-    check_settings_match_source(path, requested, &requested.source)?;
+    check_name_sizes(path, requested_field)?;
+    check_settings_match_source(path, requested_field, &requested_field.source)?;
 
-    let names_path = if requested.source == source::TAGS {
+    let names_path = if requested_field.source == source::TAGS {
         "tags.names"
     } else {
         "map.cluster_names"
     };
-    let mut seen = BTreeSet::new();
-    for name in requested.class_names() {
-        if name.trim().is_empty() || name.contains(char::is_control) || !seen.insert(name) {
+    let mut seen_names = BTreeSet::new();
+    for name in requested_field.class_names() {
+        if name.trim().is_empty() || name.contains(char::is_control) || !seen_names.insert(name) {
             let problem = format!("has {name:?}, which is empty, appears twice, or contains a control character");
             return Err(ApiError::invalid_field(format!("{path}{names_path}"), problem));
         }
     }
 
-    let input = resolve_input(path, requested, schema)?;
+    let input = resolve_input(path, requested_field, schema)?;
     if input.dimension() > MAX_PROJECTION_INPUT_DIMENSION {
         let problem = format!(
             "has {} dimensions; at most {MAX_PROJECTION_INPUT_DIMENSION} are allowed",

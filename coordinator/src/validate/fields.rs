@@ -1,7 +1,10 @@
 //! Validates new fields, and fills in the defaults for what a request omits.
 //!
 //! A field's source says what produces its values: a model, the client (`supplied`), or a computation on another
-//! field, such as `regions` or `projection`.
+//! field, such as `regions` (embeddings of parts of each image) or `projection` (a learned transform of embeddings).
+//!
+//! A vector space identifies a model together with its preprocessing. Each model has two: in its base space, images are
+//! cropped as the model's authors specify, and in its uncropped space, the whole image is embedded.
 //!
 //! In all functions, `path` is the prefix for field paths in errors: empty, or ending with a dot.
 
@@ -112,12 +115,14 @@ fn resolve_source(path: &str, requested: Field, context: FieldContext) -> Result
         "" if requested.projection.is_some() => projection::define_field(path, requested, schema),
         "" | source::MODEL | source::CLIENT_SUPPLIED => vector_field(path, requested, context.models),
         source::REGIONS => regions_field(path, requested, schema),
-        _ => registry_field(path, requested, context.sources, schema),
+        _ => field_from_registered_source(path, requested, context.sources, schema),
     }
 }
 
 /// Rejects a request with a setting that the resolved `field` does not use.
 fn check_nothing_is_ignored(path: &str, requested: &Field, field: FieldView) -> Result<(), ApiError> {
+    // Some fields are always computed in the background. For fields that are computed from the image file, the request
+    // may choose that, except for OCR.
     let supports_background = field.background || (field.origin() == Origin::Content && !field.is_ocr_text());
     let settings = [
         ("input", !requested.input.is_empty() && field.input != requested.input),
@@ -160,7 +165,12 @@ fn unsupported_setting(path: &str, name: &str, source: &str) -> ApiError {
 
 /// Defines a field whose embeddings come from a model or from clients.
 fn vector_field(path: &str, requested: Field, models: &[Model]) -> Result<Field, ApiError> {
-    let model = find_model(path, &requested, models)?.filter(|_| requested.source != source::CLIENT_SUPPLIED);
+    let matching_model = find_model(path, &requested, models)?;
+    let model = if requested.source == source::CLIENT_SUPPLIED {
+        None
+    } else {
+        matching_model
+    };
     if model.is_none() && requested.source == source::MODEL {
         return Err(ApiError::invalid_field_with_reason(
             Reason::ModelNotFound,
@@ -246,6 +256,7 @@ fn regions_field(path: &str, requested: Field, schema: Schema) -> Result<Field, 
         // field then has none, and the request specifies the vector space instead.
         name => input.name == name && (input.has_model() || requested.vector_space.is_some()),
     };
+    // Prefer the collection's default field. The input must be a vector field that is not derived from another field.
     let inputs = schema
         .default_field()
         .map(FieldView::base_field)
@@ -284,7 +295,8 @@ fn ocr_field(path: &str, requested: Field, source: &FieldSource, ocr_model: Opti
         kind: source.kind,
         source: source.name.clone(),
         model: requested.model,
-        // Default settings are stored as absent, so that equivalent definitions compare equal.
+        // `prefilter` is the only OCR setting. If it is off, which is the default, store no settings at all, so that
+        // equivalent definitions compare equal.
         ocr: requested.ocr.filter(|settings| settings.prefilter),
         ..Field::default()
     })
@@ -292,7 +304,12 @@ fn ocr_field(path: &str, requested: Field, source: &FieldSource, ocr_model: Opti
 
 /// Defines a field whose source is one of the `sources` that the shard nodes report. The caller must still prefix the
 /// field's attribute names with the field name.
-fn registry_field(path: &str, requested: Field, sources: &[FieldSource], schema: Schema) -> Result<Field, ApiError> {
+fn field_from_registered_source(
+    path: &str,
+    requested: Field,
+    sources: &[FieldSource],
+    schema: Schema,
+) -> Result<Field, ApiError> {
     let field_source = sources
         .iter()
         .find(|field_source| field_source.name == requested.source)
@@ -339,6 +356,7 @@ fn default_name(field: &Field, schema: Schema) -> String {
     };
     let suffix = match field.source.as_str() {
         source::CLIENT_SUPPLIED => return DEFAULT_NAME.to_owned(),
+        // A projection has no default name. `check_name` rejects the empty name.
         source::PROJECTION => return String::new(),
         other if schema.view(field).is_derived_attribute() => return other.to_owned(),
         _ if let Some(equivalent) =
@@ -348,7 +366,8 @@ fn default_name(field: &Field, schema: Schema) -> String {
         }
         source::REGIONS => "-regions",
         source::MODEL if fields_with_model().next().is_none() => "",
-        // A model can either embed the whole image, or crop it as its published preprocessing does.
+        // The model already has a field in its other vector space, so the suffix names the preprocessing: embedding
+        // the whole image, or cropping it as the model's authors have published.
         source::MODEL if is_uncropped_space(schema.view(field).space_id()) => "-whole",
         source::MODEL => "-published",
         other => return other.to_owned(),
@@ -382,6 +401,7 @@ fn check_name(path: &str, field: FieldView, expiry_attribute: &str) -> Result<()
 
 /// Checks the ID and the dimension of a vector space.
 pub(crate) fn vector_space(path: &str, space: &VectorSpace) -> Result<(), ApiError> {
+    // Vector space IDs have the same syntax as request IDs, except that they must not be empty.
     map_name_error(
         &format!("{path}.id"),
         "vector space id bytes",
@@ -399,7 +419,7 @@ pub(crate) fn vector_space(path: &str, space: &VectorSpace) -> Result<(), ApiErr
     Ok(())
 }
 
-/// Checks that this version knows the quantization.
+/// Checks that `value` is a variant of [`Quantization`] that this version of the server supports.
 pub(crate) fn quantization(path: &str, value: i32) -> Result<(), ApiError> {
     match Quantization::try_from(value) {
         Ok(_) => Ok(()),

@@ -20,8 +20,9 @@ use crate::validate;
 
 /// The maximum number of parameters of a filter expression.
 const MAX_PARAMETERS: usize = 1000;
-/// The maximum number of conditions that test whether an image is a hidden duplicate. Each such condition needs a
-/// lookup in all shard groups, and can make the filter much larger. See [`crate::reads::hidden`].
+/// The maximum number of conditions that test whether an image is hidden because it duplicates another image. Each such
+/// condition needs a lookup in all shard groups, whose result is inserted into the filter and can make it much larger.
+/// See [`crate::reads::hidden`].
 const MAX_HIDDEN_CONDITIONS: usize = 2;
 
 /// Validates a filter, and parses the text expressions in it. `path` is its location in the request.
@@ -96,9 +97,10 @@ fn attribute_names<'a>(conditions: impl Iterator<Item = (&'a Condition, bool)>) 
         Condition::In(leaf) => Some(leaf.attribute.clone()),
         Condition::Range(leaf) => Some(leaf.attribute.clone()),
         Condition::Exists(leaf) => Some(leaf.attribute.clone()),
-        Condition::HasWords(leaf) | Condition::BeginsWith(leaf) => {
-            Some(leaf.attribute.clone()).filter(|name| name != words::ID_ATTRIBUTE)
-        }
+        // These two conditions can also test the image ID, which is not an attribute.
+        Condition::HasWords(leaf) | Condition::BeginsWith(leaf) if leaf.attribute == words::ID_ATTRIBUTE => None,
+        Condition::HasWords(leaf) | Condition::BeginsWith(leaf) => Some(leaf.attribute.clone()),
+        // A location is stored in two attributes, `NAME.latitude` and `NAME.longitude`. The first stands for both.
         Condition::Within(leaf) => Some(format!("{}.latitude", leaf.attribute)),
         Condition::Ids(_) | Condition::Text(_) | Condition::Not(_) | Condition::AllOf(_) | Condition::AnyOf(_) => None,
     };
@@ -182,8 +184,13 @@ impl FilterValidator<'_> {
             )
         };
         match condition {
-            // The text is empty. In a write, that is only allowed for the whole filter.
-            Condition::Text(_) => return self.check_not_empty(path, depth == 1).map(|()| None),
+            // Non-empty expressions were handled above. In a write, an empty expression may only be the whole filter.
+            Condition::Text(_) => {
+                if depth > 1 {
+                    self.check_empty_is_allowed(path)?;
+                }
+                return Ok(None);
+            }
             Condition::AllOf(list) => {
                 let parts: Vec<_> = self
                     .visit_all(&child_path("all_of"), &list.filters, depth)?
@@ -276,22 +283,25 @@ impl FilterValidator<'_> {
             "filter values",
             MAX_FILTER_VALUES,
         )?;
-        self.check_not_empty(path, !entries.is_empty())?;
+        if entries.is_empty() {
+            self.check_empty_is_allowed(path)?;
+        }
 
-        // Only format the path of an entry once it is known to be invalid.
+        // Formatting a path for every entry would be slow. Find the first invalid entry, and check that entry again
+        // with its own path to build the error.
         let invalid_index = entries.iter().position(|entry| check(path, entry).is_err());
         invalid_index.map_or(Ok(()), |i| check(&format!("{path}[{i}]"), &entries[i]))
     }
 
-    fn check_not_empty(&self, path: &str, has_content: bool) -> Result<(), ApiError> {
-        if has_content || !self.is_for_write {
-            Ok(())
-        } else {
-            Err(ApiError::invalid_field(
+    /// Rejects the empty list or expression at `path` if the filter belongs to an update or deletion.
+    fn check_empty_is_allowed(&self, path: &str) -> Result<(), ApiError> {
+        if self.is_for_write {
+            return Err(ApiError::invalid_field(
                 path,
                 "is empty, which is not allowed in a write: send the request only if there are values",
-            ))
+            ));
         }
+        Ok(())
     }
 }
 
@@ -308,7 +318,7 @@ fn check_parameters(path: &str, filter: &Filter) -> Result<(), ApiError> {
         MAX_FILTER_VALUES,
     )?;
 
-    // A quoted parameter is not substituted, so `brand != '$brand'` would match all images.
+    // Reject parameters inside quotes. They are not substituted, so `brand != '$brand'` would match all images.
     let is_parameter =
         |name: &&str| filter.parameters.contains_key(*name) || filter.list_parameters.contains_key(*name);
     if let Some(Condition::Text(text)) = &filter.condition

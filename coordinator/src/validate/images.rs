@@ -1,4 +1,7 @@
 //! Validates new images: their IDs, content and embeddings.
+//!
+//! An image's `data` is either its content (the bytes of the image file), or one unnamed embedding, which belongs to
+//! the collection's `embedding_field`. The client can also supply `embeddings` by field name.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -27,9 +30,9 @@ pub(crate) fn images(images: &mut [NewImage], collection: &Collection, limits: &
         image(&format!("images[{i}]"), new_image, collection, limits)?;
         match index_by_id.insert(new_image.id.clone(), i) {
             None => Ok(()),
-            Some(first) => Err(ApiError::invalid_field(
+            Some(first_index) => Err(ApiError::invalid_field(
                 format!("images[{i}].id"),
-                format!("is the same as images[{first}].id"),
+                format!("is the same as images[{first_index}].id"),
             )),
         }
     }))
@@ -73,6 +76,7 @@ pub(crate) fn image(
 
     check_named_embeddings(&format!("{path}.embeddings"), image, collection)?;
     check_update_mask(&format!("{path}.update_mask"), image, collection)?;
+    // A rename token carries stored values over from an image's old ID to its new ID.
     check_rename_token(&format!("{path}.rename_token"), image, collection, limits)?;
 
     match &mut image.data {
@@ -147,7 +151,8 @@ fn check_named_embeddings(path: &str, image: &mut NewImage, collection: &Collect
     Ok(())
 }
 
-/// Checks that the update mask lists every embedding in the request, and no computed field.
+/// Checks the update mask, which turns an upsert into a partial update of the listed fields. The mask must list the
+/// field of every embedding in the request, and no field that Omma computes.
 fn check_update_mask(path: &str, image: &NewImage, collection: &Collection) -> Result<(), ApiError> {
     let mask = &image.update_mask;
     if mask.is_empty() {
@@ -177,6 +182,7 @@ fn check_update_mask(path: &str, image: &NewImage, collection: &Collection) -> R
         }
     }
 
+    // Content was rejected above, so `data` can only be an unnamed embedding.
     let implicit_field = image.data.as_ref().map(|_| collection.entry.embedding_field.as_str());
     let mut supplied_fields = image.embeddings.keys().map(String::as_str).chain(implicit_field);
     match supplied_fields.find(|name| !mask.iter().any(|entry| entry == name)) {

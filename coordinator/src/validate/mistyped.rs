@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use omma_common::filter::{all_of, any_of, at_least, exists, is_in, not};
+use omma_common::words::ID_ATTRIBUTE;
 use omma_proto::attributes::{boolean, float, integer, string, timestamp};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
@@ -33,6 +34,8 @@ impl ValueType {
 
     /// Returns a filter for the images whose attribute `name` has this type.
     fn filter(self, name: &str) -> Filter {
+        // Filters have no type test, so each arm uses a condition that all values of the type satisfy. A value is a
+        // string if it has none of the other types.
         match self {
             Self::Number => at_least(name, float(f64::MIN)),
             Self::Time => at_least(
@@ -57,6 +60,7 @@ impl ValueType {
 /// because of a type mismatch.
 pub(crate) fn negated_type_checks(filter: &Filter) -> Vec<(String, Filter)> {
     let mut checks = Vec::new();
+    // The operand of text conditions. Only its type matters.
     let any_string = string("");
     for (leaf, _) in leaf_conditions(filter)
         .into_iter()
@@ -76,22 +80,27 @@ pub(crate) fn negated_type_checks(filter: &Filter) -> Vec<(String, Filter)> {
                     .map(|(Upper::LessThan(value) | Upper::AtMost(value))| value);
                 (&range.attribute, lower.chain(upper).collect())
             }
-            Condition::HasWords(condition) | Condition::BeginsWith(condition) if !condition.attribute.is_empty() => {
-                (&condition.attribute, vec![&any_string])
+            Condition::HasWords(text) | Condition::BeginsWith(text) if text.attribute != ID_ATTRIBUTE => {
+                (&text.attribute, vec![&any_string])
             }
             _ => continue,
         };
 
         let types: BTreeSet<_> = values.into_iter().map(ValueType::from_value).collect();
         let type_filters = types.into_iter().map(|value_type| value_type.filter(name));
+        // Find the images whose attribute has none of the types that the condition compares it with.
         checks.push((name.clone(), all_of([exists(name), not(any_of(type_filters))])));
-        checks.extend(retyped_condition(leaf));
+        // Also find the images that have a compared value in another type, such as 5 instead of "5".
+        if let Some(retyped_check) = retyped_condition(leaf) {
+            checks.push(retyped_check);
+        }
     }
     checks
 }
 
 /// Returns the attribute of an equality test, and the same test with strings converted to numbers or booleans, and vice
-/// versa.
+/// versa. For example, `year = "2019"` becomes `year in [2019]`. Returns `None` for other kinds of conditions, or if no
+/// value can be converted.
 pub(crate) fn retyped_condition(condition: &Condition) -> Option<(String, Filter)> {
     let (name, values) = match condition {
         Condition::Equals(equals) => (&equals.attribute, equals.value.as_slice()),

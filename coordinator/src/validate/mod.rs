@@ -1,5 +1,8 @@
 //! Validates requests, without any I/O. Each error describes the problem, and has the `path` of the invalid value in
 //! the request, such as `images[3].id`.
+//!
+//! Functions are named for the value that they check, so that a call reads `validate::image_id(..)`. A `limit_name`
+//! identifies the exceeded limit in the error's metadata. For a configurable limit, it is the flag, such as `max-k`.
 
 mod attributes;
 mod derived;
@@ -24,7 +27,7 @@ pub(crate) use self::derived::check_tags_or_map_settings;
 pub(crate) use self::fields::{FieldContext, check_has_model, new_field, quantization, vector_space};
 pub(crate) use self::images::{embedding, etags, image, image_count, image_file, images};
 pub(crate) use self::reads::{
-    accuracy, diversity, freshness, group_by, k, min_relevance, min_score, query_count, text_weight,
+    accuracy, diversity, group_by, k, min_relevance, min_score, query_count, read_consistency, text_weight,
 };
 pub(crate) use self::targets::{QueryTarget, targets};
 pub(crate) use self::values::backup_image;
@@ -108,7 +111,7 @@ pub(crate) fn target_recall(path: &str, recall: Option<f64>) -> Result<(), ApiEr
     Ok(())
 }
 
-/// Checks the name of the expiry attribute, which may be empty.
+/// Checks the name of the attribute that holds the time at which each image is deleted. An empty name disables expiry.
 pub(crate) fn expiry_attribute(path: &str, name: &str) -> Result<(), ApiError> {
     if omma_common::file_attributes::is_timestamp_attribute(name) {
         let problem = "is the time at which images were taken, so they would all be deleted: choose another name";
@@ -167,8 +170,10 @@ pub(crate) fn list_length(path: &str, count: usize, limit_name: &'static str, ma
     }
 }
 
-/// Checks the number of items in a batch request. This runs before the request waits for anything, because decoded
-/// items take far more memory than their encoding.
+/// Checks the number of items in a batch request. Other types of requests always pass.
+///
+/// This check runs before the request waits for anything. Decoded items take far more memory than their encoding, and
+/// an oversized batch would hold that memory while it waits.
 pub(crate) fn batch_size(request: &dyn Any, limits: &Limits) -> Result<(), ApiError> {
     if let Some(batch) = request.downcast_ref::<pb::BatchSearchRequest>() {
         return query_count(batch.queries.len(), limits);
@@ -290,7 +295,8 @@ pub(crate) mod tests {
                 values: vec![String::new(); 3],
             })),
         };
-        let strings = super::attributes::check_list_strings("attributes", &[("a".to_owned(), strings)].into(), &limits);
+        let list_check =
+            super::attributes::check_list_strings("attributes", &[("a".to_owned(), strings)].into(), &limits);
         let valid_image = image_with_embedding("a", &[1.0, 0.0]);
         let ids = vec!["a".to_owned(); MAX_IDS + 1];
 
@@ -310,7 +316,7 @@ pub(crate) mod tests {
             (request_id(&"x".repeat(65)), "request id bytes", "64"),
             (attributes(&["a", "b"]), "max-attributes", "1"),
             (attributes(&["a name of some length"]), "max-attribute-bytes", "20"),
-            (strings, "max-list-strings", "2"),
+            (list_check, "max-list-strings", "2"),
             (image_file("content", &[0; 11], &limits), "max-image-bytes", "10"),
         ] {
             let metadata = outcome.unwrap_err().metadata;

@@ -1,9 +1,15 @@
 //! Validates new projection fields, and the learned weights of projection, tags and map fields.
 //!
-//! A projection field stores a linear transform of another field's embeddings. Its weights are a center vector, which
-//! is subtracted first, followed by the rows of a matrix.
+//! A field holds one value for each image of a collection. These three types of fields are computed from the embeddings
+//! of another field, called their input:
 //!
-//! In all functions, `path` is the prefix for field paths in errors: empty, or ending with a dot.
+//! - A projection field stores a linear transform of the embeddings. Its weights are a center vector, which is
+//!   subtracted first, followed by the rows of a matrix.
+//! - A tags field classifies images. Its weights are the embeddings of the tags.
+//! - A map field places images on a two-dimensional map. Its weights describe the map's layout.
+//!
+//! In all functions, `path` is the location of the field's definition in the request, for error messages. It is either
+//! empty or ends with a dot.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_PROJECTION_INPUT_DIMENSION;
@@ -20,11 +26,11 @@ const MAX_WEIGHTS_BYTES: usize =
 const MAX_WEIGHT_MAGNITUDE: f32 = 1e9;
 
 /// Validates a projection field, and derives its vector space from the weights and the input's space.
-pub(super) fn define_field(path: &str, requested: Field, schema: Schema) -> Result<Field, ApiError> {
-    let Some(mut settings) = requested.projection else {
+pub(super) fn define_field(path: &str, definition: Field, schema: Schema) -> Result<Field, ApiError> {
+    let Some(mut settings) = definition.projection else {
         return Err(ApiError::invalid_field(format!("{path}projection"), "must be set"));
     };
-    let input = input_field(path, &requested.input, schema)?;
+    let input = input_field(path, &definition.input, schema)?;
     at_most(
         &format!("{path}input"),
         ["has", "dimensions"],
@@ -32,6 +38,7 @@ pub(super) fn define_field(path: &str, requested: Field, schema: Schema) -> Resu
         "projected dimension",
         MAX_PROJECTION_INPUT_DIMENSION,
     )?;
+    // Both settings are similarity scores, so they have the same valid range as a query's `min_score`.
     min_score(
         &format!("{path}projection.unrelated_score"),
         Some(settings.unrelated_score),
@@ -52,7 +59,7 @@ pub(super) fn define_field(path: &str, requested: Field, schema: Schema) -> Resu
     Ok(Field {
         kind: FieldKind::Vector.into(),
         source: source::PROJECTION.to_owned(),
-        input: requested.input,
+        input: definition.input,
         vector_space: Some(VectorSpace {
             id: format!("omma-projection-{:.32}", space_digest.to_hex().as_str()),
             dimension: dimension as u32,
@@ -65,9 +72,9 @@ pub(super) fn define_field(path: &str, requested: Field, schema: Schema) -> Resu
 /// Checks that `weights` consist of a center and a nonzero matrix, and returns the number of rows in the matrix.
 fn output_dimension(weights_path: &str, weights: &Weights, input_dimension: usize) -> Result<usize, ApiError> {
     let floats = decode_weights(weights_path, weights)?;
-    let rows = (floats.len() / input_dimension).saturating_sub(1);
+    let row_count = (floats.len() / input_dimension).saturating_sub(1);
 
-    if floats.len() != input_dimension * (1 + rows) || !(1..=input_dimension).contains(&rows) {
+    if floats.len() != input_dimension * (1 + row_count) || !(1..=input_dimension).contains(&row_count) {
         let problem = format!("must be a center and 1 to {input_dimension} rows of {input_dimension} floats each");
         return Err(ApiError::invalid_field(format!("{weights_path}.data"), problem));
     }
@@ -75,11 +82,11 @@ fn output_dimension(weights_path: &str, weights: &Weights, input_dimension: usiz
         let problem = "has only rows of zeros, which would give every image the same embedding";
         return Err(ApiError::invalid_field(format!("{weights_path}.data"), problem));
     }
-    Ok(rows)
+    Ok(row_count)
 }
 
-/// Checks the sizes of all weights in a new field, whatever the field's source is.
-pub(super) fn check_weight_sizes(path: &str, requested: &Field) -> Result<(), ApiError> {
+/// Checks the sizes of all weights in a new field's definition, even of weights that this type of field does not use.
+pub(super) fn check_weight_sizes(path: &str, definition: &Field) -> Result<(), ApiError> {
     let check = |name: &str, weights: Option<&Weights>| {
         let Some(weights) = weights else { return Ok(()) };
         bytes_at_most(
@@ -96,19 +103,20 @@ pub(super) fn check_weight_sizes(path: &str, requested: &Field) -> Result<(), Ap
         )
     };
 
-    if let Some(projection) = &requested.projection {
+    if let Some(projection) = &definition.projection {
         check("projection.weights", projection.weights.as_ref())?;
     }
-    if let Some(tags) = &requested.tags {
+    if let Some(tags) = &definition.tags {
         check("tags.embeddings", tags.embeddings.as_ref())?;
     }
-    if let Some(map) = &requested.map {
+    if let Some(map) = &definition.map {
         check("map.layout", map.layout.as_ref())?;
     }
     Ok(())
 }
 
-/// Returns the field called `name`, if other fields can be derived from it.
+/// Returns the field called `name`, if other fields can be derived from it. It must have one embedding per image, be
+/// fully backfilled, and not be derived from another field itself.
 pub(super) fn input_field<'a>(path: &str, name: &str, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
     let Some(input) = schema
         .field_by_name(name)

@@ -1,4 +1,6 @@
 //! Validates the options of searches and other reads. `path` is the location of a value in the request.
+//!
+//! Each function is named after the option that it validates, so that a call reads as `validate::min_score(..)`.
 
 use omma_common::error::ApiError;
 use omma_common::limits::DEFAULT_K;
@@ -7,7 +9,7 @@ use omma_proto::v1::{Consistency, GroupBy, SessionToken};
 
 use super::{at_most, attribute_name, bytes_at_most, list_length};
 use crate::config::Limits;
-use crate::scatter::freshness::Freshness;
+use crate::scatter::read_consistency::ReadConsistency;
 
 /// The maximum number and total size of the session tokens in one request.
 const MAX_SESSION_TOKENS: usize = 10_000;
@@ -42,7 +44,7 @@ pub(crate) fn min_score(path: &str, score: Option<f32>) -> Result<Option<f32>, A
     }
 }
 
-/// Checks that a minimum relevance is between 0 and 1.
+/// Checks that a minimum relevance is between 0 and 1. Relevance is a score that is calibrated for the model.
 pub(crate) fn min_relevance(path: &str, relevance: Option<f32>) -> Result<Option<f32>, ApiError> {
     match relevance {
         Some(value) if !(0.0..=1.0).contains(&value) => {
@@ -52,8 +54,9 @@ pub(crate) fn min_relevance(path: &str, relevance: Option<f32>) -> Result<Option
     }
 }
 
-/// Checks that the diversity is between 0 and 1. The default is 0.
+/// Checks that the weight of diversity in maximal marginal relevance (MMR) is between 0 and 1. The default is 0.
 pub(crate) fn diversity(path: &str, diversity: Option<f32>) -> Result<f32, ApiError> {
+    // Diversity has the same valid range as relevance.
     min_relevance(path, diversity).map(Option::unwrap_or_default)
 }
 
@@ -68,7 +71,7 @@ pub(crate) fn text_weight(path: &str, weight: Option<f32>) -> Result<f32, ApiErr
     }
 }
 
-/// Checks that the accuracy factor is between 0.1 and 100.
+/// Checks that the accuracy factor, which multiplies HNSW's `ef`, is between 0.1 and 100. 100 selects an exact search.
 pub(crate) fn accuracy(path: &str, accuracy: Option<f32>) -> Result<Option<f32>, ApiError> {
     match accuracy {
         Some(value) if !(0.1..=omma_common::limits::EXACT_ACCURACY).contains(&value) => Err(ApiError::invalid_field(
@@ -79,7 +82,7 @@ pub(crate) fn accuracy(path: &str, accuracy: Option<f32>) -> Result<Option<f32>,
     }
 }
 
-/// Validates a grouping. `max_hits` defaults to 1.
+/// Validates a grouping, which allows at most `max_hits` hits for each value of an attribute. `max_hits` defaults to 1.
 pub(crate) fn group_by(path: &str, grouping: Option<GroupBy>, limits: &Limits) -> Result<Option<GroupBy>, ApiError> {
     let Some(GroupBy { attribute, max_hits }) = grouping else {
         return Ok(None);
@@ -89,8 +92,9 @@ pub(crate) fn group_by(path: &str, grouping: Option<GroupBy>, limits: &Limits) -
     Ok(Some(GroupBy { attribute, max_hits }))
 }
 
-/// Validates the consistency level and the session tokens of a read.
-pub(crate) fn freshness(consistency: i32, tokens: &[SessionToken]) -> Result<Freshness, ApiError> {
+/// Validates the consistency level and the session tokens of a read, which together determine how up to date a replica
+/// must be. A session token identifies earlier writes that the read must see (read-your-writes).
+pub(crate) fn read_consistency(consistency: i32, tokens: &[SessionToken]) -> Result<ReadConsistency, ApiError> {
     let consistency = Consistency::try_from(consistency).map_err(|_| {
         ApiError::invalid_field(
             "consistency",
@@ -109,7 +113,7 @@ pub(crate) fn freshness(consistency: i32, tokens: &[SessionToken]) -> Result<Fre
     bytes_at_most("session_tokens", bytes, "session token bytes", MAX_SESSION_TOKEN_BYTES)?;
     let session = Session::from_tokens(tokens).map_err(|problem| ApiError::invalid_field("session_tokens", problem))?;
 
-    Ok(Freshness {
+    Ok(ReadConsistency {
         consistency: if consistency == Consistency::Unspecified {
             Consistency::Linearizable
         } else {
@@ -148,9 +152,9 @@ mod tests {
 
     #[test]
     fn consistency_and_session_tokens_are_checked() {
-        assert_eq!(freshness(0, &[]).unwrap().consistency, Consistency::Linearizable);
-        assert_eq!(freshness(9, &[]).unwrap_err().fields[0].0, "consistency");
+        assert_eq!(read_consistency(0, &[]).unwrap().consistency, Consistency::Linearizable);
+        assert_eq!(read_consistency(9, &[]).unwrap_err().fields[0].0, "consistency");
         let token = SessionToken { value: vec![9, 9] };
-        assert_eq!(freshness(2, &[token]).unwrap_err().fields[0].0, "session_tokens");
+        assert_eq!(read_consistency(2, &[token]).unwrap_err().fields[0].0, "session_tokens");
     }
 }

@@ -19,14 +19,15 @@ const MAX_WEIGHT: f32 = 100.0;
 #[derive(Debug, Clone)]
 pub(crate) struct QueryTarget {
     pub(crate) path: String,
+    /// The weight relative to the query's other targets. A negative weight lowers the scores of similar images.
     pub(crate) weight: f32,
     pub(crate) input: Target,
     /// The part of the image to search for.
     pub(crate) crop: Option<pb::BoundingBox>,
 }
 
-/// Validates the targets of a query, as far as that is possible without the collection. A query with a single `target`
-/// is treated like a list of one.
+/// Validates the targets of a query, except for the checks that need the collection's schema. A query that sets
+/// `target` instead of `targets` yields a list with a single target.
 pub(crate) fn targets(path: &str, query: &pb::Query, limits: &Limits) -> Result<Vec<QueryTarget>, ApiError> {
     if query.targets.is_empty() {
         let target = pb::WeightedTarget {

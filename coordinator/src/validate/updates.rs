@@ -1,4 +1,7 @@
-//! Validates updates of attributes.
+//! Validates requests that update the attributes (key-value pairs) of stored images.
+//!
+//! An update may have a condition: a filter that the image must match for the update to apply. Besides the user's own
+//! attributes, an update can set file attributes, which hold metadata of the image file.
 
 use std::collections::HashMap;
 
@@ -21,7 +24,8 @@ const MAX_CONDITION_BYTES: usize = 4 << 10;
 /// The maximum total size of the conditions in one request. Parsing more would block the async worker for too long.
 const MAX_TOTAL_CONDITION_BYTES: usize = 256 << 10;
 
-/// Returns the limits that the shard group must enforce, because they depend on the image's stored attributes.
+/// Returns the limits on an image's attributes after an update. The shard group must enforce these limits, because the
+/// coordinator does not know the stored attributes into which the update is merged.
 pub(crate) fn attribute_limits(limits: &Limits) -> AttributeLimits {
     AttributeLimits {
         max_attributes: limits.max_attributes as u32,
@@ -37,7 +41,7 @@ pub(crate) fn validate(
     limits: &Limits,
 ) -> Result<Vec<AttributeUpdate>, ApiError> {
     list_length("updates", raw_updates.len(), "ids", MAX_IDS)?;
-    let bytes = raw_updates
+    let condition_bytes = raw_updates
         .iter()
         .flat_map(|update| &update.condition)
         .map(Message::encoded_len)
@@ -45,7 +49,7 @@ pub(crate) fn validate(
     at_most(
         "updates",
         ["has", "bytes of conditions"],
-        bytes,
+        condition_bytes,
         "bytes of all conditions",
         MAX_TOTAL_CONDITION_BYTES,
     )?;
@@ -54,13 +58,14 @@ pub(crate) fn validate(
     let mut index_by_id = HashMap::with_capacity(raw_updates.len());
     collect_errors(raw_updates.iter().enumerate().map(|(i, update)| {
         let result = match index_by_id.insert(&update.id, i) {
-            Some(first) => Err(ApiError::invalid_field(
+            Some(earlier_index) => Err(ApiError::invalid_field(
                 "id",
-                format!("is the same as updates[{first}].id"),
+                format!("is the same as updates[{earlier_index}].id"),
             )),
             None => validate_update(update, collection, limits).map(|update| updates.push(update)),
         };
-        // The path prefix is only added to errors, because formatting it costs more than the check itself.
+        // Add `updates[i].` to the paths only after a failure. Formatting that prefix in advance for every update would
+        // cost more than the validation.
         result.map_err(|mut error| {
             for (field, _) in &mut error.fields {
                 *field = format!("updates[{i}].{field}");
@@ -82,6 +87,7 @@ fn validate_update(
     image_id("id", &update.id)?;
     bytes_at_most("if_match", update.if_match.len(), "etag bytes", MAX_ETAG_BYTES)?;
     check_file_attributes("file_attributes", &update.file_attributes)?;
+    // This attribute lists bounding boxes, whose contents get their own embeddings. An update has no pixels to embed.
     if update.file_attributes.contains_key(BOXES) {
         return Err(ApiError::invalid_field(
             "file_attributes",
@@ -106,6 +112,7 @@ fn validate_condition(condition: Option<&Filter>) -> Result<Option<Filter>, ApiE
             MAX_CONDITION_BYTES,
         )
     };
+    // Check the size both before and after parsing, because a filter expression can grow when it is parsed.
     check_size(condition)?;
     let parsed_condition = filter::validate_for_write("condition", condition)?;
     check_size(parsed_condition.as_ref())?;
@@ -116,6 +123,8 @@ fn validate_condition(condition: Option<&Filter>) -> Result<Option<Filter>, ApiE
             "is empty, so it would match every image: leave it out",
         ));
     }
+    // A duplicate image is hidden from results if a better copy is shown in its place. That depends on the other copy,
+    // whereas a condition is evaluated on the updated image alone.
     if parsed_condition.as_ref().is_some_and(mentions_hidden) {
         return Err(ApiError::invalid_field(
             "condition",

@@ -1,5 +1,8 @@
 //! Validates field values that clients send in the storage format. Such values come from a backup, or from a rename
 //! token, which carries the stored values of an image over to its new ID.
+//!
+//! A field holds one value for each image of a collection, such as an embedding, the thumbnail or the attributes. In
+//! all functions, `path` is the location of the validated value in the request, for error messages.
 
 use bytes::Bytes;
 use omma_common::boxes;
@@ -46,6 +49,7 @@ pub(crate) fn backup_image(
     let digest_len = image.content_digest.len();
     let digest_path = format!("{path}.content_digest");
     bytes_at_most(&digest_path, digest_len, "digest bytes", blake3::OUT_LEN)?;
+    // The digest may be absent, but not truncated.
     if (1..blake3::OUT_LEN).contains(&digest_len) {
         return Err(ApiError::invalid_field(
             digest_path,
@@ -64,6 +68,7 @@ pub(crate) fn backup_image(
 
     let schema = collection.schema();
     let mut values = Values::new();
+    // An image has at most one value for each user-defined field and each built-in field.
     at_most(
         &format!("{path}.values"),
         ["has", "entries"],
@@ -78,6 +83,7 @@ pub(crate) fn backup_image(
             &format!("{path}.field"),
             name.strip_prefix(built_in::PREFIX).unwrap_or(name),
         )?;
+        // Unlike `collection.field`, this also finds built-in fields. The fallback reports an unknown field.
         let field = schema
             .all_fields()
             .find(|field| field.name == *name)
@@ -129,11 +135,14 @@ pub(super) fn check_rename_token(
     Ok(())
 }
 
-/// Decodes a message, unless it has too many protobuf fields. The limit on decoded fields per request does not cover
-/// this message, because it arrives inside a `bytes` value.
+/// Decodes a message, unless it has too many protobuf fields. The gRPC codec limits the number of protobuf fields in a
+/// request to bound its memory, but cannot see into this message, which arrives inside a `bytes` value.
 fn decode_bounded<M: Message + Default>(encoded: &[u8]) -> Option<M> {
+    const TOP_LEVEL_FIELD_LIMIT: usize = 4 * MAX_ATTRIBUTES;
+
+    // Skip one field at a time, and decode the message only if it ends before the limit is reached.
     let mut rest = encoded;
-    for _ in 0..4 * MAX_ATTRIBUTES {
+    for _ in 0..TOP_LEVEL_FIELD_LIMIT {
         if rest.is_empty() {
             return M::decode(encoded).ok();
         }
@@ -147,12 +156,15 @@ fn decode_bounded<M: Message + Default>(encoded: &[u8]) -> Option<M> {
 /// unchanged, so replicas would have to decode that data on every read.
 fn decode_attributes(encoded: &[u8]) -> Option<AttributesValue> {
     const MAX_PROTOBUF_FIELDS: usize = 4096;
-    omma_proto::codec::field_count("AttributesValue", encoded)
-        .ok()
-        .filter(|fields| *fields <= MAX_PROTOBUF_FIELDS)?;
-    AttributesValue::decode(encoded)
-        .ok()
-        .filter(|decoded| encoded.len() <= decoded.encoded_len())
+    let field_count = omma_proto::codec::field_count("AttributesValue", encoded).ok()?;
+    if field_count > MAX_PROTOBUF_FIELDS {
+        return None;
+    }
+
+    let attributes = AttributesValue::decode(encoded).ok()?;
+    // Decoding discards redundant data, so encoding the result again would be shorter than the input.
+    let has_redundant_data = attributes.encoded_len() < encoded.len();
+    if has_redundant_data { None } else { Some(attributes) }
 }
 
 /// Checks that a value has the format of its field's kind.
@@ -194,6 +206,8 @@ fn check_stored_value(path: &str, field: FieldView, value: &Bytes, limits: &Limi
     }
 }
 
+/// Checks the embeddings in a value. A value can hold an embedding of the whole image, and embeddings of parts of the
+/// image (regions or crops), each with its bounding box.
 fn check_embeddings(path: &str, field: FieldView, value: &Bytes) -> Result<(), ApiError> {
     let is_valid = |(bounds, embedding): (Option<_>, &[f32])| {
         let norm = embedding.iter().map(|x| x * x).sum::<f32>().sqrt();
@@ -227,7 +241,8 @@ fn check_attributes_value(
     value: &AttributesValue,
     limits: &Limits,
 ) -> Result<(), ApiError> {
-    // Use the built-in limits instead of the flags. The image may have been stored before a flag lowered its limit.
+    // Use the hard limits instead of the configured ones. The image may have been stored before an operator lowered a
+    // configured limit, and must still be accepted.
     let limits = &Limits {
         max_attributes: MAX_ATTRIBUTES,
         max_attribute_bytes: MAX_ATTRIBUTE_BYTES,
@@ -239,13 +254,15 @@ fn check_attributes_value(
     }
     check_attributes(path, &value.attributes, limits)?;
 
-    // A field must not contain attributes that belong to another field.
-    let is_foreign = |name: &&String| match field.id {
+    // A field must not contain attributes that belong to another field. The user's own attributes must not have the
+    // reserved prefix `omma.`, a user-defined field may only have the attributes that it declares, and all attributes
+    // of the remaining built-in fields must have the prefix.
+    let belongs_to_another_field = |name: &&String| match field.id {
         built_in::ATTRIBUTES => name.starts_with(built_in::PREFIX),
         id if id > built_in::LAST_RESERVED_ID => !field.attributes.contains(name),
         _ => !name.starts_with(built_in::PREFIX),
     };
-    match value.attributes.keys().find(is_foreign) {
+    match value.attributes.keys().find(belongs_to_another_field) {
         Some(name) => Err(ApiError::invalid_field(
             path,
             format!(

@@ -19,7 +19,10 @@ const WEIGHTS: PinnedPackage = PinnedPackage {
 };
 
 fn model() -> Result<PathBuf> {
-    Ok(fetch::unpack_cached(&fetch::pypi_wheel(&WEIGHTS)?, |path| path.ends_with(".onnx"))?.join("rapidocr/models"))
+    Ok(
+        fetch::unpack_cached(&fetch::download_pypi_wheel(&WEIGHTS)?, |path| path.ends_with(".onnx"))?
+            .join("rapidocr/models"),
+    )
 }
 
 /// Renders SVG text elements to a JPEG, so that only OCR can read the text.

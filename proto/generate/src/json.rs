@@ -8,10 +8,10 @@ use tonic_prost_build::Config;
 
 /// Messages whose JSON representation is implemented manually, in `proto/src/json`.
 const MANUALLY_IMPLEMENTED: [&str; 5] = ["AttributeValue", "Embedding", "Filter", "SessionToken", "Status"];
-/// Messages that the REST API reads from files, forms or several parameters.
+/// Messages that need no serde traits, because the REST handlers build them from uploads, forms or several parameters.
 const PARSED_BY_REST: [&str; 3] = ["ImageOrder", "NewImage", "Query"];
 
-/// Configures prost to derive `Deserialize` for the messages in requests, and `Serialize` for the messages in responses.
+/// Configures prost to derive `Deserialize` for the messages in requests, and `Serialize` for those in responses.
 pub fn derive(config: &mut Config, files: &FileDescriptorSet) {
     let files: Vec<_> = files.file.iter().filter(|file| file.package() == "omma.v1").collect();
     for enumeration in files.iter().flat_map(|file| &file.enum_type) {
@@ -24,13 +24,13 @@ pub fn derive(config: &mut Config, files: &FileDescriptorSet) {
         .flat_map(|file| &file.message_type)
         .map(|m| (m.name(), m))
         .collect();
-    let in_requests = reachable(&messages, "Request");
-    let in_responses = reachable(&messages, "Response");
-    for name in in_requests.union(&in_responses) {
+    let request_messages = reachable_messages(&messages, "Request");
+    let response_messages = reachable_messages(&messages, "Response");
+    for name in request_messages.union(&response_messages) {
         let path = format!(".omma.v1.{name}");
-        let is_in_request = in_requests.contains(name);
+        let is_in_request = request_messages.contains(name);
         config.message_attribute(&path, "#[derive(schemars::JsonSchema)]");
-        if in_responses.contains(name) {
+        if response_messages.contains(name) {
             config.message_attribute(&path, "#[derive(serde::Serialize)]");
         }
         if is_in_request {
@@ -40,7 +40,7 @@ pub fn derive(config: &mut Config, files: &FileDescriptorSet) {
             );
         }
         for field in &messages[name].field {
-            for attribute in attributes(name, field, is_in_request) {
+            for attribute in field_attributes(name, field, is_in_request) {
                 config.field_attribute(format!("{path}.{}", field.name()), attribute);
             }
         }
@@ -52,23 +52,23 @@ fn type_name(field: &FieldDescriptorProto) -> &str {
 }
 
 /// Returns the messages whose names end with `suffix`, and all messages that are nested in them.
-fn reachable<'a>(messages: &BTreeMap<&'a str, &'a DescriptorProto>, suffix: &str) -> BTreeSet<&'a str> {
-    let mut pending: Vec<&str> = messages.keys().copied().filter(|name| name.ends_with(suffix)).collect();
-    let mut found = BTreeSet::new();
-    while let Some(name) = pending.pop() {
+fn reachable_messages<'a>(messages: &BTreeMap<&'a str, &'a DescriptorProto>, suffix: &str) -> BTreeSet<&'a str> {
+    let mut names_to_visit: Vec<&str> = messages.keys().copied().filter(|name| name.ends_with(suffix)).collect();
+    let mut reachable_names = BTreeSet::new();
+    while let Some(name) = names_to_visit.pop() {
         if messages.contains_key(name)
             && !MANUALLY_IMPLEMENTED.contains(&name)
             && !PARSED_BY_REST.contains(&name)
-            && found.insert(name)
+            && reachable_names.insert(name)
         {
-            pending.extend(messages[name].field.iter().map(type_name));
+            names_to_visit.extend(messages[name].field.iter().map(type_name));
         }
     }
-    found
+    reachable_names
 }
 
 /// Returns the Rust attributes for one field of `message`.
-fn attributes(message: &str, field: &FieldDescriptorProto, is_in_request: bool) -> Vec<String> {
+fn field_attributes(message: &str, field: &FieldDescriptorProto, is_in_request: bool) -> Vec<String> {
     let name = field.name();
     let field_type = type_name(field);
     let is_list = field.label() == Label::Repeated;
@@ -90,12 +90,14 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_in_request: bool) 
         (Type::Enum, _) if is_list => Some(with_adapter(&format!("EnumNames::<{field_type}>"))),
         (Type::Enum, _) => Some(with_adapter(&format!("EnumName::<{field_type}>"))),
         (Type::Bytes, _) => Some(with_adapter(if name.ends_with("digest") { "Hex" } else { "Base64" })),
-        // Job IDs are sequential, so they fit into a JSON number.
+        // IDs become strings, because many JSON parsers round large numbers. Job IDs are sequential, and stay small.
         (Type::Uint64, _) if name.ends_with("_id") && name != "job_id" => Some(with_adapter("Decimal")),
         (_, "Timestamp") => Some(with_adapter("Time")),
         (_, "Duration") => Some(with_adapter("Seconds")),
         (_, "Status") => Some(with_adapter("Failure")),
         (_, "AttributeCounts") => Some(with_adapter("CountsByName")),
+        // Protobuf represents a map field `foo` as a list of `FooEntry` messages. The following deserializers limit the
+        // lengths of maps and lists.
         (_, "LabelsEntry") => Some(serde("deserialize_with = \"crate::json::labels\"")),
         (_, "AttributesEntry") if is_in_request => Some(serde("deserialize_with = \"crate::json::attributes\"")),
         _ if is_in_request && field_type.ends_with("Entry") => Some(serde("deserialize_with = \"crate::json::map\"")),

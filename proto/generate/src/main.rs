@@ -10,15 +10,15 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 fn main() -> Result<()> {
     let proto_dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     std::env::set_current_dir(&proto_dir)?;
-    let out = Path::new("src/generated");
-    fs::create_dir_all(out)?;
+    let out_dir = Path::new("src/generated");
+    fs::create_dir_all(out_dir)?;
 
     let mut compiler = protox::Compiler::new(["details", "."])?;
     compiler.include_imports(true).include_source_info(true);
     for folder in ["internal", "omma", "details"] {
         compiler.open_files(find_proto_files(folder)?)?;
     }
-    fs::write(out.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
+    fs::write(out_dir.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
 
     let mut prost = tonic_prost_build::Config::new();
     // Use `Bytes` for image files and embeddings, so that they are not copied out of the received frame.
@@ -36,29 +36,30 @@ fn main() -> Result<()> {
         ".omma.v1.WeightedTarget.image",
         ".omma.internal.v1",
     ]);
-    // Most fields have none of these settings, so boxing them keeps `Field` small.
+    // The message `Field` describes a field of a collection. These settings are rarely set, so box them to keep the
+    // struct small.
     for settings in ["projection", "tags", "map"] {
         prost.boxed(format!(".omma.v1.Field.{settings}"));
     }
     // Replicas compare digests of encoded attribute maps, so the encoding must have a deterministic order.
     prost.btree_map(["."]);
-    // The codec looks messages up by name.
+    // `CheckedCodec` needs the name of a message type to find its descriptor.
     prost.enable_type_names();
     json::derive(&mut prost, &compiler.file_descriptor_set());
-    prost.out_dir(out);
+    prost.out_dir(out_dir);
     tonic_prost_build::configure()
         .extern_path(".google.rpc", "::tonic_types::pb")
         .extern_path(".omma.v1.Status", "::tonic_types::Status")
         .codec_path("crate::codec::CheckedCodec")
-        .out_dir(out)
+        .out_dir(out_dir)
         .compile_fds_with_config(compiler.file_descriptor_set(), prost)?;
 
-    // A test of omma-proto compares this digest, to detect outdated code.
+    // Record a digest of the .proto files. A test in omma-proto recomputes it to detect outdated generated code.
     let mut digest = blake3::Hasher::new();
     for file in find_proto_files(".")? {
         digest.update(&fs::read(file)?);
     }
-    fs::write(out.join("digest"), digest.finalize().to_hex().as_str())?;
+    fs::write(out_dir.join("digest"), digest.finalize().to_hex().as_str())?;
     Ok(())
 }
 

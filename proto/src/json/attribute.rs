@@ -101,7 +101,7 @@ impl<'de> Visitor<'de> for AttributeVisitor {
         let (Some((key, text)), None) = (map.next_entry::<String, String>()?, map.next_key::<String>()?) else {
             return Err(A::Error::custom("an object must have exactly one key, \"time\""));
         };
-        let time = parse_timestamp(&text).filter(|_| key == "time");
+        let time = if key == "time" { parse_timestamp(&text) } else { None };
         time.map(timestamp)
             .ok_or_else(|| A::Error::custom("expected a timestamp such as {\"time\": \"2024-05-01T12:00:00Z\"}"))
     }

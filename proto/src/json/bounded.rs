@@ -10,6 +10,8 @@ use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor}
 /// The default limit. It is higher than the API's limits on lists and maps, so that a request that is only slightly too
 /// large reaches validation, which gives a better error message.
 const MAX_ENTRIES: usize = 1024;
+/// The limit for [`labels`]. Like the default limit, it is higher than the API's limit, which is 50,000 labels.
+const MAX_LABELS: usize = 64 * 1024;
 
 /// Deserializes a list with the default limit.
 pub fn list<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Vec<T>, D::Error> {
@@ -28,9 +30,9 @@ pub fn map<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> R
     deserializer.deserialize_map(BoundedMap::<T, MAX_ENTRIES>(PhantomData))
 }
 
-/// Deserializes `LearnProjectionRequest.labels`, which may be larger than other maps.
+/// Deserializes `LearnProjectionRequest.labels`, which has an entry for each training image, and so needs a high limit.
 pub fn labels<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
-    deserializer.deserialize_map(BoundedMap::<String, { 64 * MAX_ENTRIES }>(PhantomData))
+    deserializer.deserialize_map(BoundedMap::<String, MAX_LABELS>(PhantomData))
 }
 
 struct BoundedList<T, const MAX_LEN: usize>(PhantomData<T>);

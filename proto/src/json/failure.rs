@@ -38,7 +38,10 @@ impl From<&Status> for Failure {
             code.push(letter.to_ascii_uppercase());
         }
 
-        let fields = details.bad_request().into_iter().flat_map(|bad| &bad.field_violations);
+        let fields = details
+            .bad_request()
+            .into_iter()
+            .flat_map(|bad_request| &bad_request.field_violations);
         let fields = fields.map(|violation| FieldFailure {
             field: violation.field.clone(),
             description: violation.description.clone(),
@@ -77,6 +80,7 @@ impl Failure {
         self
     }
 
+    /// Serializes a gRPC status as a `Failure`, for serde's `with` attribute.
     pub fn serialize<S: Serializer>(status: &Option<Status>, serializer: S) -> Result<S::Ok, S::Error> {
         status
             .as_ref()
@@ -93,7 +97,9 @@ fn json_path(path: &str) -> String {
     let mut parent = "";
     for segment in path.split('.') {
         let (name, index) = segment.split_at(segment.find('[').unwrap_or(segment.len()));
-        let (renamed, replaces_parent) = match (parent, name) {
+        // The REST API takes the request ID from a header, and flattens some nested messages. For example,
+        // `group_by.max_hits` becomes `group_size`, which replaces both the segment and its parent.
+        let (json_name, replaces_parent) = match (parent, name) {
             ("", "request_id") => ("Idempotency-Key", false),
             ("group_by", "attribute") => ("group_by", true),
             ("group_by", "max_hits") => ("group_size", true),
@@ -103,7 +109,7 @@ fn json_path(path: &str) -> String {
         if replaces_parent {
             names.pop();
         }
-        names.push(format!("{renamed}{index}"));
+        names.push(format!("{json_name}{index}"));
         parent = name;
     }
     names.join(".") + key

@@ -14,8 +14,8 @@ use super::attribute::AttributeVisitor;
 use crate::v1::filter::Condition;
 use crate::v1::{AttributeValue, Filter, FilterList, IdCondition, ValueList};
 
-/// The maximum number of conditions and values to parse. It is higher than the API's limits, so that a filter that is
-/// only slightly too large reaches validation, which gives a better error message.
+/// The maximum number of parts (conditions and values) to parse. It is higher than the API's limits, so that a filter
+/// that is only slightly too large reaches validation, which gives a better error message.
 const MAX_PARTS: usize = 1 << 14;
 const EXPECTED_SYNTAX: &str =
     "a filter: a string, or an object with one of text (and parameters), ids, all_of, any_of and not";
@@ -46,6 +46,7 @@ impl JsonSchema for Filter {
     }
 }
 
+/// The value of a `$name` placeholder in a filter expression.
 #[derive(Serialize)]
 #[serde(untagged)]
 enum Parameter {
@@ -60,7 +61,7 @@ impl Serialize for Filter {
                 serializer.serialize_str(text)
             }
             Some(Condition::Text(text)) => {
-                let single = self
+                let single_values = self
                     .parameters
                     .iter()
                     .map(|(name, value)| (name, Parameter::One(value.clone())));
@@ -68,7 +69,7 @@ impl Serialize for Filter {
                     .list_parameters
                     .iter()
                     .map(|(name, list)| (name, Parameter::List(list.values.clone())));
-                let parameters: std::collections::BTreeMap<_, _> = single.chain(lists).collect();
+                let parameters: std::collections::BTreeMap<_, _> = single_values.chain(lists).collect();
 
                 let mut object = serializer.serialize_map(Some(2))?;
                 object.serialize_entry("text", text)?;
@@ -79,6 +80,7 @@ impl Serialize for Filter {
             Some(Condition::AllOf(list)) => serializer.collect_map([("all_of", &list.filters)]),
             Some(Condition::AnyOf(list)) => serializer.collect_map([("any_of", &list.filters)]),
             Some(Condition::Not(part)) => serializer.collect_map([("not", part)]),
+            // The remaining conditions can only be built with gRPC. They have no JSON form, so show a placeholder.
             _ => serializer.serialize_str("(structured filter)"),
         }
     }
@@ -101,17 +103,19 @@ impl<'de, V: Visitor<'de>> DeserializeSeed<'de> for CountingSeed<'_, V> {
     type Value = V::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<V::Value, D::Error> {
-        let count = self.0.get() + 1;
-        self.0.set(count);
+        let Self(counter, visitor) = self;
+        let count = counter.get() + 1;
+        counter.set(count);
         if count > MAX_PARTS {
             return Err(D::Error::custom(format!(
                 "a filter has more than {MAX_PARTS} parts and values"
             )));
         }
-        deserializer.deserialize_any(self.1)
+        deserializer.deserialize_any(visitor)
     }
 }
 
+/// Deserializes a list, using the seed `S` for each element.
 struct ListVisitor<S>(S);
 
 impl<'de, S: DeserializeSeed<'de> + Copy> Visitor<'de> for ListVisitor<S> {
@@ -145,12 +149,13 @@ impl<'de> Visitor<'de> for FilterVisitor<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Filter, A::Error> {
         let mut filter = Filter::default();
-        let part = CountingSeed(self.0, self);
-        let list = |object: &mut A| {
+        let nested_filter_seed = CountingSeed(self.0, self);
+        let read_filter_list = |object: &mut A| {
             object
-                .next_value_seed(CountingSeed(self.0, ListVisitor(part)))
+                .next_value_seed(CountingSeed(self.0, ListVisitor(nested_filter_seed)))
                 .map(|filters| FilterList { filters })
         };
+        // An object may have only one condition. The `None` patterns reject a second condition.
         while let Some(name) = object.next_key::<String>()? {
             filter.condition = Some(match (name.as_str(), &filter.condition) {
                 ("parameters", _) => {
@@ -161,9 +166,9 @@ impl<'de> Visitor<'de> for FilterVisitor<'_> {
                 ("ids", None) => Condition::Ids(IdCondition {
                     ids: object.next_value::<Ids>()?.0,
                 }),
-                ("all_of", None) => Condition::AllOf(list(&mut object)?),
-                ("any_of", None) => Condition::AnyOf(list(&mut object)?),
-                ("not", None) => Condition::Not(Box::new(object.next_value_seed(part)?)),
+                ("all_of", None) => Condition::AllOf(read_filter_list(&mut object)?),
+                ("any_of", None) => Condition::AnyOf(read_filter_list(&mut object)?),
+                ("not", None) => Condition::Not(Box::new(object.next_value_seed(nested_filter_seed)?)),
                 _ => {
                     return Err(A::Error::custom(format!(
                         "\"{name:.40}\" does not belong here; expected {EXPECTED_SYNTAX}"
@@ -186,13 +191,14 @@ impl<'de> Visitor<'de> for ParametersVisitor<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<(), A::Error> {
+        let Self(counter, filter) = self;
         while let Some(name) = object.next_key()? {
-            match object.next_value_seed(CountingSeed(self.0, ParameterVisitor(self.0)))? {
+            match object.next_value_seed(CountingSeed(counter, ParameterVisitor(counter)))? {
                 Parameter::One(value) => {
-                    self.1.parameters.insert(name, value);
+                    filter.parameters.insert(name, value);
                 }
                 Parameter::List(values) => {
-                    self.1.list_parameters.insert(name, ValueList { values });
+                    filter.list_parameters.insert(name, ValueList { values });
                 }
             }
         }
@@ -200,6 +206,7 @@ impl<'de> Visitor<'de> for ParametersVisitor<'_> {
     }
 }
 
+/// Deserializes the value of one parameter: an attribute value, or a list of attribute values.
 struct ParameterVisitor<'a>(PartCounter<'a>);
 
 macro_rules! forward_to_attribute_visitor {

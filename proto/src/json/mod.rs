@@ -84,8 +84,8 @@ impl<'de> Deserialize<'de> for SessionToken {
 pub struct CountsByName(pub BTreeMap<String, AttributeCounts>);
 
 impl CountsByName {
-    pub fn serialize<S: Serializer>(all: &[AttributeCounts], serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(all.iter().map(|counts| (&counts.attribute, counts)))
+    pub fn serialize<S: Serializer>(facets: &[AttributeCounts], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(facets.iter().map(|counts| (&counts.attribute, counts)))
     }
 }
 

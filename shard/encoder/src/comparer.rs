@@ -37,7 +37,8 @@ const CPU_TIME_LIMIT: Duration = Duration::from_secs(20);
 pub struct Candidate {
     /// The JPEG file.
     pub thumbnail: Bytes,
-    /// Whether the candidate is the first image of the pair. The order may affect the result slightly.
+    /// Whether to compare the pair in the order (candidate, other thumbnail) rather than the reverse. A [`Comparison`]
+    /// describes how the first image relates to the second. The order may also affect the result slightly.
     pub is_first: bool,
 }
 
@@ -67,33 +68,35 @@ struct Batch {
     mode: Mode,
     deadline: Deadline,
     sender: oneshot::Sender<BatchResult>,
+    /// The queue capacity that this request occupies until it is dropped: one entry, and its bytes.
     _reservations: [Reservation; 2],
 }
 
 /// A thread pool for comparisons, which tenants share fairly. A tenant can use one thread per core, and one extra
-/// thread stays available for others. Dropping the pool stops its threads.
+/// thread stays available for other tenants. Dropping the pool stops its threads.
 pub struct Comparer {
     queue: Arc<FairQueue<Batch>>,
-    batches: Arc<QueueCapacity>,
-    bytes: Arc<QueueCapacity>,
+    batch_capacity: Arc<QueueCapacity>,
+    byte_capacity: Arc<QueueCapacity>,
 }
 
 impl Comparer {
-    /// Starts the threads, at the priority of jobs if `in_background` is set. Child processes are started on demand.
+    /// Starts the threads, at the lower CPU priority of background jobs if `is_background` is set.
+    /// Child processes are started on demand.
     ///
     /// # Errors
     /// Fails if a thread cannot be started.
-    pub fn start(in_background: bool) -> Result<Self, ApiError> {
+    pub fn start(is_background: bool) -> Result<Self, ApiError> {
         let comparer = Self {
             queue: Arc::new(FairQueue::new(crate::core_count())),
-            batches: QueueCapacity::new(MAX_QUEUED_BATCHES, "waiting comparisons", None),
-            bytes: QueueCapacity::new(MAX_QUEUED_BYTES, "bytes of waiting comparisons", None),
+            batch_capacity: QueueCapacity::new(MAX_QUEUED_BATCHES, "waiting comparisons", None),
+            byte_capacity: QueueCapacity::new(MAX_QUEUED_BYTES, "bytes of waiting comparisons", None),
         };
         for index in 0..=crate::core_count() {
             let queue = Arc::clone(&comparer.queue);
             let thread = std::thread::Builder::new().name(format!("omma-compare-{index}"));
             thread
-                .spawn(move || serve(&queue, in_background))
+                .spawn(move || serve(&queue, is_background))
                 .map_err(spawn_error)?;
         }
         Ok(comparer)
@@ -149,6 +152,7 @@ impl Comparer {
         tenant: u64,
         deadline: Deadline,
     ) -> BatchResult {
+        // The queue serves a tenant's urgent entries by earliest deadline, instead of in order of arrival.
         let flow = Flow {
             tenant,
             is_urgent: true,
@@ -160,10 +164,11 @@ impl Comparer {
                 .map(|candidate| candidate.thumbnail.len())
                 .sum::<usize>();
         self.queue.remove_cancelled(|batch| batch.sender.is_closed());
-        // Reserve at most a quarter of the limit, so that a very large request is admitted and leaves room for others.
+        // Count a request as at most a quarter of the byte limit. Even a very large request can then be admitted, and
+        // it leaves room for other requests.
         let _reservations = [
-            self.batches.try_reserve(flow, 1)?,
-            self.bytes.try_reserve(flow, bytes.min(MAX_QUEUED_BYTES / 4))?,
+            self.batch_capacity.try_reserve(flow, 1)?,
+            self.byte_capacity.try_reserve(flow, bytes.min(MAX_QUEUED_BYTES / 4))?,
         ];
 
         self.queue.push(
@@ -191,14 +196,16 @@ impl Drop for Comparer {
     }
 }
 
-fn serve(queue: &FairQueue<Batch>, in_background: bool) {
-    if in_background {
+/// The main loop of a thread: runs queued requests in the thread's child process until the queue is closed.
+fn serve(queue: &FairQueue<Batch>, is_background: bool) {
+    if is_background {
         os::lower_priority(job_share::NICENESS);
     }
     let mut sandbox = Sandbox::new();
     queue.serve(|flow, batch| {
         if !batch.sender.is_closed() {
-            let core_permit = in_background
+            // All background jobs share a limited number of cores, so a job must first wait for a free core.
+            let core_permit = is_background
                 .then(|| job_share::acquire_cores(flow.tenant, 1, batch.deadline))
                 .transpose();
             let result = core_permit.and_then(|_permit| run(&mut sandbox, &batch));
@@ -208,7 +215,7 @@ fn serve(queue: &FairQueue<Batch>, in_background: bool) {
 }
 
 fn run(sandbox: &mut Sandbox<CompareWorker>, batch: &Batch) -> BatchResult {
-    static FAILURES: LogLimit = LogLimit::new();
+    static FAILURE_LOG_LIMIT: LogLimit = LogLimit::new();
     let (request, file) = Request::new(&batch.thumbnail, &batch.candidates, batch.mode);
     let task = Task {
         request: &request,
@@ -230,7 +237,7 @@ fn run(sandbox: &mut Sandbox<CompareWorker>, batch: &Batch) -> BatchResult {
             ));
         }
         Err(failure) => {
-            if let Some(LogPermit { skipped }) = FAILURES.try_acquire() {
+            if let Some(LogPermit { skipped }) = FAILURE_LOG_LIMIT.try_acquire() {
                 tracing::warn!(skipped, "a process that compares images {failure}");
             }
             if matches!(failure, Failure::Killed(_) | Failure::Stalled) {
@@ -239,7 +246,8 @@ fn run(sandbox: &mut Sandbox<CompareWorker>, batch: &Batch) -> BatchResult {
                     format!("a process for comparing images {failure}"),
                 ));
             }
-            // Report all pairs as not compared, so that a malicious thumbnail cannot block a job forever.
+            // A malicious thumbnail may have caused this failure, and a job that retried it would be stuck forever.
+            // Instead of failing, continue without replies, so that each pair is reported as `ComparisonFailed` below.
             Vec::new().into_iter()
         }
     };

@@ -11,6 +11,14 @@ use super::model::{Model, ModelSource};
 /// A small limit, so that the fuzzer tries many images per second.
 const MAX_PIXELS: u64 = 1 << 18;
 
+/// A `min_side` that no image exceeds, so that the decoder never reduces the size.
+const FULL_SIZE: u32 = u32::MAX;
+/// A `min_side` that lets the decoder reduce the size as far as it can.
+const SMALLEST_SIZE: u32 = 1;
+/// The first bytes of every JPEG file.
+const JPEG_SIGNATURE: &[u8] = b"\xFF\xD8\xFF";
+
+/// Decodes an image file. A JPEG may be decoded at a reduced size, as long as its shorter side keeps `min_side` pixels.
 fn decode(bytes: &[u8], min_side: u32) -> Option<DecodedImage> {
     DecodeRequest {
         max_pixels: MAX_PIXELS,
@@ -31,12 +39,13 @@ pub fn image_file(bytes: &[u8]) {
     let Some(model) = MODEL.as_ref() else {
         panic!("the built-in model cannot be read")
     };
-    let Some(image) = decode(bytes, u32::MAX) else { return };
+    let Some(image) = decode(bytes, FULL_SIZE) else { return };
     let pixels = &image.pixels;
     assert!(u64::from(pixels.width()) * u64::from(pixels.height()) <= MAX_PIXELS);
 
     let views = CropMode::WholeImageAndTiles.views(&model.preprocessing, pixels.dimensions());
-    // Test the first and the last crop. The last crop touches the right and bottom edges.
+    // A view is one crop that the model embeds. Test the first view, and the last, which touches the right and bottom
+    // edges of the image.
     for view in views.first().into_iter().chain(views.last()) {
         let view_pixels = model
             .preprocessing
@@ -56,11 +65,11 @@ pub fn image_file(bytes: &[u8]) {
 /// # Panics
 /// Panics if the sizes do not match.
 pub fn reduced_jpeg(bytes: &[u8]) {
-    let read = |min_side| decode(bytes, min_side).map(|image| image.pixels.dimensions());
-    if !bytes.starts_with(b"\xFF\xD8\xFF") {
+    let decoded_size = |min_side| decode(bytes, min_side).map(|image| image.pixels.dimensions());
+    if !bytes.starts_with(JPEG_SIGNATURE) {
         return;
     }
-    if let (Some(full_size), Some(reduced_size)) = (read(u32::MAX), read(1)) {
+    if let (Some(full_size), Some(reduced_size)) = (decoded_size(FULL_SIZE), decoded_size(SMALLEST_SIZE)) {
         let matches_divisor = |divisor| (full_size.0.div_ceil(divisor), full_size.1.div_ceil(divisor)) == reduced_size;
         assert!(
             [1, 4, 8].into_iter().any(matches_divisor),

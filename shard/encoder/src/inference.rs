@@ -1,7 +1,8 @@
 //! Runs models with ONNX Runtime.
 //!
 //! `runtime` loads the library, `session` runs a graph on a `device`, and `embedding_output` extracts the embedding
-//! from the graph's outputs. `gpu` tests and monitors GPU sessions. `graph` runs auxiliary models.
+//! from the graph's outputs. `gpu` tests and monitors GPU sessions. `graph` runs models that compute no embeddings,
+//! such as OCR models.
 
 pub(crate) mod device;
 pub(crate) mod embedding_output;

@@ -3,6 +3,9 @@
 //! An image file is decoded and preprocessed in a sandboxed child process. ONNX Runtime then runs the model on the
 //! pixels. The model and its preprocessing determine the vector space, which [`EncoderInfo::space_id`] identifies.
 //!
+//! Client requests and background jobs, such as backfills, use separate pipelines. Within a pipeline, images are queued
+//! fairly by [`Flow`]: a flow consists of either the queries or the writes of one tenant.
+//!
 //! | Module | Responsibility |
 //! |---|---|
 //! | `pipeline` | The queues and threads for decoding and inference, which tenants share fairly |
@@ -117,7 +120,7 @@ pub struct EncoderConfig {
     pub workers: usize,
     /// The maximum inference batch size. 0 selects 1 on a CPU and 32 on a GPU.
     pub max_batch: usize,
-    /// The maximum number of images that are queued or in progress. A single tenant can use half of it.
+    /// The maximum number of images that are queued or in progress. A single tenant can use half of this limit.
     pub max_queued_images: usize,
     /// The total memory available for decoding, in bytes.
     pub decode_memory: u64,
@@ -181,8 +184,8 @@ impl Encoder {
         let budget = Arc::new(Budget::new(config.decode_memory));
         let request_pipeline = Pipeline::start(config.clone(), Workload::Requests, Arc::clone(&budget))?;
 
-        // Background jobs only submit thumbnails, so they need fewer bytes. They also limit their own concurrency, so a
-        // low queue limit does not apply to them.
+        // Background jobs only submit thumbnails, so their queue needs a smaller byte limit. Jobs also limit how many
+        // images they submit at once, so their queue keeps the default length even if a shorter one is configured.
         let job_config = EncoderConfig {
             max_queued_images: config.max_queued_images.max(EncoderConfig::default().max_queued_images),
             max_queued_bytes: 2 * DEFAULT_MAX_IMAGE_BYTES,
@@ -219,7 +222,7 @@ impl Encoder {
             job_pipeline,
         } = &*self.0;
         let model = Model::read(source)?;
-        if model.is_same_space(&default_model.0.model) {
+        if model.is_same_space(&default_model.inner.model) {
             return Ok(default_model.clone());
         }
         model.check_text_files()?;
@@ -235,11 +238,11 @@ impl Encoder {
     pub fn memory_needed(&self, source: &ModelSource) -> Result<u64, ApiError> {
         let config = &self.0.config;
         let footprint = Footprint::estimate(source, &self.0.config)?;
-        // The default model is already loaded, and needs no more memory. Compare the sizes of the weights first,
-        // because reading a model to compare digests takes memory itself.
+        // If `source` is the default model, it is already loaded and needs no more memory. Only the digests can prove
+        // that, but reading a model to compute its digest takes memory, so first compare the sizes of the weights.
         let may_be_default = Footprint::estimate(&config.model, config)
             .is_ok_and(|default| default.image_encoder_bytes == footprint.image_encoder_bytes);
-        let is_default = may_be_default && Model::read(source)?.is_same_space(&self.default_model().0.model);
+        let is_default = may_be_default && Model::read(source)?.is_same_space(&self.default_model().inner.model);
         Ok(if is_default {
             0
         } else {
@@ -252,7 +255,7 @@ impl Encoder {
         self.0.request_pipeline.occupancy()
     }
 
-    /// Returns the totals since the start, over all models and including background jobs.
+    /// Returns the numbers of images and batches since the start, over all models and including background jobs.
     pub fn counters(&self) -> EncoderCounters {
         self.0.request_pipeline.counters() + self.0.job_pipeline.counters()
     }
@@ -298,7 +301,7 @@ impl Encoder {
         let span = telemetry::child_span_if_traced(|| tracing::debug_span!("encode", bytes = content.len()));
         let (models, crop_modes) = models
             .iter()
-            .map(|LoadedModel(model, crop_mode)| (Arc::clone(&model.request_workers.queue), crop_mode.clone()))
+            .map(|LoadedModel { inner, crop_mode }| (Arc::clone(&inner.request_workers.queue), crop_mode.clone()))
             .unzip();
         let spec = EncodeSpec {
             crop_modes,
@@ -329,8 +332,8 @@ impl Encoder {
         tenant: u64,
         deadline: Deadline,
     ) -> Result<Embeddings, ApiError> {
-        let LoadedModel(model, crop_mode) = model;
-        let models = vec![Arc::clone(&model.job_workers.queue)];
+        let LoadedModel { inner, crop_mode } = model;
+        let models = vec![Arc::clone(&inner.job_workers.queue)];
         let spec = EncodeSpec {
             crop_modes: vec![crop_mode.clone()],
             options: Options::default(),

@@ -1,4 +1,7 @@
 //! A loaded model: its inference sessions for requests and for background jobs, and its text embedder.
+//!
+//! Requests and background jobs each have their own pipeline (queues and threads), and the model has worker threads in
+//! both. In this file, a transformer is a model whose ONNX graph Omma builds from safetensors files.
 
 use std::sync::Arc;
 
@@ -19,7 +22,7 @@ use crate::text::{self, TextEmbedder};
 use crate::{Calibration, CropMode, Device, EncoderConfig, EncoderCounters, Precision, TextEmbedding, core_count, os};
 
 /// Default batch size on a GPU. On a CPU it is 1: larger batches need more memory and save no time there.
-const DEFAULT_GPU_BATCH: usize = 32;
+const DEFAULT_GPU_BATCH_SIZE: usize = 32;
 /// The number of threads per pipeline that feed a GPU. One prepares a batch while the other's batch runs.
 const CUDA_WORKERS: usize = 2;
 /// The maximum number of cores per transformer session. Using several cores per session lowers the latency of a single
@@ -29,7 +32,7 @@ const CORES_PER_TRANSFORMER: usize = 8;
 const NO_CUDA_MESSAGE: &str =
     "this ONNX Runtime is not built for CUDA: \"Use a GPU\" in the manual says how to get one that is";
 
-/// Description of a loaded model, for logs and for the vector space check.
+/// Description of a loaded model, for logs and for checking that its embeddings are compatible with stored ones.
 #[derive(Debug, Clone, PartialEq)]
 pub struct EncoderInfo {
     /// The model's name.
@@ -45,7 +48,7 @@ pub struct EncoderInfo {
     /// The ID of the text encoder: a digest of its graph, tokenizer and settings. Empty if the model has none. It does
     /// not affect the vector space.
     pub text_encoder_id: String,
-    /// Whether the model can embed text, with a text encoder or a word table.
+    /// Whether the model can embed text, with a text encoder or a table of precomputed word embeddings.
     pub supports_text: bool,
     /// The score ranges of the model. They do not affect the vector space.
     pub calibration: Calibration,
@@ -54,7 +57,11 @@ pub struct EncoderInfo {
 /// A model that an [`Encoder`](crate::Encoder) has loaded. Clones share its sessions and threads, which are freed when
 /// the last clone is dropped.
 #[derive(Clone)]
-pub struct LoadedModel(pub(crate) Arc<LoadedModelInner>, pub(crate) CropMode);
+pub struct LoadedModel {
+    pub(crate) inner: Arc<LoadedModelInner>,
+    /// Which crops of an image are embedded. Handles to the same model may differ in this setting.
+    pub(crate) crop_mode: CropMode,
+}
 
 pub(crate) struct LoadedModelInner {
     info: EncoderInfo,
@@ -63,6 +70,7 @@ pub(crate) struct LoadedModelInner {
     pub job_workers: Workers,
     pub text_embedder: TextEmbedder,
     gpu: Option<(Device, Arc<SharedGpu>)>,
+    /// A test image and its embedding, which another node must reproduce before inference is offloaded to it.
     pub reference: ReferenceEmbedding,
     pub speed_on_cpu: Speed,
 }
@@ -76,7 +84,8 @@ impl LoadedModel {
         pipelines: [&Pipeline; 2],
     ) -> Result<Self, ApiError> {
         // Transformer inference occupies all cores for a long time, so it should yield to short tasks. A session's
-        // threads inherit the scheduling settings of the thread that opens it.
+        // threads inherit the scheduling settings of the thread that opens it. Open the sessions on a temporary thread,
+        // so that the caller's own settings stay unchanged.
         let open = || {
             if model.is_transformer() {
                 os::yield_to_short_tasks();
@@ -98,10 +107,12 @@ impl LoadedModel {
         model: Model,
         runtime: &Runtime,
         config: &EncoderConfig,
-        [requests, jobs]: [&Pipeline; 2],
+        [request_pipeline, job_pipeline]: [&Pipeline; 2],
     ) -> Result<Self, ApiError> {
         let (workers, threads) = allocate_cores(core_count(), config.workers, model.is_transformer());
-        // Text is always embedded on the CPU: queries arrive one at a time, vary in length, and are cached.
+        // CPU sessions are opened even if there is a GPU. In particular, text is always embedded on the CPU, because
+        // queries arrive one at a time, vary in length, and are cached. A configured precision of 16-bit floats is
+        // meant for the GPU, so the CPU sessions ignore it unless the configured device is the CPU.
         let precision = config
             .precision
             .filter(|precision| *precision != Precision::Float16 || config.device == Device::Cpu);
@@ -117,8 +128,8 @@ impl LoadedModel {
             0 => default,
             configured => configured,
         };
-        let gpu_batch = batch_size_or(DEFAULT_GPU_BATCH);
-        let cpu_batch = batch_size_or(1);
+        let gpu_batch_size = batch_size_or(DEFAULT_GPU_BATCH_SIZE);
+        let cpu_batch_size = batch_size_or(1);
         let device = if config.device == Device::Auto {
             Device::Cuda(0)
         } else {
@@ -133,13 +144,16 @@ impl LoadedModel {
                 ..execution
             },
             first_session.shape,
-            gpu_batch,
+            gpu_batch_size,
         );
 
         let info = EncoderInfo {
             space_id: model.space_id(&first_session.embedding_output.canonical_string(), dimension),
             dimension,
-            gpu: gpu.as_ref().map(|(_, test)| *test).map_err(BoxError::to_string),
+            gpu: gpu
+                .as_ref()
+                .map(|(_, self_test)| *self_test)
+                .map_err(BoxError::to_string),
             runtime_path: runtime.path.display().to_string(),
             text_encoder_id: if let TextEmbedder::Encoder(encoder) = &text_embedder {
                 encoder.id.clone()
@@ -154,7 +168,7 @@ impl LoadedModel {
 
         let preprocessing = model.preprocessing.clone();
         let runs_on_cpu = gpu.is_err();
-        let max_batch = if runs_on_cpu { cpu_batch } else { gpu_batch };
+        let max_batch = if runs_on_cpu { cpu_batch_size } else { gpu_batch_size };
         let (reference, latency) = ReferenceEmbedding::compute(&mut first_session, &preprocessing)
             .map_err(|error| unusable_model(&model.name, error))?;
         let latency = latency.as_secs_f64();
@@ -162,10 +176,9 @@ impl LoadedModel {
             latency,
             seconds_per_image: latency / workers as f64,
         };
-        let speed_on_gpu = gpu
-            .as_mut()
-            .ok()
-            .and_then(|(gpu, test)| Speed::measure(gpu.as_mut(), preprocessing.output_len(), test.max_batch_size).ok());
+        let speed_on_gpu = gpu.as_mut().ok().and_then(|(gpu, self_test)| {
+            Speed::measure(gpu.as_mut(), preprocessing.output_len(), self_test.max_batch_size).ok()
+        });
         let speed = speed_on_gpu.unwrap_or(speed_on_cpu);
         let dimension = dimension as usize;
         let setup = ModelSetup {
@@ -187,12 +200,12 @@ impl LoadedModel {
             }) as _
         };
         let (gpu, request_sessions, job_sessions) = match gpu {
-            Ok((session, test)) => {
+            Ok((session, self_test)) => {
                 let gpu = SharedGpu::new(
                     [model.name.clone(), device.to_string()],
                     session,
                     max_batch,
-                    test.max_batch_size,
+                    self_test.max_batch_size,
                 );
                 let cpu_execution = ExecutionOptions {
                     threads: core_count().div_ceil(CUDA_WORKERS),
@@ -217,10 +230,10 @@ impl LoadedModel {
             }
         };
 
-        let request_workers = Workers::start(requests, setup.clone(), request_sessions)?;
-        let job_workers = Workers::start(jobs, setup, job_sessions)?;
-        Ok(Self(
-            Arc::new(LoadedModelInner {
+        let request_workers = Workers::start(request_pipeline, setup.clone(), request_sessions)?;
+        let job_workers = Workers::start(job_pipeline, setup, job_sessions)?;
+        Ok(Self {
+            inner: Arc::new(LoadedModelInner {
                 info,
                 model,
                 request_workers,
@@ -230,13 +243,13 @@ impl LoadedModel {
                 reference,
                 speed_on_cpu,
             }),
-            CropMode::ModelDefault,
-        ))
+            crop_mode: CropMode::ModelDefault,
+        })
     }
 
     /// Returns the device that currently embeds images. While the GPU is failing, this is the CPU.
     pub fn device(&self) -> Device {
-        self.0
+        self.inner
             .gpu
             .as_ref()
             .filter(|(_, gpu)| gpu.failure_reason().is_none())
@@ -245,19 +258,22 @@ impl LoadedModel {
 
     /// Returns the reason why inference has fallen back from the GPU to the CPU, if it has.
     pub fn gpu_failure(&self) -> Option<String> {
-        let (_, gpu) = self.0.gpu.as_ref()?;
+        let (_, gpu) = self.inner.gpu.as_ref()?;
         gpu.failure_reason()
     }
 
     /// Returns a handle to the same model that embeds images with `crop_mode`, instead of the model's standard crop.
     #[must_use]
     pub fn with_crop_mode(&self, crop_mode: CropMode) -> Self {
-        Self(Arc::clone(&self.0), crop_mode)
+        Self {
+            inner: Arc::clone(&self.inner),
+            crop_mode,
+        }
     }
 
     /// Describes the model.
     pub fn info(&self) -> &EncoderInfo {
-        &self.0.info
+        &self.inner.info
     }
 
     /// Embeds a text of at most [`MAX_TEXT_BYTES`](crate::MAX_TEXT_BYTES) bytes in the same vector space as images.
@@ -268,17 +284,17 @@ impl LoadedModel {
     /// # Errors
     /// Fails if the text is unusable, the text encoder is missing, overloaded or failed, or `deadline` has passed.
     pub async fn embed_text(&self, text: &str, tenant: u64, deadline: Deadline) -> Result<TextEmbedding, ApiError> {
-        self.0.text_embedder.embed(text, tenant, deadline).await
+        self.inner.text_embedder.embed(text, tenant, deadline).await
     }
 
-    /// Returns the totals since the model was loaded, including background jobs.
+    /// Returns the numbers of images and batches since the model was loaded, including background jobs.
     pub fn counters(&self) -> EncoderCounters {
-        self.0.request_workers.counters() + self.0.job_workers.counters()
+        self.inner.request_workers.counters() + self.inner.job_workers.counters()
     }
 }
 
 impl Drop for LoadedModelInner {
-    /// Frees the model on another thread, because that is slow and an async task may have held the last clone.
+    /// Frees the model on another thread. Freeing is slow, and must not block an async task that drops the last clone.
     fn drop(&mut self) {
         let threads = [self.request_workers.stop(), self.job_workers.stop()];
         let text_embedder = std::mem::replace(
@@ -318,6 +334,8 @@ fn open_encoders(
     model: &Model,
     execution: ExecutionOptions,
 ) -> Result<(ImageSession, u32, TextEmbedder), ApiError> {
+    // `shares_graph` says whether the text encoder is part of the image encoder's graph. That is only known once the
+    // image session is open, so first look for a separate text encoder.
     let open_text = move |shares_graph| text::open_encoder(runtime, model, execution, shares_graph);
     std::thread::scope(|scope| {
         let text_loader = std::thread::Builder::new()
@@ -365,7 +383,7 @@ fn open_gpu(
     }
 
     let open = |device, precision| -> Result<Box<dyn Infer>, BoxError> {
-        let open = |device, precision| {
+        let open_image_session = |device, precision| {
             ImageSession::open(
                 runtime,
                 model,
@@ -377,10 +395,12 @@ fn open_gpu(
             )
         };
         let session: Box<dyn Infer> = match GpuSimulation::from_env() {
-            _ if device == Device::Cpu => return Ok(Box::new(open(device, precision)?)),
-            Some(simulation) => simulation.open(Box::new(open(Device::Cpu, None)?))?,
-            None => Box::new(open(device, precision)?),
+            _ if device == Device::Cpu => return Ok(Box::new(open_image_session(device, precision)?)),
+            Some(simulation) => simulation.open(Box::new(open_image_session(Device::Cpu, None)?))?,
+            None => Box::new(open_image_session(device, precision)?),
         };
+        // The canary is a test image that is embedded with each GPU batch to detect wrong results. If a batch holds
+        // only one image, the canary needs its own run.
         let runs_canary_separately = max_batch == 1;
         Ok(Box::new(CanarySession::new(session, shape, runs_canary_separately)))
     };
@@ -396,7 +416,7 @@ fn open_gpu(
 }
 
 /// Logs which device a model runs on. Fails if a GPU was explicitly requested and cannot be used.
-fn report_device(info: &EncoderInfo, requested: Device, attempted: Device) -> Result<(), ApiError> {
+fn report_device(info: &EncoderInfo, requested_device: Device, attempted_device: Device) -> Result<(), ApiError> {
     let EncoderInfo {
         model,
         space_id: space,
@@ -404,10 +424,10 @@ fn report_device(info: &EncoderInfo, requested: Device, attempted: Device) -> Re
         text_encoder_id,
         ..
     } = info;
-    match (&info.gpu, requested) {
+    match (&info.gpu, requested_device) {
         (Err(error), Device::Cuda(_)) => {
             return Err(no_encoder(format!(
-                "the model {model} cannot run on {requested}: {error}"
+                "the model {model} cannot run on {requested_device}: {error}"
             )));
         }
         (Err(error), Device::Auto) => {
@@ -419,12 +439,18 @@ fn report_device(info: &EncoderInfo, requested: Device, attempted: Device) -> Re
         }
         _ => {}
     }
-    let device = if info.gpu.is_ok() { attempted } else { Device::Cpu }.to_string();
+    let device = if info.gpu.is_ok() {
+        attempted_device
+    } else {
+        Device::Cpu
+    }
+    .to_string();
     tracing::info!(model, space, device, runtime, text_encoder = text_encoder_id, "encoder");
     Ok(())
 }
 
-/// Opens `total - 1` sessions in parallel, because each takes at least 100 ms.
+/// Opens `total - 1` sessions, since the caller already has the first session.
+/// They are opened in parallel, because each takes at least 100 ms.
 fn open_additional_sessions(
     runtime: &Runtime,
     model: &Model,

@@ -10,7 +10,7 @@ omma_common::metrics! {
     );
     /// Images that were encoded.
     IMAGES_OK: Counter = IMAGES.with(&["ok"]);
-/// Image crops that were sent to other nodes for inference, by outcome.
+    /// Image crops that were sent to remote encoders (other nodes that run inference for this node), by outcome.
     OFFLOADED: Counters = Counters::with_label(
         "omma_encoder_offloaded_total",
         "Images sent to remote encoders, by outcome: done, taken_back (rejected or too slow, so run locally), failed (no response).",

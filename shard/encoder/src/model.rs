@@ -28,6 +28,7 @@ const BUILT_IN_CONFIG: &str = include_str!("../models/efficientnet-lite0/preproc
 pub const BUILT_IN_NAME: &str = "efficientnet-lite0";
 /// The name of the built-in model with 512 dimensions.
 const COMPACT_NAME: &str = "efficientnet-lite0-512";
+/// The matrix that reduces the built-in model's embeddings to 512 dimensions.
 const COMPACT_PROJECTION: &[u8] = include_bytes!("../models/efficientnet-lite0/projection.bin");
 
 /// Which model to use.
@@ -55,10 +56,19 @@ impl ModelSource {
     /// Parses `--model`: the name of a built-in model, a folder, or the name of a model that `omma model get` has
     /// fetched.
     pub fn resolve(model: PathBuf) -> Self {
-        let downloaded_folder = |name: &str| models::folder(name).filter(|folder| !model.exists() && folder.is_dir());
-        let name = model.to_str();
-        name.and_then(Self::built_in)
-            .unwrap_or_else(|| Self::Directory(name.and_then(downloaded_folder).unwrap_or_else(|| model.clone())))
+        if let Some(name) = model.to_str() {
+            if let Some(source) = Self::built_in(name) {
+                return source;
+            }
+            // An existing path takes precedence over a downloaded model of the same name.
+            if let Some(download_folder) = models::folder(name)
+                && !model.exists()
+                && download_folder.is_dir()
+            {
+                return Self::Directory(download_folder);
+            }
+        }
+        Self::Directory(model)
     }
 }
 
@@ -77,7 +87,7 @@ impl OnnxGraph {
     /// Returns the BLAKE3 digest of the graph and its weights. Blocks.
     ///
     /// # Errors
-    /// Fails if the graph names files that the runtime must not read, or a file cannot be read.
+    /// Fails if the graph refers to weight files outside its folder, or a file cannot be read.
     pub(super) fn digest(&self, model: &str) -> Result<blake3::Hash, ApiError> {
         match self {
             Self::Bytes(bytes) => Ok(blake3::hash(bytes)),
@@ -107,7 +117,7 @@ pub(super) struct Model {
 }
 
 impl Model {
-    /// Reads and checks everything but the content of the graph. Blocks.
+    /// Reads and checks the model's files. The graph's operators are only checked when a session is opened. Blocks.
     pub(super) fn read(source: &ModelSource) -> Result<Self, ApiError> {
         match source {
             ModelSource::BuiltIn => Self::built_in(BUILT_IN_NAME, None),
@@ -148,6 +158,7 @@ impl Model {
         let name = name.unwrap_or_else(|| directory.display().to_string());
         let (graph, preprocessing) = match layout::find_image_graph(directory) {
             Ok(graph) => (OnnxGraph::File(graph), layout::read_preprocessing(directory)?),
+            // There is no ONNX export, so look for a safetensors checkpoint.
             Err(missing_graph_error) => {
                 let transformer = Transformer::open(directory).map_err(|error| unusable_model(&name, error))?;
                 let transformer = transformer.ok_or(missing_graph_error)?;
@@ -188,7 +199,8 @@ impl Model {
 
     /// Whether both models compute the same image embeddings.
     pub(super) fn is_same_space(&self, other: &Self) -> bool {
-        // The graph determines the output and the dimension, so placeholders can stand for both.
+        // The embedding output and the dimension are unknown until a session is open. Both follow from the graph, whose
+        // digest is part of the ID, so comparing IDs with the same placeholder values gives the same result.
         self.space_id("", 0) == other.space_id("", 0)
     }
 
@@ -214,7 +226,7 @@ mod tests {
     use sha2::{Digest, Sha256};
 
     use super::*;
-    use crate::model::layout::CONFIG;
+    use crate::model::layout::HF_CONFIG;
 
     #[test]
     fn the_built_in_model_is_the_one_that_its_readme_describes() {
@@ -243,7 +255,7 @@ mod tests {
     fn a_copy_of_the_built_in_model_is_the_same_space() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("model.onnx"), BUILT_IN_GRAPH).unwrap();
-        std::fs::write(folder.path().join(CONFIG), BUILT_IN_CONFIG).unwrap();
+        std::fs::write(folder.path().join(HF_CONFIG), BUILT_IN_CONFIG).unwrap();
         let built_in = Model::read(&ModelSource::BuiltIn).unwrap();
         let copy = Model::read(&ModelSource::Directory(folder.path().to_owned())).unwrap();
         assert_eq!(built_in.space_id("r", 1280), copy.space_id("r", 1280));
@@ -269,7 +281,7 @@ mod tests {
             "{}",
             read()
         );
-        std::fs::write(folder.path().join(CONFIG), "{}").unwrap();
+        std::fs::write(folder.path().join(HF_CONFIG), "{}").unwrap();
         assert!(
             read().to_string().contains("preprocessor_config.json has no size"),
             "{}",

@@ -1,6 +1,7 @@
 //! Offloads inference to remote encoders, and runs inference on behalf of other nodes.
 //!
 //! A remote encoder is another node, usually with a GPU, that runs inference for this node.
+//! A view is one crop of an image, resized to the input size of a model. Each view takes one inference run.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,6 +20,8 @@ use crate::{CropMode, Encoder, Flow, InferenceRequest, Load, LoadedModel, Offloa
 /// The minimum cosine similarity between two nodes' embeddings of the test image. It allows for one node computing in 8
 /// bits and the other in 16.
 const MIN_SIMILARITY: f32 = 0.95;
+/// A lower bound on the measured time per image, which keeps the throughput finite.
+const MIN_SECONDS_PER_IMAGE: f64 = 1e-6;
 
 /// A test image and its local embedding, which a remote encoder must reproduce.
 pub(crate) struct ReferenceEmbedding {
@@ -34,8 +37,12 @@ impl ReferenceEmbedding {
     ) -> Result<(Self, Duration), BoxError> {
         let (width, height) = preprocessing.output_size().unwrap_or_default();
         let planes: Vec<_> = synthetic_image([3, height as usize, width as usize], 1).collect();
-        // Convert the planar floats to interleaved RGB bytes.
-        let to_byte = |index: usize| (128.0 + 100.0 * planes[index % 3 * (planes.len() / 3) + index / 3]) as u8;
+        // Convert one plane of floats per channel to interleaved RGB bytes, mapping -1..=1 to 28..=228.
+        let pixel_count = planes.len() / 3;
+        let to_byte = |index: usize| {
+            let (pixel, channel) = (index / 3, index % 3);
+            (128.0 + 100.0 * planes[channel * pixel_count + pixel]) as u8
+        };
         let pixels = Bytes::from_iter((0..planes.len()).map(to_byte));
         let mut values = Vec::new();
         preprocessing.normalize(&pixels, &mut values);
@@ -49,15 +56,15 @@ impl ReferenceEmbedding {
 impl LoadedModel {
     fn queue(&self, is_background: bool) -> &Arc<ModelQueue> {
         if is_background {
-            &self.0.job_workers.queue
+            &self.inner.job_workers.queue
         } else {
-            &self.0.request_workers.queue
+            &self.inner.request_workers.queue
         }
     }
 
     /// Returns a request with a test image, which verifies that a remote encoder computes correct embeddings.
     pub fn self_test_request(&self, deadline: Deadline) -> InferenceRequest {
-        let pixels = self.0.reference.pixels.clone();
+        let pixels = self.inner.reference.pixels.clone();
         InferenceRequest {
             pixels,
             flow: Flow::DEFAULT,
@@ -72,7 +79,7 @@ impl LoadedModel {
     /// # Errors
     /// Returns the cosine similarity to the local embedding if it is too low.
     pub fn check_self_test(&self, embedding: Vec<f32>) -> Result<(), f32> {
-        let similarity = cosine(embedding, self.0.reference.embedding.clone());
+        let similarity = cosine(embedding, self.inner.reference.embedding.clone());
         if similarity >= MIN_SIMILARITY {
             Ok(())
         } else {
@@ -81,7 +88,7 @@ impl LoadedModel {
     }
 
     /// Registers a remote encoder for background jobs or for requests. `send` receives the tasks that the remote
-    /// encoder is expected to finish first, given its `load`. It must not block.
+    /// encoder is expected to finish sooner than any other node, given its `load`. `send` must not block.
     pub fn add_remote_encoder(
         &self,
         is_background: bool,
@@ -93,7 +100,8 @@ impl LoadedModel {
 
     /// Whether `remote` is registered with this instance of the model, rather than one that was loaded earlier.
     pub fn has_remote_encoder(&self, remote: &RemoteEncoderHandle) -> bool {
-        remote.is_registered_with(&self.0.request_workers.queue) || remote.is_registered_with(&self.0.job_workers.queue)
+        remote.is_registered_with(&self.inner.request_workers.queue)
+            || remote.is_registered_with(&self.inner.job_workers.queue)
     }
 
     /// Returns the model's load on this node, either from background jobs or from requests.
@@ -106,20 +114,24 @@ impl LoadedModel {
     pub fn images_per_second(&self) -> f64 {
         let seconds_per_run = match self.gpu_failure() {
             None => {
-                let request_speed = self.0.request_workers.queue.best_speed();
-                let job_speed = self.0.job_workers.queue.best_speed();
+                let request_speed = self.inner.request_workers.queue.best_speed();
+                let job_speed = self.inner.job_workers.queue.best_speed();
                 request_speed.seconds_per_image.min(job_speed.seconds_per_image)
             }
-            Some(_) => self.0.speed_on_cpu.seconds_per_image,
+            Some(_) => self.inner.speed_on_cpu.seconds_per_image,
         };
-        // The number of runs does not depend on the image size.
-        let runs_per_image = CropMode::WholeImage.views(&self.0.model.preprocessing, (1, 1)).len();
-        (seconds_per_run * runs_per_image as f64).max(1e-6).recip()
+        // The number of runs does not depend on the image size, so any size will do.
+        let runs_per_image = CropMode::WholeImage
+            .views(&self.inner.model.preprocessing, (1, 1))
+            .len();
+        (seconds_per_run * runs_per_image as f64)
+            .max(MIN_SECONDS_PER_IMAGE)
+            .recip()
     }
 
     /// Returns how many images a job must keep in flight to saturate this node and its remote encoders.
     pub fn job_concurrency(&self) -> usize {
-        self.0.job_workers.queue.target_concurrency()
+        self.inner.job_workers.queue.target_concurrency()
     }
 }
 

@@ -7,7 +7,8 @@ use std::time::Duration;
 /// Adds to the niceness of this thread, and of every thread and process that it starts from now on.
 pub(crate) fn lower_priority(increment: i32) {
     if cfg!(target_os = "linux") {
-        // Restore the default time slice. At a low priority, long slices would also mean long pauses.
+        // This thread may have inherited long time slices from `yield_to_short_tasks`. Restore the default, because a
+        // low-priority thread would have to pause for a long time after each long slice.
         set_time_slice(Duration::ZERO);
         let _ = rustix::process::nice(increment);
     }
@@ -20,6 +21,7 @@ pub(crate) fn yield_to_short_tasks() {
     set_time_slice(Duration::from_millis(20));
 }
 
+/// Sets the scheduler time slice of this thread, and keeps its niceness. Zero selects the kernel's default slice.
 #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
 fn set_time_slice(slice: Duration) {
     #[cfg(target_os = "linux")]
@@ -43,15 +45,16 @@ fn set_time_slice(slice: Duration) {
 /// preload) would retain much of the memory of an unloaded model.
 pub fn return_free_memory() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    // SAFETY: both allocators take their locks themselves. `Control` is the documented type of jemalloc's `mallctl`,
+    // SAFETY: both allocators take their locks themselves. `Mallctl` is the documented type of jemalloc's `mallctl`,
     // and a purge reads and writes no values. 4096 stands for all arenas.
     unsafe {
         use std::ffi::{c_char, c_int, c_void};
         use std::ptr::null_mut;
-        type Control = unsafe extern "C" fn(*const c_char, *mut c_void, *mut usize, *mut c_void, usize) -> c_int;
+        type Mallctl = unsafe extern "C" fn(*const c_char, *mut c_void, *mut usize, *mut c_void, usize) -> c_int;
+        // `mallctl` only exists if jemalloc is loaded. Otherwise, the allocator is glibc's.
         let symbol = libc::dlsym(libc::RTLD_DEFAULT, c"mallctl".as_ptr());
-        match std::mem::transmute::<*mut c_void, Option<Control>>(symbol) {
-            Some(control) => control(c"arena.4096.purge".as_ptr(), null_mut(), null_mut(), null_mut(), 0),
+        match std::mem::transmute::<*mut c_void, Option<Mallctl>>(symbol) {
+            Some(mallctl) => mallctl(c"arena.4096.purge".as_ptr(), null_mut(), null_mut(), null_mut(), 0),
             None => libc::malloc_trim(0),
         };
     }

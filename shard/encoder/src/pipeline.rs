@@ -1,6 +1,6 @@
 //! The encoding pipeline. A shared thread pool decodes images, and each model has worker threads that batch inference
 //! across requests. An image passes through its models in turn, with one run per view (crop). A view is offloaded to a
-//! remote encoder if that is expected to finish it sooner (see `placement`).
+//! remote encoder (another node) if that node is expected to finish the view sooner (see `placement`).
 //!
 //! Each image takes one queue entry until it is finished. Its file size also counts against a byte limit until it is
 //! decoded. An image is rejected if its tenant has used up its share of either limit, or if the image is a query that
@@ -8,10 +8,10 @@
 //! images for other models can overtake them.
 //!
 //! A tenant must leave one decode thread free, or two while other tenants are active, so that a tenant with a single
-//! image need not wait. If inference runs on the CPU, it counts toward the same limit. Otherwise, one tenant could
-//! occupy twice as many threads as there are cores.
+//! image need not wait. If inference runs on the CPU, a tenant's images in inference count toward the same limit as its
+//! decode threads. Without that rule, one tenant could occupy twice as many threads as there are cores.
 //!
-//! A flow is the unit of fair queuing: either the queries or the writes of one tenant.
+//! A flow is the unit of fair queuing: either the queries or the writes of one tenant. Query flows are "urgent".
 //! A lane is the sub-queue for the images of one flow that need the same set of models.
 
 pub(crate) mod budget;
@@ -57,8 +57,8 @@ use super::prepare::decoder::{ModelInput, Options};
 
 /// Runs a model on batches. Tests substitute fake implementations.
 pub(super) trait Infer: Send {
-    /// Returns one embedding per image. `images` holds the concatenated input tensors of `batch` images.
-    fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError>;
+    /// Returns one embedding per image. `images` holds the concatenated input tensors of `batch_size` images.
+    fn run(&mut self, images: &[f32], batch_size: usize) -> Result<Vec<Vec<f32>>, BoxError>;
 
     /// Called when no image has arrived for a while, so that the session can free its resources.
     fn on_idle(&mut self) {}
@@ -121,39 +121,42 @@ impl std::ops::Add for EncoderCounters {
 /// The decode queue and its threads. Dropping it stops the threads, and fails the queued images.
 pub(super) struct Pipeline {
     shared: Arc<PipelineState>,
-    images: Arc<QueueCapacity>,
-    waiting_bytes: Arc<QueueCapacity>,
+    /// Limits the number of images that are queued or in progress.
+    image_capacity: Arc<QueueCapacity>,
+    /// Limits the total size of the files that wait to be decoded.
+    byte_capacity: Arc<QueueCapacity>,
 }
 
 impl Pipeline {
     /// Starts `config.decode_threads + 1` decode threads. The caller must replace a `decode_threads` of 0 (automatic)
     /// with the actual number.
     pub(super) fn start(config: EncoderConfig, workload: Workload, budget: Arc<Budget>) -> Result<Self, ApiError> {
-        let images = QueueCapacity::new(
+        let image_capacity = QueueCapacity::new(
             config.max_queued_images.max(1),
             "images in its encoder",
             Some("max-encoder-queue"),
         );
-        let flag = (workload == Workload::Requests).then_some("memory-limit-mib");
-        let waiting_bytes = QueueCapacity::new(config.max_queued_bytes, "bytes of waiting images", flag);
+        // Rejections name the command-line flag that raises the limit. The byte limit for jobs is not configurable.
+        let byte_limit_flag = (workload == Workload::Requests).then_some("memory-limit-mib");
+        let byte_capacity = QueueCapacity::new(config.max_queued_bytes, "bytes of waiting images", byte_limit_flag);
 
         let decode_threads = config.decode_threads;
         // Background jobs do not keep a thread free for other tenants.
-        let (name, per_tenant) = match workload {
+        let (name, max_per_tenant) = match workload {
             Workload::Requests => ("omma-decode", decode_threads),
             Workload::Jobs => ("omma-job-decode", usize::MAX),
         };
         let shared = Arc::new(PipelineState {
             workload,
-            decode_queue: FairQueue::new(per_tenant),
+            decode_queue: FairQueue::new(max_per_tenant),
             budget,
             config,
             counters: Counters::default(),
         });
         let pipeline = Self {
             shared: Arc::clone(&shared),
-            images,
-            waiting_bytes,
+            image_capacity,
+            byte_capacity,
         };
 
         for index in 0..=decode_threads {
@@ -165,7 +168,7 @@ impl Pipeline {
 
     /// Returns the number of images in the pipeline, and the limit.
     pub(super) fn occupancy(&self) -> (usize, usize) {
-        self.images.occupancy()
+        self.image_capacity.occupancy()
     }
 
     pub(super) fn counters(&self) -> EncoderCounters {
@@ -174,11 +177,11 @@ impl Pipeline {
 
     /// Estimates the time needed to encode the images that are queued in `flow`.
     pub(super) fn estimate_backlog_time(&self, flow: Flow) -> Duration {
-        self.shared.decode_queue.sum_over_lanes(|first, length| {
-            if first.context.lane.flow != flow {
+        self.shared.decode_queue.sum_over_lanes(|first_task, length| {
+            if first_task.context.lane.flow != flow {
                 return Duration::ZERO;
             }
-            first
+            first_task
                 .context
                 .models
                 .iter()
@@ -219,6 +222,7 @@ impl Pipeline {
     ) -> Result<EncodedImage, ApiError> {
         let lane = Lane {
             flow,
+            // Model IDs are random, so their sum identifies the set of models, regardless of their order.
             model_set_id: models.iter().fold(0, |sum, model| model.id.wrapping_add(sum)),
         };
         let limit = self.shared.config.max_image_bytes;
@@ -253,13 +257,15 @@ impl Pipeline {
                 .map(|model| model.wait_estimate.processing_time(flow))
                 .sum()
         };
-        let latest_start = flow
-            .is_urgent
-            .then(|| LatestStart::admit(deadline, queue_time(), processing_time()))
-            .transpose()?;
+        // Reject a query now if it is not expected to meet its deadline. Writes are not checked.
+        let latest_start = if flow.is_urgent {
+            Some(LatestStart::admit(deadline, queue_time(), processing_time())?)
+        } else {
+            None
+        };
 
-        let _reservation = self.images.try_reserve(flow, 1)?;
-        let _bytes_reservation = self.waiting_bytes.try_reserve(flow, content.len())?;
+        let _reservation = self.image_capacity.try_reserve(flow, 1)?;
+        let _bytes_reservation = self.byte_capacity.try_reserve(flow, content.len())?;
         let (sender, receiver) = oneshot::channel();
         let _undecoded_guards = models.iter().map(|model| model.track_undecoded(flow)).collect();
         let queued_at = Instant::now();
@@ -304,7 +310,7 @@ impl Pipeline {
             flow,
             model_set_id: model.id,
         };
-        let _reservation = self.images.try_reserve(flow, 1)?;
+        let _reservation = self.image_capacity.try_reserve(flow, 1)?;
         let (sender, receiver) = oneshot::channel();
         let spec = EncodeSpec {
             crop_modes: Vec::new(),
@@ -334,9 +340,9 @@ impl Pipeline {
                 _reservation,
             },
             queued_at: Instant::now(),
-            _permit: None,
+            _tenant_permit: None,
             is_local_only: true,
-            is_counted: is_last_view,
+            increments_image_counter: is_last_view,
         });
         Ok(await_result(receiver, deadline)
             .await?

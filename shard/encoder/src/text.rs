@@ -25,8 +25,8 @@ pub(super) enum TextEmbedder {
 }
 
 impl TextEmbedder {
-    /// Creates the text embedder of `model`, whose image embeddings have `dimension`. `encoder` is the result of
-    /// [`open_encoder`].
+    /// Creates the text embedder of `model`, whose image embeddings have the given `dimension`. `encoder` is the result
+    /// of [`open_encoder`]: `None` if the model has no text encoder, and an error if the encoder failed to load.
     pub(super) fn new(model: &Model, encoder: Option<Result<TextEncoder, BoxError>>, dimension: u32) -> Self {
         let name = &model.name;
         if let Some(encoder) = encoder {
@@ -81,15 +81,16 @@ impl TextEmbedder {
     }
 }
 
-/// Loads and tests the text encoder of `model`, or returns `None` if it has none. `shares_graph` says that the image
-/// encoder's graph is known to accept text as well. Blocks.
+/// Loads and tests the text encoder of `model`, or returns `None` if it has none. Blocks.
+///
+/// `graph_accepts_text` says that the image encoder's ONNX graph is known to contain the text encoder too.
 pub(super) fn open_encoder(
     runtime: &Runtime,
     model: &Model,
     execution: ExecutionOptions,
-    shares_graph: bool,
+    graph_accepts_text: bool,
 ) -> Option<Result<TextEncoder, BoxError>> {
-    let (graph, files) = find_encoder(model, shares_graph)?;
+    let (graph, files) = find_encoder(model, graph_accepts_text)?;
     let (width, height) = model.preprocessing.output_size()?;
     Some(TextEncoder::open(
         runtime,
@@ -100,15 +101,16 @@ pub(super) fn open_encoder(
     ))
 }
 
-/// Finds the text encoder and its files. It is either next to the image encoder, or in the same graph.
-fn find_encoder(model: &Model, shares_graph: bool) -> Option<(OnnxGraph, TextEncoderFiles)> {
+/// Finds the text encoder and its files. The text encoder is either a separate file in the model's directory, or part
+/// of the same file as the image encoder.
+fn find_encoder(model: &Model, graph_accepts_text: bool) -> Option<(OnnxGraph, TextEncoderFiles)> {
     let directory = model.directory.as_deref()?;
     let files = match &model.graph {
         OnnxGraph::Safetensors(transformer, _) if transformer.has_text_encoder() => {
             let files = TextEncoderFiles::for_graph(directory, directory.join("model.safetensors"));
             return Some((OnnxGraph::Safetensors(transformer.clone(), Modality::Text), files));
         }
-        OnnxGraph::File(graph) if shares_graph => {
+        OnnxGraph::File(graph) if graph_accepts_text => {
             TextEncoderFiles::find(directory).unwrap_or_else(|| TextEncoderFiles::for_graph(directory, graph.clone()))
         }
         _ => TextEncoderFiles::find(directory)?,

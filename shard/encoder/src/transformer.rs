@@ -71,10 +71,12 @@ impl Transformer {
     }
 
     /// Returns a digest of an encoder's settings and weights, which is the same for every [`Precision`]. It excludes
-    /// the token embedding table, which is never read as a whole. Blocks.
+    /// the token embedding table, which is large and is only ever read a few rows at a time. Blocks.
     pub(crate) fn digest(&self, modality: Modality) -> Result<blake3::Hash, BoxError> {
+        // In Hugging Face checkpoints, the text encoder's tensors begin with `text_`. The tensors that begin with
+        // `logit_` only scale similarity scores, and belong to neither encoder. The rest is the image encoder.
         let is_text_tensor = |name: &str| name.starts_with("text_");
-        let (settings, is_used): (_, &dyn Fn(&str) -> bool) = match modality {
+        let (settings, belongs_to_encoder): (_, &dyn Fn(&str) -> bool) = match modality {
             Modality::Image(..) => (&self.config.vision, &|name| {
                 !is_text_tensor(name) && !name.starts_with("logit_")
             }),
@@ -84,7 +86,7 @@ impl Transformer {
         };
         let mut hasher = blake3::Hasher::new();
         hasher.update(settings.canonical_string(self.architecture()).as_bytes());
-        self.tensors.hash(is_used, &mut hasher)?;
+        self.tensors.hash(belongs_to_encoder, &mut hasher)?;
         Ok(hasher.finalize())
     }
 

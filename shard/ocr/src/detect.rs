@@ -122,14 +122,16 @@ impl ProbabilityMap {
     /// Returns the mean probability of the pixels inside a rectangle.
     fn mean_probability(&self, rect: RotatedRect) -> f32 {
         let [[left, top], [right, bottom]] = rect.to_quad().bounds();
+        // Adding 2 rounds `max` up, and makes the end of the range exclusive.
         let pixel_range = |min: f32, max: f32, length: usize| min as usize..length.min(max as usize + 2);
-        let with_boundary = rect.expanded(0.5);
+        // Expand by half a pixel, so that the pixels on the rectangle's boundary count as inside.
+        let padded_rect = rect.expanded(0.5);
 
         let mut sum = 0.0;
         let mut count = 0.0_f32;
         for y in pixel_range(top, bottom, self.height()) {
             for x in pixel_range(left, right, self.width) {
-                if with_boundary.contains([x as f32, y as f32]) {
+                if padded_rect.contains([x as f32, y as f32]) {
                     sum += self.probabilities[y * self.width + x];
                     count += 1.0;
                 }
@@ -192,6 +194,7 @@ fn unclip(kernel: RotatedRect) -> Option<Quad> {
 /// line, and all lines whose centers are not below its bottom edge.
 fn sort_in_reading_order(lines: &mut [Quad]) {
     let center_y = |line: &Quad| line.point_at(0.5, 0.5)[1];
+    // The x coordinate of the first corner, which is the top left one.
     let left_x = |line: &Quad| line.0[0][0];
     lines.sort_by(|a, b| center_y(a).total_cmp(&center_y(b)));
 

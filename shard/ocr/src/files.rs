@@ -1,4 +1,7 @@
 //! Locates the files of an OCR model in a folder.
+//!
+//! An OCR model consists of two ONNX models: the detector (`det`) finds lines of text, and the recognizer (`rec`) reads
+//! them.
 
 use std::path::{Path, PathBuf};
 
@@ -125,13 +128,13 @@ mod tests {
 
     #[test]
     fn models_are_identified_by_their_folder_names() {
-        let needed = [
+        let model_files = [
             "v6_det_onnx/inference.onnx",
             "v6_rec_onnx/inference.onnx",
             "v6_rec_onnx/inference.yml",
         ];
-        let present = [&needed[..], &["v6_det_onnx/inference.yml"]].concat();
-        assert_eq!(find_among(&present).unwrap(), needed);
+        let all_files = [&model_files[..], &["v6_det_onnx/inference.yml"]].concat();
+        assert_eq!(find_among(&all_files).unwrap(), model_files);
     }
 
     #[test]

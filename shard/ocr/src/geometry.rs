@@ -165,8 +165,10 @@ impl Quad {
             let [dx, dy] = subtract(corners[(edge + 1) % 4], corners[edge]);
             (-dx).atan2(dy)
         };
+        // The largest angle whose chord stays within `ARC_TOLERANCE` of an arc with the radius `margin`.
         let angle_step = 2.0 * (1.0 - ARC_TOLERANCE / margin.max(1.0)).acos();
 
+        // Draw an arc around each corner, from the normal of the previous edge to the normal of the next edge.
         let mut outline = Vec::new();
         for (index, [x, y]) in corners.into_iter().enumerate() {
             let start_angle = outward_normal_angle((index + 3) % 4);
@@ -195,7 +197,8 @@ impl Quad {
         let determinant = cross(right_edge, bottom_edge);
         let mut g = cross(skew, bottom_edge) / determinant;
         let mut h = cross(right_edge, skew) / determinant;
-        // Clamping to the image can degenerate a quad to a triangle. An affine transform is used in that case.
+        // Clamping its corners to the image can degenerate a quad to a triangle. The denominator `g u + h v + 1` is
+        // then not positive at every corner, so fall back to an affine transform, for which `g` and `h` are 0.
         let is_valid = g + h > -1.0 && g > -1.0 && h > -1.0 && (g + h).is_finite();
         if !is_valid {
             g = 0.0;

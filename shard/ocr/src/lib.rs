@@ -65,12 +65,13 @@ pub struct OcrEngine {
     graph_loader: GraphLoader,
     files: ModelFiles,
     space: VectorSpace,
+    /// Limits the number of images that are processed at once, and shares that capacity fairly among tenants.
     semaphore: FairSemaphore,
     /// A pool of inference sessions that are not in use.
     idle_sessions: Mutex<Vec<Sessions>>,
 }
 
-/// The inference sessions that process one image at a time.
+/// The ONNX Runtime sessions of the two models. Together they process one image at a time.
 struct Sessions {
     detector: Graph,
     recognizer: Recognizer,
@@ -166,6 +167,8 @@ impl OcrEngine {
     /// Fails if the model cannot be opened or run, or if the deadline passes.
     pub fn read_text(&self, image: &RgbImage, deadline: Deadline) -> Result<Vec<TextLine>, ApiError> {
         self.with_sessions(|Sessions { detector, recognizer }| {
+            // The recognizer is reused, and counts the width of all lines that it has ever processed. The work for this
+            // image is the increase of that counter.
             let initial_width = recognizer.total_input_width;
             let mut lines = Vec::new();
             for quad in detect::detect_lines(detector, image)? {

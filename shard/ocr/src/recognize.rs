@@ -22,9 +22,10 @@ const MIN_INPUT_WIDTH: usize = 320;
 const MAX_INPUT_WIDTH: usize = 3200;
 /// A line whose ratio of height to width reaches this is assumed to be rotated by 90 degrees.
 const VERTICAL_ASPECT_RATIO: f32 = 1.5;
-/// A line with a lower confidence is also tried in other orientations. Another orientation must reach this confidence.
+/// If a line is recognized with less than this confidence, other orientations are tried too. The result for another
+/// orientation replaces the first result only if it reaches this confidence.
 const HIGH_CONFIDENCE: f32 = 0.85;
-/// Another orientation must also improve the confidence by at least this much.
+/// To replace the first result, the result for another orientation must also be more confident by at least this much.
 const MIN_CONFIDENCE_GAIN: f32 = 0.15;
 /// A line with a lower confidence is discarded.
 const MIN_CONFIDENCE: f32 = 0.5;
@@ -38,7 +39,8 @@ pub(crate) struct Recognizer {
     model: Graph,
     /// The text of each output class.
     alphabet: Vec<String>,
-    /// The total width, in pixels, of all inputs so far. It measures the amount of computation.
+    /// The total width, in pixels, of all inputs so far. Inference time grows with the width, so the caller uses this
+    /// counter to limit the work for one image.
     pub(crate) total_input_width: usize,
 }
 

@@ -2,6 +2,8 @@
 //! ([`write_cost`]).
 //!
 //! Cluster-wide resources, such as jobs, are counted by [`crate::metadata::quotas`].
+//!
+//! `uid` is the unique numeric ID of a collection.
 
 pub(crate) mod storage;
 pub(crate) mod write_cost;
@@ -55,8 +57,9 @@ impl TenantAccounts {
             .map(read)
     }
 
-    /// Returns the client ID that fair queues use to schedule work on the collection `uid`. This is the ID of the
-    /// collection's tenant. If the collection is unknown, it is `uid` itself.
+    /// Returns the ID under which work on the collection `uid` waits in the node's fair queues, which share their
+    /// capacity among "clients". This is the ID of the collection's tenant. If the collection is unknown, it is `uid`
+    /// itself.
     pub(crate) fn client_id_for_collection(&self, uid: u64) -> u64 {
         self.with_collection(uid, |entry| tenant::id(tenant::for_collection(entry)))
             .unwrap_or(uid)
@@ -92,10 +95,10 @@ impl TenantAccounts {
     pub(crate) fn check_storage_limits(&self, uid: u64, is_affected: impl Fn(NodeId) -> bool) -> Result<(), ApiError> {
         let reports = self.reports.lock();
         for (node, report) in reports.iter() {
-            let over_limit = self.with_collection(uid, |entry| {
+            let tenant_violation = self.with_collection(uid, |entry| {
                 report.violations.get_key_value(&entry.collection.as_ref()?.tenant)
             });
-            if let Some((tenant, violation)) = over_limit.flatten()
+            if let Some((tenant, violation)) = tenant_violation.flatten()
                 && is_affected(*node)
             {
                 REJECTED.with(&["tenant"]).inc();

@@ -12,7 +12,7 @@ use omma_proto::internal::v1::quota_violation::Limit;
 use super::QuotaViolations;
 
 const MIB: u64 = 1 << 20;
-/// When the free space falls below the reserve, each tenant is limited to `free space / RESERVE_DIVISOR`. The limit
+/// When the free space falls below the reserve, each tenant is limited to `free_bytes / RESERVE_DIVISOR`. The limit
 /// shrinks as the node fills up, so the writes of the largest tenants are rejected first.
 const RESERVE_DIVISOR: u64 = 4;
 /// The reserve never limits a tenant that uses at most this much.
@@ -48,6 +48,7 @@ impl ResourceUsage {
         }
 
         let usage_by_tenant = measure();
+        // The reserve protects tenants from each other, so a tenant that is alone on the node may use it.
         let enforces_reserve = self.is_free_space_below_reserve() && usage_by_tenant.len() > 1;
         let reserve_limit_bytes = (self.free_bytes / RESERVE_DIVISOR).max(SMALL_TENANT_BYTES);
         for (tenant, used_bytes) in usage_by_tenant {
@@ -104,15 +105,15 @@ mod tests {
     use super::*;
 
     /// Returns the `tenants` whose writes are rejected on a node with 1,000 MiB. All sizes are in MiB.
-    fn rejected(free: u64, quota_mib: Option<u64>, tenants: &[(&str, u64)]) -> Vec<String> {
-        let space = ResourceUsage {
+    fn rejected_tenants(free_mib: u64, quota_mib: Option<u64>, tenants: &[(&str, u64)]) -> Vec<String> {
+        let usage = ResourceUsage {
             is_memory: true,
-            used_bytes: (1000 - free) << 20,
-            free_bytes: free << 20,
+            used_bytes: (1000 - free_mib) << 20,
+            free_bytes: free_mib << 20,
             quota_mib,
             reserve_percent: 15,
         };
-        space
+        usage
             .violations(|| tenants.iter().map(|(name, mib)| (*name, mib << 20)).collect())
             .into_keys()
             .collect()
@@ -121,14 +122,14 @@ mod tests {
     #[test]
     fn the_reserve_is_for_small_tenants() {
         let tenants = [("large", 700), ("medium", 20), ("new", 0)];
-        assert!(rejected(151, None, &tenants).is_empty());
-        assert_eq!(rejected(149, None, &tenants), ["large"]);
-        assert_eq!(rejected(70, None, &tenants), ["large", "medium"]);
+        assert!(rejected_tenants(151, None, &tenants).is_empty());
+        assert_eq!(rejected_tenants(149, None, &tenants), ["large"]);
+        assert_eq!(rejected_tenants(70, None, &tenants), ["large", "medium"]);
     }
 
     #[test]
     fn a_single_tenant_may_fill_the_node_unless_it_has_a_quota() {
-        assert!(rejected(1, None, &[("only", 900)]).is_empty());
-        assert_eq!(rejected(500, Some(400), &[("only", 400), ("", 400)]), ["only"]);
+        assert!(rejected_tenants(1, None, &[("only", 900)]).is_empty());
+        assert_eq!(rejected_tenants(500, Some(400), &[("only", 400), ("", 400)]), ["only"]);
     }
 }

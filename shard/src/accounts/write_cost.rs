@@ -10,18 +10,20 @@ use omma_proto::internal::v1::image_command::Command;
 /// The total cost that a tenant may have in flight in one group. It fits a few batches of embeddings, so that one can
 /// be written while another is applied. A command that costs more runs alone.
 pub(crate) const BUDGET: u32 = 8192;
-/// The base cost of every command. It limits a tenant to a quarter of the proposal queue.
+/// The base cost of every command. However small its commands are, a tenant can have at most `BUDGET / COMMAND_COST` of
+/// them in flight, which is a quarter of the capacity of the group's Raft proposal queue.
 const COMMAND_COST: usize = 32;
 /// The cost of an image's keys, and of its rows in the indexes.
 const IMAGE_COST: usize = 8;
-/// The cost of storing and hashing one subscription event.
+/// The cost of storing and hashing one event. An upsert generates an event for each subscription (stored query) that
+/// the image matches. `UpsertRecord::matches` lists these subscriptions.
 const EVENT_COST: usize = 2;
 const KIB: usize = 1024;
 
 /// Returns the cost of a command whose encoded size is `command_bytes`.
 ///
-/// The last argument holds two averages per image: the `attribute_bytes` that an update rewrites, and the `image_bytes`
-/// that a deletion reads.
+/// The last argument holds two size estimates for one stored image: the `attribute_bytes` that an update rewrites, and
+/// the `image_bytes` that a deletion reads.
 pub(crate) fn estimate(
     command: Option<&Command>,
     command_bytes: usize,
@@ -34,7 +36,7 @@ pub(crate) fn estimate(
     let store_cost = match command {
         Some(Command::Upsert(upsert)) => upsert.records.iter().map(record_cost).sum(),
         Some(Command::Delete(delete)) => (IMAGE_COST + image_bytes / KIB) * delete.ids.len(),
-        Some(Command::DeleteEvents(forget)) => EVENT_COST * (forget.expired.len() + forget.orphaned.len()),
+        Some(Command::DeleteEvents(events)) => EVENT_COST * (events.expired.len() + events.orphaned.len()),
         _ => 0,
     };
     COMMAND_COST + store_cost + command_bytes / KIB

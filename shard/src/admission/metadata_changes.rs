@@ -1,4 +1,8 @@
 //! Enforces the tenants' quotas on metadata changes.
+//!
+//! The metadata is the cluster-wide state, such as collections and jobs, which a dedicated Raft group replicates.
+//! `client` identifies the tenant, API key or network address behind a request, so that the node can share its
+//! resources fairly.
 
 use std::sync::Arc;
 
@@ -42,9 +46,11 @@ impl Admission {
             ));
         };
 
+        // Wait until all committed changes are applied, so that the dry run starts from the latest metadata.
         replica.read_barrier(Barrier::Linearizable, deadline).await?;
         let metadata = self.cluster.metadata.current();
-        // Move the permit into the dry run, so that it stays held even if the caller is cancelled.
+        // The blocking task keeps running if this future is canceled. The task therefore owns the permit, so that the
+        // next change cannot start before the dry run has ended.
         let (bytes, dry_run, permit) = blocking(move || {
             let bytes = command.encode_to_vec();
             let dry_run = quotas::dry_run(&metadata, command, &quotas);

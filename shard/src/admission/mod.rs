@@ -1,4 +1,7 @@
 //! Admission control: delays or rejects requests before they cause work, if the node or the tenant lacks the resources.
+//!
+//! `uid` is the unique numeric ID of a collection. `client` identifies the tenant, API key or network address behind a
+//! request, so that the node can share its resources fairly.
 
 mod metadata_changes;
 mod peer_pressure;
@@ -28,7 +31,9 @@ const INDEX_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Decides whether a request may run.
 pub(crate) struct Admission {
     pub(crate) limiters: NodeLimiters,
+    /// Tracks which tenants have reached a storage limit.
     pub(crate) accounts: Arc<TenantAccounts>,
+    /// Tracks which other nodes are low on disk space or memory.
     pub(crate) peer_pressure: PeerPressure,
     cluster: Arc<Cluster>,
 }
@@ -69,7 +74,8 @@ impl Admission {
 
     /// Checks that this node leads the group, and that the group's members have enough disk space and memory.
     pub(crate) fn check_disk_and_memory(&self, shard: &LocalReplica) -> Result<(), ApiError> {
-        // A follower would also fail to propose the write, but only after encoding its images.
+        // Check leadership early. Otherwise a follower would compute the images' embeddings, and only then fail to
+        // propose the write.
         let state = shard.replica.check_leader()?;
         self.check_disk_space(&state)?;
         self.check_memory(&state)
@@ -119,7 +125,7 @@ impl Admission {
         let peers_with_full_disks = self.peer_pressure.peers_with_full_disks(&state.voters);
         let message = match self.cluster.config.disk_space.check_room_for_images() {
             Err(error) => error.to_string(),
-            Ok(()) if can_acknowledge(state.voters.len(), peers_with_full_disks.len()) => return Ok(()),
+            Ok(()) if majority_has_disk_space(state.voters.len(), peers_with_full_disks.len()) => return Ok(()),
             Ok(()) => {
                 let peers_with_full_disks: Vec<String> =
                     peers_with_full_disks.iter().map(|node| format!("{node:x}")).collect();
@@ -138,6 +144,7 @@ impl Admission {
 /// Waits briefly for `backlog` to fall to `limit`. Searches scan all unindexed images, so an unbounded backlog would
 /// mean unbounded latency.
 async fn wait_for_index(backlog: impl Fn() -> usize, limit: usize, deadline: Deadline) -> Result<(), ApiError> {
+    // Wait for at most a quarter of the remaining time, and leave the rest for the write itself.
     let wait_deadline = Deadline::after(MAX_INDEX_WAIT.min(deadline.remaining() / 4));
     let mut unindexed = backlog();
     while unindexed > limit && !wait_deadline.has_passed() {
@@ -156,7 +163,7 @@ async fn wait_for_index(backlog: impl Fn() -> usize, limit: usize, deadline: Dea
 }
 
 /// Returns whether a majority of `voters` has the disk space to acknowledge a write.
-fn can_acknowledge(voters: usize, peers_with_full_disks: usize) -> bool {
+fn majority_has_disk_space(voters: usize, peers_with_full_disks: usize) -> bool {
     peers_with_full_disks == 0 || voters.saturating_sub(peers_with_full_disks) * 2 > voters
 }
 
@@ -189,8 +196,9 @@ mod tests {
 
     #[test]
     fn a_majority_must_have_disk_space() {
-        assert!(can_acknowledge(3, 0) && can_acknowledge(3, 1) && !can_acknowledge(3, 2));
-        assert!(can_acknowledge(2, 0) && !can_acknowledge(2, 1));
-        assert!(can_acknowledge(1, 0) && can_acknowledge(0, 0) && can_acknowledge(5, 2) && !can_acknowledge(5, 3));
+        assert!(majority_has_disk_space(3, 0) && majority_has_disk_space(3, 1) && !majority_has_disk_space(3, 2));
+        assert!(majority_has_disk_space(2, 0) && !majority_has_disk_space(2, 1));
+        assert!(majority_has_disk_space(1, 0) && majority_has_disk_space(0, 0));
+        assert!(majority_has_disk_space(5, 2) && !majority_has_disk_space(5, 3));
     }
 }

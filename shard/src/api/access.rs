@@ -1,4 +1,4 @@
-//! Authorizes the RPCs on a shard node's port by the kind of the peer's certificate. Unlisted RPCs are denied.
+//! Authorizes the RPCs on a shard node's port by the role in the peer's certificate. Unlisted RPCs are denied.
 
 use std::convert::Infallible;
 
@@ -15,11 +15,12 @@ use tower::ServiceExt;
 static REJECTION_LOG_LIMIT: LogLimit = LogLimit::new();
 
 const SHARDS: &[PeerRole] = &[Shard];
-/// Encoder nodes are excluded, because they may run on machines that must not have access to the data.
+/// The roles that may access stored data. Encoder nodes, which only run models for the cluster, are excluded, because
+/// they may run on less trusted machines.
 const SHARDS_AND_COORDINATORS: &[PeerRole] = &[Shard, Coordinator];
 const SHARDS_AND_ENCODERS: &[PeerRole] = &[Shard, Encoder];
 
-/// Each rule lists a service, the kinds of peers that it allows, and the methods that it applies to.
+/// Each rule lists a service, the peer roles that it allows, and the methods that it applies to.
 const ACCESS_RULES: &[(&str, &[PeerRole], &[&str])] = &[
     (
         "omma.internal.v1.RaftService",
@@ -106,14 +107,14 @@ const ACCESS_RULES: &[(&str, &[PeerRole], &[&str])] = &[
     ),
 ];
 
-/// Whether a peer of this `kind` may call `path` (`/package.Service/Method`).
-fn is_allowed(kind: PeerRole, path: &str) -> bool {
+/// Whether a peer of this `role` may call `path` (`/package.Service/Method`).
+fn is_allowed(role: PeerRole, path: &str) -> bool {
     let Some((service, method)) = path.strip_prefix('/').and_then(|path| path.split_once('/')) else {
         return false;
     };
     ACCESS_RULES
         .iter()
-        .any(|(name, kinds, methods)| *name == service && kinds.contains(&kind) && methods.contains(&method))
+        .any(|(name, roles, methods)| *name == service && roles.contains(&role) && methods.contains(&method))
 }
 
 /// Serves a request if the peer's certificate allows it. A plaintext port has no certificates to check.
@@ -124,13 +125,13 @@ pub(super) async fn authorize_and_serve(
 ) -> Result<Response<Body>, Infallible> {
     let path = request.uri().path();
     let info = request.extensions().get::<ConnectInfo>();
-    let kind = info.and_then(|info| info.peer_role);
-    if !check_certificates || kind.is_some_and(|kind| is_allowed(kind, path)) {
+    let role = info.and_then(|info| info.peer_role);
+    if !check_certificates || role.is_some_and(|role| is_allowed(role, path)) {
         return routes.oneshot(request).await;
     }
 
     let address = info.map(|info| info.address);
-    let peer_kind = kind.map_or("not a peer certificate", PeerRole::uri);
+    let peer_kind = role.map_or("not a peer certificate", PeerRole::uri);
     if let Some(LogPermit { skipped }) = REJECTION_LOG_LIMIT.try_acquire() {
         tracing::warn!(
             ?address,

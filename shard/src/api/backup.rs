@@ -15,13 +15,14 @@ use crate::replicas::propose::{build_command, build_upsert};
 use crate::replicas::split;
 use crate::runtime::blocking;
 
-/// The approximate size of the records in one response. It is far below the message size limit, because the last record
-/// of a page may exceed it.
+/// The target size of the records in one response. The last record of a page may overshoot this target, so it is far
+/// below the message size limit.
 const PAGE_BYTES: usize = 4 << 20;
 
 impl ShardApi {
-    /// Returns the client that a backup is charged to: the tenant of its collection.
-    fn backup_client(&self, header: Option<&GroupRequestHeader>) -> u64 {
+    /// Returns the ID under which a backup's reads are queued and its memory is counted: the ID of the collection's
+    /// tenant. Returns 0 if the header is missing, in which case `begin_read` rejects the request.
+    fn backup_tenant_id(&self, header: Option<&GroupRequestHeader>) -> u64 {
         header.map_or(0, |header| {
             self.node
                 .admission
@@ -36,7 +37,7 @@ impl ShardApi {
         request: BeginGroupBackupRequest,
         deadline: Deadline,
     ) -> ApiResult<BeginGroupBackupResponse> {
-        let client = self.backup_client(request.header.as_ref());
+        let client = self.backup_tenant_id(request.header.as_ref());
         let read = self
             .begin_read(request.header, Some(Barrier::Linearizable), client, deadline)
             .await?;
@@ -58,22 +59,23 @@ impl ShardApi {
         request: ReadGroupBackupRequest,
         deadline: Deadline,
     ) -> BudgetedResult<ReadGroupBackupResponse> {
-        let client = self.backup_client(request.header.as_ref());
+        let client = self.backup_tenant_id(request.header.as_ref());
         let read = self.begin_read(request.header, None, client, deadline).await?;
 
         let backup_id = request.backup_id;
         let uid = read.header.collection_uid;
-        let after = request.after_doc;
+        let after_doc_id = request.after_doc;
         blocking(move || {
             let page = read
                 .state
-                .read_group_backup(backup_id, uid, after, PAGE_BYTES)
+                .read_group_backup(backup_id, uid, after_doc_id, PAGE_BYTES)
                 .map_err(|error| read.to_api_error(error))?;
             read.respond(client, page)
         })
         .await
     }
 
+    /// Stores image records from a backup. Each record completely replaces any stored image with the same ID.
     pub(super) async fn import_records(
         &self,
         request: ImportRecordsRequest,
@@ -102,15 +104,17 @@ impl ShardApi {
             mode: UpsertMode::Restore.into(),
             ..record
         };
-        let mut remaining: Vec<_> = request.records.into_iter().map(with_restore_mode).collect();
+        let mut remaining_records: Vec<_> = request.records.into_iter().map(with_restore_mode).collect();
         let template = build_upsert(&header, Vec::new());
 
+        // The records may be too large for one Raft command, so split them into several. All commands except the last
+        // are marked as partial, which tells the state machine that more records of the same request follow.
         let mut applied_index = 0;
-        let costs = split::record_costs(&template, &remaining);
-        for length in shard.plan_command_sizes(header.collection_uid, costs).await? {
+        let costs = split::record_costs(&template, &remaining_records);
+        for record_count in shard.plan_command_sizes(header.collection_uid, costs).await? {
             let upsert = UpsertRecords {
-                records: remaining.drain(..length).collect(),
-                is_partial: !remaining.is_empty(),
+                records: remaining_records.drain(..record_count).collect(),
+                is_partial: !remaining_records.is_empty(),
                 ..template.clone()
             };
             let command = build_command(&header, &request.request_id, Command::Upsert(upsert));

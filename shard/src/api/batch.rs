@@ -32,7 +32,7 @@ impl Batch {
     pub(super) async fn prepare(builder: &RecordBuilder<'_>, images: Vec<NewImage>) -> ApiResult<Self> {
         let wants_duplicates: Vec<_> = images.iter().map(|image| image.find_duplicates).collect();
         let mut batch = Self::default();
-        let count = images.len();
+        let image_count = images.len();
 
         let mut chunks = builder.records(images).ready_chunks(MAX_CHUNK_IMAGES).boxed();
         while let Some(mut records) = chunks.next().await {
@@ -49,6 +49,7 @@ impl Batch {
             match builder.deadline.run("searching for duplicates", search).await.flatten() {
                 Ok(duplicates) => batch.duplicates.extend(duplicates),
                 Err(error) if is_transient(error.reason) || builder.deadline.has_passed() => {
+                    // The duplicate search could succeed on a retry. Fail only the images that requested it.
                     let error = if is_transient(error.reason) {
                         error
                     } else {
@@ -68,12 +69,13 @@ impl Batch {
                     .into_iter()
                     .map(|record| record.map_err(ApiError::retryable_if_timed_out)),
             );
+            // If the duplicate search failed, add empty entries, so that both vectors keep the same length.
             batch
                 .duplicates
                 .resize(batch.records.len(), DuplicatesOfImage::default());
 
             // Yield between chunks, because Raft runs on the same worker threads.
-            if batch.records.len() < count {
+            if batch.records.len() < image_count {
                 tokio::task::yield_now().await;
             }
         }
@@ -100,8 +102,9 @@ fn is_transient(reason: Reason) -> bool {
     )
 }
 
-/// Returns whether the error of the image at `position` fails the whole request. An overloaded encoder fails the
-/// request only at the first image, when no work has been done yet.
+/// Returns whether the error of the image at `position` fails the whole request. Invalid input and transient errors
+/// fail only that image. The exception is an overloaded encoder at the first image: no work has been done yet, so
+/// rejecting the whole request loses nothing.
 fn fails_request(reason: Reason, position: usize) -> bool {
     match reason {
         Reason::Overloaded => position == 0,

@@ -1,4 +1,8 @@
 //! Handles the RPCs for duplicate detection and geometric verification.
+//!
+//! Candidates for duplicates are found by embedding similarity. Geometric verification then aligns two thumbnails and
+//! compares their pixels. `client` identifies the tenant, API key or network address behind a request, so that the node
+//! can share its resources fairly.
 
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
@@ -43,7 +47,8 @@ impl ShardApi {
             .iter()
             .map(|image| DedupImage::from_image(image, finder.vector_field_id()))
             .collect();
-        // An image is never reported as its own duplicate. The IDs of images from elsewhere must not trigger that rule.
+        // The finder skips a stored image that has the query image's ID, so that no image is its own duplicate. If the
+        // query images come from another collection, an equal ID does not mean the same image, so clear their IDs.
         if !are_stored {
             for query_image in &mut query_images {
                 query_image.id.clear();
@@ -53,6 +58,7 @@ impl ShardApi {
         if !content.is_empty() {
             // If this node has not loaded the model, the finder has another node embed the thumbnail.
             let model = finder.vector_space_id().and_then(|space| node.models.get(space));
+            // Queue the image with the client's latency-sensitive queries in the encoder, rather than with its writes.
             let flow = Flow {
                 tenant: client,
                 is_urgent: true,
@@ -85,6 +91,7 @@ impl ShardApi {
             ));
         }
 
+        // The extra empty ID is for the uploaded file. If there is no such file, `zip` ignores it.
         let ids = images.into_iter().map(|image| image.id).chain([String::new()]);
         let results = finder.find_duplicates(query_images).await?.into_iter().zip(ids);
         Ok(MatchImagesResponse {
@@ -92,7 +99,8 @@ impl ShardApi {
         })
     }
 
-    /// Applies changes to the duplicate state of images in one shard group.
+    /// Changes what is recorded about duplicates in one shard group, such as which images are hidden from search
+    /// results in favor of a better copy.
     pub(super) async fn change_duplicates(
         &self,
         request: ChangeDuplicatesRequest,
@@ -181,6 +189,7 @@ pub(super) async fn find_duplicates(
         },
         builder.deadline,
     )?;
+    // Records that need no search get an empty placeholder, so that the results line up with `records`.
     let to_query_image = |(record, wants_duplicates): (&ApiResult<UpsertRecord>, &bool)| match record {
         Ok(record) if *wants_duplicates => DedupImage::new(
             &record.id,
@@ -194,6 +203,7 @@ pub(super) async fn find_duplicates(
         .find_duplicates(records.iter().zip(wants_duplicates).map(to_query_image).collect())
         .await?;
 
+    // A search that was never requested must not be reported as incomplete.
     for (result, is_requested) in results.iter_mut().zip(wants_duplicates) {
         result.incomplete &= *is_requested;
     }

@@ -21,7 +21,8 @@ impl ShardApi {
         self.node.inference.encode_image(request, deadline).await
     }
 
-    /// Embeds a text query. It needs no read permit, because the model bounds its own queue.
+    /// Embeds a text query. Unlike reads of stored data, this bypasses the node's limit on concurrent reads, because
+    /// the model has its own bounded queue.
     pub(super) async fn encode_text(
         &self,
         request: EncodeTextRequest,
@@ -42,15 +43,17 @@ impl ShardApi {
             .await
             .inspect_err(count_rejection)?;
 
-        // Images that have the colors named in the text are preferred.
+        // If the text names colors, return a filter for the images with these colors, so that the search can rank them
+        // higher.
         let boost = features::colors::color_filter(&colors);
         let common_words = omma_encoder::common_words(&request.text);
-        let subject = match embedding {
+        let encoding = match embedding {
             Some(embedding) => Encoding::Embedding(vector::to_bytes(&embedding)),
+            // Apart from color names, the text has no word in the model's vocabulary.
             None => Encoding::OnlyColors(OnlyColors {}),
         };
         Ok(EncodeTextResponse {
-            encoding: Some(subject),
+            encoding: Some(encoding),
             unknown_words,
             boost,
             common_words,

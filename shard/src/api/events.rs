@@ -17,7 +17,7 @@ use crate::runtime::blocking;
 impl ShardApi {
     /// Tells a shard group about a new subscription. From then on, the group accepts an upsert only if its images were
     /// checked against this subscription.
-    pub(super) async fn announce(
+    pub(super) async fn announce_subscription(
         &self,
         request: AnnounceSchemaRequest,
         deadline: Deadline,
@@ -33,6 +33,7 @@ impl ShardApi {
             .subscriptions
             .get(uid, request.subscription_id, deadline)
             .await?;
+        // An upsert without records stores no image. It only replicates the schema and the newest subscription ID.
         let upsert = UpsertRecords {
             last_subscription_id: Some(subscriptions.last_id),
             ..build_upsert(&header, Vec::new())
@@ -41,8 +42,8 @@ impl ShardApi {
         Ok(AnnounceSchemaResponse {})
     }
 
-    /// Checks for new events. This needs no read permit: it does not access the store, and one poll serves all clients
-    /// of a coordinator.
+    /// Checks for new events. This bypasses the node's limit on concurrent reads, because it is cheap: it does not
+    /// access the store, and a coordinator sends one poll on behalf of all its clients.
     pub(super) async fn poll_events(
         &self,
         request: PollEventsRequest,
@@ -53,6 +54,7 @@ impl ShardApi {
         Ok(shard.state.poll_events(request.after_index))
     }
 
+    /// Returns up to `request.count` events that follow the position `request.after`.
     pub(super) async fn list_events(
         &self,
         request: ListGroupEventsRequest,

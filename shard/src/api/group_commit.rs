@@ -21,11 +21,12 @@ pub(super) async fn wait_for_tick(backlog: Duration, deadline: Deadline) {
     }
 }
 
-/// Returns the time until the next tick, but at most half of `slack`, so that the client's next images arrive before
+/// Returns the time until the next tick, but at most half of `available_time`, which is the time until the encoder runs
+/// out of work or the deadline passes. The other half lets the client receive the response, and send more images before
 /// the encoder goes idle.
-fn commit_delay(now: Duration, slack: Duration) -> Duration {
-    let since_last_tick = Duration::from_nanos((now.as_nanos() % COMMIT_INTERVAL.as_nanos()) as u64);
-    (COMMIT_INTERVAL - since_last_tick).min(slack / 2)
+fn commit_delay(since_clock_start: Duration, available_time: Duration) -> Duration {
+    let since_last_tick = Duration::from_nanos((since_clock_start.as_nanos() % COMMIT_INTERVAL.as_nanos()) as u64);
+    (COMMIT_INTERVAL - since_last_tick).min(available_time / 2)
 }
 
 #[cfg(test)]

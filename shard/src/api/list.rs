@@ -1,4 +1,9 @@
 //! Gets, lists and counts the images of one shard group.
+//!
+//! Each handler first waits until the replica is fresh enough for the requested consistency level (the *read barrier*),
+//! and then reads on a blocking thread. Each image ID hashes to one of 4,096 *slots*, and each slot belongs to one
+//! shard group. List and count requests name the slots to read. Their responses include `missing_counts`: for each
+//! field, the number of images that have no value for it yet.
 
 use omma_common::deadline::Deadline;
 use omma_common::filter::{all_of, not};
@@ -74,11 +79,11 @@ impl GroupRead {
     /// Extends `filter` to exclude expired images. Usually no image has expired. The filter is then returned unchanged,
     /// because it is faster to evaluate.
     fn without_expired(&self, filter: Option<Filter>) -> Option<Filter> {
-        match Expiry::from_header(&self.header)
-            .filter(|expiry| self.state.has_expired_images(self.header.collection_uid, expiry))
-        {
-            Some(expiry) => Some(all_of(filter.into_iter().chain([not(expiry.filter())]))),
-            None => filter,
+        match Expiry::from_header(&self.header) {
+            Some(expiry) if self.state.has_expired_images(self.header.collection_uid, &expiry) => {
+                Some(all_of(filter.into_iter().chain([not(expiry.filter())])))
+            }
+            _ => filter,
         }
     }
 
@@ -97,7 +102,8 @@ impl GroupRead {
 
         let missing_counts = self.missing_counts();
         let page = match &request.skipped_by {
-            // List only the images that a backfill job has skipped.
+            // List only the images for which a backfill job could not compute its field. The cursor is how far the job
+            // has advanced in this group, and is 0 if it has not started.
             Some(job) => {
                 let cursor = job.cursors.get(&self.header.group_id).copied().unwrap_or(0);
                 self.state

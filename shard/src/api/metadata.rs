@@ -1,4 +1,8 @@
 //! The metadata service: the cluster map, the collections, and joining the cluster.
+//!
+//! The *metadata group* is the Raft group that stores the cluster's nodes, collections and replica placement. Its
+//! leader is the *metadata leader*. A *feature level* is a version number for the behavior of metadata commands. The
+//! cluster raises its level only when all nodes support the new one, which makes rolling upgrades safe.
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
@@ -41,12 +45,14 @@ impl MetadataService for Node {
         let is_other_cluster = !request.known_cluster_id.is_empty() && request.known_cluster_id != metadata.cluster_id;
         let has_changed = is_other_cluster || metadata.version > request.known_version;
         Ok(Response::new(GetMetadataResponse {
-            metadata: has_changed.then(|| for_coordinators(&metadata, request.backup_collection_uid)),
+            metadata: has_changed.then(|| trim_for_coordinators(&metadata, request.backup_collection_uid)),
+            // The types of computed fields, such as OCR, that users can add to a collection.
             sources: if has_changed {
                 features::user_addable_sources()
             } else {
                 Vec::new()
             },
+            // If the coordinator is handling a retry, this is the response that the first attempt got.
             saved_response: request
                 .saved_response_for
                 .and_then(|request| saved_responses::find(&metadata, &request)),
@@ -66,6 +72,7 @@ impl MetadataService for Node {
         let command = command.ok_or_else(|| errors::missing_field("command"))?;
         check_command(&command)?;
 
+        // Coordinators send quotas with the commands of clients. The cluster's own commands have no quotas.
         let outcome = match quotas {
             Some(quotas) => {
                 self.admission
@@ -117,7 +124,7 @@ impl MetadataService for Node {
 
 /// Returns the metadata without the large parts that only shard nodes need. The subscription embeddings of the
 /// collection `backup_uid` are kept, because its backup includes them.
-fn for_coordinators(metadata: &Metadata, backup_uid: u64) -> Metadata {
+fn trim_for_coordinators(metadata: &Metadata, backup_uid: u64) -> Metadata {
     let mut metadata = Metadata {
         recent_requests: Vec::new(),
         saved_responses: Vec::new(),
@@ -131,8 +138,8 @@ fn for_coordinators(metadata: &Metadata, backup_uid: u64) -> Metadata {
     metadata
 }
 
-/// Rejects commands that only the metadata leader itself may propose. For example, a feature level that is too high
-/// would stop every replica.
+/// Rejects commands that only the metadata leader itself may propose, because they are dangerous. For example, a
+/// replica stops if the feature level is raised above what it supports.
 fn check_command(command: &MetadataCommand) -> ApiResult<()> {
     match command.command {
         Some(Command::RaiseFeatureLevel(_) | Command::FormCluster(_)) => {

@@ -68,8 +68,8 @@ use crate::runtime::{blocking, blocking_with_permit};
 /// The maximum number of streams per connection that the peer has reset before this node accepted them. Above this
 /// limit, h2 closes the connection, which fails all its requests.
 ///
-/// A node that was paused for a second finds many such streams. h2's default of 20 is meant to protect public servers
-/// from hostile clients (CVE-2023-44487).
+/// If this node stalls for a second, its peers cancel many requests, and each cancellation resets a stream. h2's
+/// default of 20, which protects public servers from hostile clients (CVE-2023-44487), is too low for that.
 const MAX_PENDING_RESETS: usize = 4096;
 
 /// The maximum number of concurrent requests on one connection. It is high because coordinators enforce their own
@@ -118,6 +118,7 @@ pub(crate) async fn serve(
 
     // Traces begin at the coordinators, never here.
     let rpc_layer = RpcLayer::new(TracePolicy::OnlyWithParent);
+    // A coordinator in the same process (`omma serve`) calls the services directly, without a network connection.
     if let Some(in_process) = &node.config.in_process {
         in_process.open(rpc_layer.layer(routes.clone()));
     }
@@ -182,12 +183,12 @@ shard_service! {
     begin_group_backup(BeginGroupBackupRequest) -> BeginGroupBackupResponse = begin_group_backup;
     read_group_backup(ReadGroupBackupRequest) -> ReadGroupBackupResponse = read_group_backup;
     import_records(ImportRecordsRequest) -> ImportRecordsResponse = import_records;
-    store_model_file(StoreModelFileRequest) -> StoreModelFileResponse = store_model_part;
-    read_model_file(ReadModelFileRequest) -> ReadModelFileResponse = read_model_part;
+    store_model_file(StoreModelFileRequest) -> StoreModelFileResponse = store_model_chunk;
+    read_model_file(ReadModelFileRequest) -> ReadModelFileResponse = read_model_chunk;
     prepare_model(PrepareModelRequest) -> PrepareModelResponse = prepare_new_model;
     project_embedding(ProjectEmbeddingRequest) -> ProjectEmbeddingResponse = project;
     read_weights(ReadWeightsRequest) -> ReadWeightsResponse = read_weights;
-    announce_schema(AnnounceSchemaRequest) -> AnnounceSchemaResponse = announce;
+    announce_schema(AnnounceSchemaRequest) -> AnnounceSchemaResponse = announce_subscription;
     list_group_events(ListGroupEventsRequest) -> ListGroupEventsResponse = list_events;
     poll_events(PollEventsRequest) -> PollEventsResponse = poll_events;
     get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse = status;
@@ -195,6 +196,7 @@ shard_service! {
 }
 
 impl ShardApi {
+    /// Returns the status of this node, or only the statistics of one collection if the request names one.
     async fn status(&self, request: GetNodeStatusRequest, _: Deadline) -> ApiResult<GetNodeStatusResponse> {
         let node = self.node.clone();
         if let Some(uid) = request.collection_uid {
@@ -207,6 +209,8 @@ impl ShardApi {
         Ok(blocking(move || node.status()).await)
     }
 
+    /// Returns the recent digests (hashes) of a replica's state, which peers compare to detect divergence. Peers call
+    /// this periodically, so the response also carries this node's resource shortages for their admission control.
     async fn digest_history(&self, request: GetDigestsRequest, _: Deadline) -> ApiResult<GetDigestsResponse> {
         let history = self.node.cluster.digest_history(request.group_id).await;
         let history = history.ok_or_else(|| errors::unknown_group(request.group_id))?;

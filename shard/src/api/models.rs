@@ -1,5 +1,8 @@
 //! Handles the RPCs that upload, download and load model files, and the RPCs that read or apply the weights of a field,
 //! such as a projection matrix.
+//!
+//! Some fields of an image are computed by multiplying its embedding with a matrix. That matrix is the field's
+//! *weights*, and is stored like a model file.
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
@@ -15,19 +18,19 @@ use crate::features::projection::project;
 use crate::runtime::blocking;
 
 impl ShardApi {
-    pub(super) async fn store_model_part(
+    pub(super) async fn store_model_chunk(
         &self,
         request: StoreModelFileRequest,
         _: Deadline,
     ) -> ApiResult<StoreModelFileResponse> {
         let files = self.node.models.files();
-        let part = request.chunk.ok_or_else(|| errors::missing_field("chunk"))?;
+        let chunk = request.chunk.ok_or_else(|| errors::missing_field("chunk"))?;
         Ok(StoreModelFileResponse {
-            received_bytes: blocking(move || files.store_for_client(request.client, &part)).await?,
+            received_bytes: blocking(move || files.store_for_client(request.client, &chunk)).await?,
         })
     }
 
-    pub(super) async fn read_model_part(
+    pub(super) async fn read_model_chunk(
         &self,
         request: ReadModelFileRequest,
         _: Deadline,
@@ -39,6 +42,8 @@ impl ShardApi {
         })
     }
 
+    /// Makes this node fetch, verify and load a new model. Once it is loaded, the response has its vector space: the ID
+    /// and the dimension of its embeddings.
     pub(super) async fn prepare_new_model(
         &self,
         request: PrepareModelRequest,
@@ -50,6 +55,7 @@ impl ShardApi {
         })
     }
 
+    /// Applies the projection matrix that `request.weights` identifies to one embedding.
     pub(super) async fn project(
         &self,
         request: ProjectEmbeddingRequest,

@@ -1,4 +1,8 @@
 //! The offload service, through which remote encoders (encoder nodes and other shard nodes) run models for this node.
+//!
+//! An encoder node is a node that runs models, but stores no data. The remote encoder is the gRPC client, so the roles
+//! in `RunTasks` are reversed: this node sends tasks in the response stream, and receives results in the request
+//! stream.
 
 use std::sync::Arc;
 
@@ -48,6 +52,8 @@ impl OffloadService for OffloadApi {
             return Err(cluster_forming().into());
         }
 
+        // The default model comes from this node's `--model` flag. List its files, so that the encoder can download
+        // them.
         let mut models = metadata.models.clone();
         if let Some(default) = models
             .iter_mut()
@@ -74,18 +80,19 @@ impl OffloadService for OffloadApi {
             return Err(ApiError::new(Reason::Overloaded, message).into());
         };
 
-        let kind = request
+        let peer_role = request
             .extensions()
             .get::<ConnectInfo>()
             .and_then(|info| info.peer_role);
         let node = self.node.clone();
         let shutdown = self.shutdown.clone();
-        let (tasks, queue) = mpsc::channel(MAX_QUEUED_TASKS);
-        let queue = Arc::new(Mutex::new(queue));
-        let response_queue = queue.clone();
+        // The response stream reads from the receiver. The task below shares it, to drain it when the connection ends.
+        let (tasks, task_receiver) = mpsc::channel(MAX_QUEUED_TASKS);
+        let task_receiver = Arc::new(Mutex::new(task_receiver));
+        let stream_receiver = task_receiver.clone();
 
         tokio::spawn(async move {
-            let may_be_shard_node = kind != Some(PeerRole::Encoder);
+            let may_be_shard_node = peer_role != Some(PeerRole::Encoder);
             let link = RemoteEncoderLink {
                 models: &node.models,
                 encoder_nodes: &node.inference.encoder_nodes,
@@ -98,13 +105,13 @@ impl OffloadService for OffloadApi {
             };
 
             // Drain the queue. If the peer has stopped reading, the tasks would stay in memory until it disconnects.
-            while queue.lock().try_recv().is_ok() {}
+            while task_receiver.lock().try_recv().is_ok() {}
             if let Err(error) = result {
                 let _ = tasks.try_send(Err(error));
             }
             drop(permit);
         });
-        Ok(poll_fn(move |context| response_queue.lock().poll_recv(context))
+        Ok(poll_fn(move |context| stream_receiver.lock().poll_recv(context))
             .boxed()
             .into())
     }

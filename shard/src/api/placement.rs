@@ -1,5 +1,9 @@
 //! The placement service, through which the metadata leader moves replicas between nodes, and hash slots between shard
 //! groups. The source and target groups execute a slot move in steps, and replicate each step through their Raft logs.
+//!
+//! Each image ID hashes to one of 4,096 *slots*, and each slot belongs to one shard group. To move slots, the metadata
+//! leader (the leader of the Raft group that stores the cluster map) exports their images from the source group,
+//! imports them into the target group, and finally purges them from the source group.
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
@@ -63,8 +67,9 @@ impl PlacementService for Node {
                 .propose_internal(NO_COLLECTION, Command::AdvanceSlotMove(step), deadline)
                 .await
             {
-                // Out-of-order steps share their error reason with outdated membership changes. This is not a failure:
-                // the response tells the caller the current state.
+                // The group rejects a step that is not the next one of the move. It reuses the reason `MembersChanged`
+                // for this, although no member has changed. The RPC still succeeds, because the caller learns from the
+                // response which state the move is really in.
                 Err(error) if error.reason == Reason::MembersChanged => {}
                 Err(error) => return Err(error.into()),
                 Ok(_) => {}
@@ -110,6 +115,8 @@ impl PlacementService for Node {
         Ok(Response::new(ImportSlotsResponse { cursor }))
     }
 
+    /// Deletes one batch of the images whose slots have moved to another group. `collection_uid` and `key` together are
+    /// the cursor of the scan, which the caller copies from each response into its next request.
     async fn purge_slots(&self, request: Request<PurgeSlotsRequest>) -> RpcResult<PurgeSlotsResponse> {
         let deadline = Deadline::from_metadata(request.metadata());
         let PurgeSlotsRequest {
@@ -143,6 +150,8 @@ impl PlacementService for Node {
         }))
     }
 
+    /// Reads the next batch of subscription events (notifications that an image matched a stored query) from a group
+    /// that is being removed, so that another group can take them over.
     async fn export_events(&self, request: Request<ExportEventsRequest>) -> RpcResult<ExportEventsResponse> {
         let deadline = Deadline::from_metadata(request.metadata());
         let ExportEventsRequest {

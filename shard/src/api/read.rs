@@ -1,4 +1,8 @@
 //! Consistency barriers, admission control and response size limits, which all reads share.
+//!
+//! A *read barrier* waits until the replica has applied enough of the Raft log for the requested consistency level. A
+//! *read permit* comes from the semaphore that limits concurrent reads. `client` identifies the tenant, API key or
+//! network address behind a request, so that the node can share its resources fairly.
 
 use std::sync::Arc;
 
@@ -73,6 +77,7 @@ impl ShardApi {
 
         let mut applied_index = 0;
         if let Some(mut barrier) = barrier {
+            // Also wait for the log entry that gave the group the hash slots that the sender expects it to have.
             if let Barrier::AtLeast(index) = &mut barrier {
                 *index = header.slot_assignment_log_index.max(*index);
             }
@@ -114,8 +119,9 @@ impl ShardApi {
     }
 }
 
-/// Implementing `Drop` makes a `move` closure capture the whole read, including its permit, even if it uses only one
-/// field.
+/// This empty `Drop` keeps the permit held during blocking work. Without it, a `move` closure would capture only the
+/// fields that it uses, and the permit could be released while the closure still runs. Fields cannot be moved out of a
+/// type that implements `Drop`, so the closure has to capture the whole `GroupRead`.
 impl Drop for GroupRead {
     fn drop(&mut self) {}
 }

@@ -1,5 +1,8 @@
 //! Replays the stored results when an upsert or update is retried. No image is encoded twice, and no limit rejects an
 //! image that was already stored.
+//!
+//! A retry is recognized by its request ID, together with a *fingerprint* (a digest) of what the client sent for each
+//! image. A request contains either images or attribute updates, but not both.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +31,7 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<UpsertImagesResponse> {
         let mut updates = update::take_records(&mut request);
-        let count = request.images.len() + updates.len();
+        let item_count = request.images.len() + updates.len();
 
         let ReplayUpsertResponse {
             results: mut stored_results,
@@ -41,8 +44,8 @@ impl ShardApi {
         }
 
         let mut response = UpsertImagesResponse::default();
-        let remaining = count - stored_results.len();
-        if remaining > 0 {
+        let unwritten_count = item_count - stored_results.len();
+        if unwritten_count > 0 {
             let result = if updates.is_empty() {
                 self.upsert(request, deadline).await
             } else {
@@ -56,15 +59,16 @@ impl ShardApi {
                             error: Some(error.to_rpc_status()),
                             ..WriteResult::default()
                         };
-                        remaining
+                        unwritten_count
                     ];
                 }
                 result => response = result?,
             }
         }
 
+        // Merge the replayed and the new results back into the order of the request.
         let mut new_results = response.results.into_iter();
-        let results = (0..count as u32)
+        let results = (0..item_count as u32)
             .filter_map(|position| stored_results.remove(&position).or_else(|| new_results.next()))
             .collect();
         Ok(UpsertImagesResponse {
@@ -79,6 +83,7 @@ impl ShardApi {
         request: &UpsertImagesRequest,
         updates: &[UpsertRecord],
     ) -> ApiResult<ReplayUpsertResponse> {
+        // Fingerprints are sent only if the client may retry the request. Without them, there is nothing to look up.
         if request.request_fingerprints.len() != request.images.len() {
             return Ok(ReplayUpsertResponse::default());
         }
@@ -147,26 +152,28 @@ fn read_stored_results(
     request_id: &str,
     records: &[UpsertRecord],
 ) -> Result<ReplayUpsertResponse, StateError> {
-    let first_attempt = state.find_earlier_attempts(header, request_id, records)?;
-    // While hash slots move to this group, the stored results of a request can arrive before its images are readable.
-    if !first_attempt.effects.is_empty() {
+    let earlier_attempts = state.find_earlier_attempts(header, request_id, records)?;
+    // During resharding, this group can receive the stored results of a request before it serves the request's images.
+    // Do not report success for images that cannot be read here yet: `SlotsMoved` makes the coordinator retry.
+    if !earlier_attempts.effects.is_empty() {
         let ids: Vec<String> = records.iter().map(|record| record.id.clone()).collect();
         if !state.are_ids_writable(&ids) {
             return Err(StateError::SlotsMoved);
         }
     }
 
+    // An effect says what an earlier attempt did with the record. It is `None` if no attempt has processed the record.
     let mut results = BTreeMap::new();
-    for ((position, record), effect) in (0..).zip(records).zip(first_attempt.effects) {
+    for ((position, record), effect) in (0..).zip(records).zip(earlier_attempts.effects) {
         if let Some(effect) = effect {
             results.insert(
                 position,
-                write_result::from_effect(header, record, effect, &first_attempt.outcome),
+                write_result::from_effect(header, record, effect, &earlier_attempts.outcome),
             );
         }
     }
     Ok(ReplayUpsertResponse {
         results,
-        applied_index: first_attempt.index,
+        applied_index: earlier_attempts.index,
     })
 }

@@ -1,4 +1,8 @@
 //! Handles a search of one shard group.
+//!
+//! A query has one or more *retrievers*, each of which finds and scores images, by vector similarity or by keywords.
+//! Each image ID hashes to one of 4,096 *slots*, and each slot belongs to one shard group. A *read barrier* waits until
+//! the replica has applied enough of the Raft log for the requested consistency level.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -47,17 +51,20 @@ impl ShardApi {
 
 impl GroupRead {
     /// Runs the validated queries of `request` on the images in `slots`. `min_scores` has an optional lower bound for
-    /// each query (see [`SearchOptions::min_score`]). `reserve` is called with the hits of each query.
+    /// each query (see [`SearchOptions::min_score`]). `reserve_memory` is called with the hits of each query, and fails
+    /// if they do not fit into the response.
     pub(super) fn search(
         &self,
         request: &SearchGroupRequest,
         slots: &[SlotRange],
         min_scores: &[Option<f32>],
-        mut reserve: impl FnMut(&GroupHits) -> ApiResult<()>,
+        mut reserve_memory: impl FnMut(&GroupHits) -> ApiResult<()>,
     ) -> ApiResult<SearchGroupResponse> {
         let _span =
             telemetry::child_span_if_traced(|| tracing::debug_span!("search", group = self.header.group_id)).entered();
-        let slots = Some(slot_set(slots)).filter(|slots| !slots.is_empty());
+        // A request that lists no slots searches all slots of the group.
+        let slots = slot_set(slots);
+        let slots = if slots.is_empty() { None } else { Some(slots) };
         let expiry = Expiry::from_header(&self.header);
         let uid = self.header.collection_uid;
         let fields = &request.field_ids;
@@ -79,7 +86,7 @@ impl GroupRead {
             SEARCH_SECONDS.observe_duration(started_at.elapsed());
 
             self.sample_recall(query, &result.hits, options);
-            reserve(&result)?;
+            reserve_memory(&result)?;
             hits.push(result);
         }
 
@@ -119,38 +126,41 @@ impl GroupRead {
     /// Call this before the read itself. Otherwise a backfill could finish between the read and the count, and an
     /// incomplete result would look complete.
     pub(super) fn missing_counts(&self) -> BTreeMap<FieldId, u64> {
-        let stored = self.state.collection(self.header.collection_uid).unwrap_or_default();
-        let missing = |field: &Field| {
+        let collection = self.state.collection(self.header.collection_uid).unwrap_or_default();
+        let count_missing = |field: &Field| {
             (
                 field.id,
-                stored
+                collection
                     .image_count
-                    .saturating_sub(count_images_with_field(&stored, field.id)),
+                    .saturating_sub(count_images_with_field(&collection, field.id)),
             )
         };
         self.header
             .fields
             .iter()
-            .map(missing)
+            .map(count_missing)
             .filter(|(_, count)| *count > 0)
             .collect()
     }
 
-    /// Passes a query to the recall sampler, if it is an unfiltered vector search.
+    /// Offers a query to the recall sampler, which repeats some queries with an exact search to measure the recall of
+    /// the index. Only unfiltered vector searches qualify.
     fn sample_recall(&self, query: &GroupQuery, hits: &[GroupHit], options: SearchOptions) {
         let [
             Retriever {
                 kind: Some(Kind::Knn(knn)),
                 ..
             },
-            others @ ..,
+            other_retrievers @ ..,
         ] = &query.retrievers[..]
         else {
             return;
         };
+        // The hits must be the plain nearest neighbors. That rules out a minimum score. Additional keyword retrievers
+        // are acceptable only if no hit matched a keyword, because the ranking then depends on the vectors alone.
         let is_keyword_retriever = |other: &Retriever| matches!(other.kind, Some(Kind::Words(_)));
         if options.min_score.is_some()
-            || !others.iter().all(is_keyword_retriever)
+            || !other_retrievers.iter().all(is_keyword_retriever)
             || hits.iter().any(|hit| !hit.matches.is_empty())
         {
             return;
@@ -158,7 +168,7 @@ impl GroupRead {
 
         let uid = self.header.collection_uid;
         self.node.recall_sampler.maybe_measure(&self.state, || {
-            let has_excluded = query.excluded.is_some()
+            let excludes_images = query.excluded.is_some()
                 || options
                     .expiry
                     .is_some_and(|expiry| self.state.has_expired_images(uid, expiry));
@@ -166,7 +176,7 @@ impl GroupRead {
                 && query.collapse.is_none()
                 && query.excluded_ids.is_empty()
                 && query.previous_pages.is_none()
-                && !has_excluded;
+                && !excludes_images;
             // While slots are moving, the exact search would include images of other groups.
             if !is_unfiltered || self.state.slot_move().0.is_some() {
                 return None;

@@ -1,5 +1,8 @@
 //! Searches several shard groups on this node in one request. The hits found so far set a minimum score for the next
 //! group, so searching all groups costs little more than searching one.
+//!
+//! A *read barrier* waits until the replica has applied enough of the Raft log for the requested consistency level. If
+//! the response omits a group, the coordinator queries that group separately.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,6 +30,7 @@ struct SharedResults {
     responses: BTreeMap<u32, SearchGroupResponse>,
     /// The top scores in `responses` for each query, in descending order.
     top_scores: Vec<Vec<f32>>,
+    /// Limits the size and the memory of the combined response.
     budget: ResponseBudget,
 }
 
@@ -45,7 +49,7 @@ impl ShardApi {
             groups,
         } = request;
 
-        let barriers = groups.into_iter().map(async |group: RequestedGroup| {
+        let barrier_waits = groups.into_iter().map(async |group: RequestedGroup| {
             let header = header.clone().map(|header| GroupRequestHeader {
                 group_id: group.group_id,
                 slot_assignment_log_index: group.slot_assignment_log_index,
@@ -58,15 +62,16 @@ impl ShardApi {
                 .ok()?;
             Some((replica, group.slots))
         });
-        let mut groups: Vec<_> = join_all(barriers).await.into_iter().flatten().collect();
+        let mut groups: Vec<_> = join_all(barrier_waits).await.into_iter().flatten().collect();
 
+        // Split the groups into one batch for each thread. Use several threads only if there is enough work.
         let image_count: u64 = groups
             .iter()
             .filter_map(|(replica, _)| replica.state.collection(replica.header.collection_uid))
             .map(|collection| collection.image_count)
             .sum();
-        let work = image_count.saturating_mul(queries.len() as u64);
-        let thread_count = ((work / IMAGES_PER_THREAD) as usize).clamp(1, core_count());
+        let images_to_search = image_count.saturating_mul(queries.len() as u64);
+        let thread_count = ((images_to_search / IMAGES_PER_THREAD) as usize).clamp(1, core_count());
         let groups_per_thread = groups.len().div_ceil(thread_count).max(1);
         let mut batches = Vec::new();
         while !groups.is_empty() {
@@ -98,10 +103,12 @@ impl ShardApi {
             blocking(move || search(&reads, request, &results)).await;
         });
 
-        // If a group is slow, respond early enough for the coordinator to query the remaining groups separately.
+        // Stop waiting for slow groups after 80% of the time, so that the coordinator can still query them separately.
         let search_deadline = deadline.capped_at(deadline.remaining() * 4 / 5);
         let _ = tokio::time::timeout_at(search_deadline.instant(), join_all(searches)).await;
 
+        // Searches that timed out may still hold the shared results, so swap the contents out instead of unwrapping
+        // them.
         let mut results = results.lock();
         let budget = std::mem::replace(
             &mut results.budget,
@@ -115,6 +122,7 @@ impl ShardApi {
 /// Searches the groups sequentially. A group that fails is omitted: the coordinator then queries it separately, and
 /// gets the error.
 fn search(reads: &[(GroupRead, Vec<SlotRange>)], mut request: SearchGroupRequest, results: &Mutex<SharedResults>) {
+    // All groups belong to the same collection, so it is enough to validate the queries against the first one.
     if reads
         .first()
         .is_none_or(|(first, _)| first.validate_queries(&mut request.queries).is_err())
@@ -140,14 +148,16 @@ impl SharedResults {
         self.responses.insert(group, response);
     }
 
-    /// Returns the score that a new hit must reach for each query. A query that collapses its hits has no such bound,
-    /// because the coordinator may still drop some of the hits found so far.
+    /// Returns the score that a new hit must reach for each query: the lowest top score, once `limit` hits are known. A
+    /// query that collapses hits with the same attribute value has no such bound, because the coordinator may still
+    /// drop some of the hits found so far.
     fn min_scores(&self, queries: &[GroupQuery]) -> Vec<Option<f32>> {
         let min_score = |(top_scores, query): (&Vec<f32>, &GroupQuery)| {
-            top_scores
-                .last()
-                .copied()
-                .filter(|_| top_scores.len() == query.limit as usize && query.collapse.is_none())
+            if top_scores.len() == query.limit as usize && query.collapse.is_none() {
+                top_scores.last().copied()
+            } else {
+                None
+            }
         };
         self.top_scores.iter().zip(queries).map(min_score).collect()
     }

@@ -51,6 +51,7 @@ impl ShardApi {
 /// A node that has lost its data belongs to no cluster until it has rejoined. It returns an error that makes the
 /// coordinator try another node.
 fn check_cluster(requested: &str, actual: &str) -> ApiResult<()> {
+    // The cluster ID is optional in requests.
     if requested.is_empty() || requested == actual {
         return Ok(());
     }

@@ -1,5 +1,7 @@
 //! Handles attribute updates. An update is replicated as a special upsert record, so updates and upserts share the code
 //! for retries, resharding and subscription events.
+//!
+//! A *subscription* is a stored query, which generates an *event* for each written image that matches it.
 
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
@@ -13,6 +15,7 @@ use super::write_result;
 use crate::replicas::propose::build_upsert;
 use crate::upsert::Upsert;
 
+/// The length of an update's fingerprint: a truncated hash by which a retry of the same update is recognized.
 const FINGERPRINT_BYTES: usize = 16;
 
 /// Removes the updates from a request, and converts them into records.
@@ -21,6 +24,7 @@ pub(super) fn take_records(request: &mut UpsertImagesRequest) -> Vec<UpsertRecor
     let record = |mut update: AttributeUpdate| {
         let digest = blake3::hash(&update.encode_to_vec());
         let request_fingerprint = Bytes::copy_from_slice(&digest.as_bytes()[..FINGERPRINT_BYTES]);
+        // Remove GPS coordinates, unless the collection is configured to store them.
         apply_gps_setting(&mut update.file_attributes, keep_gps);
         let id = std::mem::take(&mut update.id);
         let etag = std::mem::take(&mut update.if_match);
@@ -56,7 +60,7 @@ impl ShardApi {
         let (shard, header) = self.local_replica(request.header)?;
         self.node.admission.check_disk_and_memory(&shard)?;
 
-        let keys: Vec<_> = records.iter().map(retry_key).collect();
+        let retry_keys: Vec<_> = records.iter().map(retry_key).collect();
         let command = UpsertRecords {
             limits: request.limits,
             ..build_upsert(&header, records)
@@ -69,14 +73,16 @@ impl ShardApi {
         };
         let (outcome, applied_index) = self.node.upserter.propose(&shard, upsert, deadline).await?;
 
-        // Records without an effect were not proposed, because the request generated too many subscription events.
-        let results = keys
-            .into_iter()
-            .enumerate()
-            .map(|(position, record)| match outcome.effects.get(position) {
-                Some(effect) => write_result::from_effect(&header, &record, *effect, &outcome),
-                None => write_result::from_error(record.id, &self.node.upserter.event_limit_error()),
-            });
+        // `outcome.effects` says what happened to each proposed record. If the request reached the limit on
+        // subscription events, its last records were not proposed. They have no entry, and get an error.
+        let results =
+            retry_keys
+                .into_iter()
+                .enumerate()
+                .map(|(position, record)| match outcome.effects.get(position) {
+                    Some(effect) => write_result::from_effect(&header, &record, *effect, &outcome),
+                    None => write_result::from_error(record.id, &self.node.upserter.event_limit_error()),
+                });
         Ok(UpsertImagesResponse {
             results: results.collect(),
             applied_index,

@@ -1,5 +1,7 @@
 //! Handles upserts and deletions. The images of an upsert are converted into records, which are replicated through the
 //! Raft log. Only the leader computes field values, so that all replicas store identical data.
+//!
+//! A *field* is a value that is stored for each image, such as an embedding or the thumbnail.
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
@@ -41,10 +43,12 @@ impl ShardApi {
         }
 
         let ids: Vec<String> = request.images.iter().map(|image| image.id.clone()).collect();
+        // Fail early if resharding is moving, or has moved, the hash slot of one of these IDs to another shard group.
         if !shard.state.are_ids_writable(&ids) {
             return Err(StateError::SlotsMoved.into());
         }
-        // The state machine would reject a stale schema too, but only after the images have been encoded.
+        // Field IDs only increase, so a higher ID in the group means that the sender's schema lacks a new field. The
+        // state machine would reject such a stale schema too, but only after the images have been encoded.
         if shard
             .state
             .collection(header.collection_uid)
@@ -53,6 +57,7 @@ impl ShardApi {
             return Err(rejection_error(ImageRejection::StaleSchema, header.collection_uid));
         }
 
+        // Queue the images with the client's writes in the encoder, rather than with its latency-sensitive queries.
         let flow = Flow {
             tenant: request.client,
             is_urgent: false,
@@ -69,11 +74,13 @@ impl ShardApi {
             deadline: deadline.for_batch_items(),
         };
         let batch = Batch::prepare(&builder, request.images).await?;
+        // Images with a transient error may follow in a retry, so the command then holds only a part of the request.
         let is_partial = batch.first_transient_error().is_some();
         let Batch {
             records: prepared_records,
             duplicates,
         } = batch;
+        // During a bulk upload, delay the proposal briefly, so that it shares an fsync with other proposals.
         if has_image_files {
             group_commit::wait_for_tick(
                 self.node.inference.encoder.estimate_backlog_time(flow),
@@ -82,6 +89,7 @@ impl ShardApi {
             .await;
         }
 
+        // A fingerprint is a digest of what the client sent for one image. It is stored to recognize retries.
         let mut fingerprints = request.request_fingerprints.into_iter();
         let mut records = Vec::new();
         for (record, duplicates) in prepared_records.iter().zip(duplicates) {
@@ -112,7 +120,9 @@ impl ShardApi {
             self.node.upserter.propose(&shard, upsert, deadline).await?
         };
 
-        // Records without an effect were not proposed, because the request generated too many subscription events.
+        // `outcome.effects` says what happened to each proposed record. Each match with a subscription (a stored query)
+        // generates an event. If the request reached the limit on these events, its last records were not proposed.
+        // They have no entry, and get an error.
         let mut effects = outcome.effects.iter().copied();
         let results = ids.into_iter().zip(prepared_records).map(|(id, record)| match record {
             Ok(record) => match effects.next() {

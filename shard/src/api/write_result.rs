@@ -3,9 +3,10 @@
 use omma_common::error::{ApiError, Reason};
 use omma_common::schema::Schema;
 use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, RecordProblem, UpsertRecord};
-use omma_proto::v1::WriteResult;
+use omma_proto::v1::{WriteEffect, WriteResult};
 
-/// Returns the result of a record, given its `effect` in `outcome`. An effect of 0 means that the record was rejected.
+/// Builds the result for one record. `outcome` is what the state machine returned for the whole command. `effect` is
+/// the record's [`WriteEffect`], such as "created", and is `Unspecified` if the record was rejected.
 pub(super) fn from_effect(
     header: &GroupRequestHeader,
     record: &UpsertRecord,
@@ -14,14 +15,14 @@ pub(super) fn from_effect(
 ) -> WriteResult {
     let id = record.id.clone();
     let details = outcome.details.get(&record.id).cloned().unwrap_or_default();
-    if effect == 0 {
+    if effect == WriteEffect::Unspecified as i32 {
         return from_error(id, &record_error(record, details.problem()));
     }
 
-    let matches = outcome
+    let image_duplicates = outcome
         .duplicates
         .iter()
-        .find(|matches| matches.id == id)
+        .find(|image_duplicates| image_duplicates.id == id)
         .cloned()
         .unwrap_or_default();
     let dropped_fields = details
@@ -32,8 +33,8 @@ pub(super) fn from_effect(
         id,
         effect,
         error: None,
-        duplicates: matches.duplicates,
-        duplicates_incomplete: matches.incomplete,
+        duplicates: image_duplicates.duplicates,
+        duplicates_incomplete: image_duplicates.incomplete,
         dropped_fields: dropped_fields.map(|field| field.name.clone()).collect(),
     }
 }
@@ -52,6 +53,7 @@ fn record_error(record: &UpsertRecord, problem: RecordProblem) -> ApiError {
         ApiError::invalid_field("set", problem).with_metadata("limit_name", flag)
     };
     match problem {
+        // A rejection without a specific problem means that the image does not exist, or has an unexpected etag.
         RecordProblem::Unspecified if record.expected_etag.is_none() => ApiError::new(
             Reason::ImageNotFound,
             format!("there is no image {:?} to update", record.id),

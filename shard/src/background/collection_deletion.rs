@@ -1,4 +1,8 @@
 //! Completes collection deletions that were interrupted by a coordinator failure. Only the metadata leader acts.
+//!
+//! A coordinator deletes a collection in three steps: it marks the collection as `deleting` in the cluster metadata,
+//! drops its data in every shard group, and removes it from the metadata. If the mark stays for too long, the leader of
+//! the metadata's Raft group repeats the last two steps.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};

@@ -2,6 +2,9 @@
 //!
 //! The leader reports replicas that differ from it. A replica that differs from the majority marks itself as damaged,
 //! and is then rebuilt. The responses also tell admission control which peers are low on resources.
+//!
+//! A *digest history* lists the hashes of a replica's state at recent Raft log indexes. Two replicas can be compared at
+//! any index that both histories contain.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -83,7 +86,8 @@ async fn compare_group(
         }
     }
 
-    // Each replica checks whether it is in the minority. The metadata group keeps no digest history for this check.
+    // A replica that differs from the majority marks itself as damaged. The Raft group of the cluster metadata is
+    // exempt, because its replicas keep only their current digest, and no history.
     let histories: Vec<_> = peer_histories.into_iter().map(|(_, history)| history).collect();
     if group != METADATA_GROUP
         && let Some(index) = diverged_at(&local_history, &histories, members.len())
@@ -96,7 +100,7 @@ async fn compare_group(
 fn record_comparison(divergence: &Divergence, group: GroupId, peer: NodeId, index: u64, is_equal: bool) {
     let labels = [&*group.to_string(), &*peer.to_string()];
     DIGESTS_COMPARED.with(&labels).inc();
-    // Adding zero creates the metric at the first comparison.
+    // Add 1 for a mismatch and 0 otherwise, so that the time series exists even before the first mismatch.
     DIGEST_MISMATCHES.with(&labels).add(u64::from(!is_equal));
 
     // Log only when the replica first diverges, not at every comparison.

@@ -1,5 +1,8 @@
 //! Propagates dropped fields to the shard groups. Every upsert carries the current schema, so this task matters only
 //! for collections that receive no writes.
+//!
+//! A *field* is a value that is stored for each image, such as an embedding. Dropping a field only changes the schema
+//! in the cluster metadata. A shard group keeps the field's values until it learns the new schema.
 
 use std::time::Duration;
 
@@ -21,12 +24,14 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas) {
         for shard in replicas.leader_replicas() {
             for entry in &metadata.collections {
                 let Some(collection) = &entry.collection else { continue };
+                // Field IDs are assigned in increasing order. A field above `last_field_id` is missing from the schema
+                // because it is newer than this node's metadata, and not because it was dropped.
                 let is_dropped =
                     |id: &FieldId| *id <= entry.last_field_id && Schema::from(collection).get(*id).is_none();
                 let has_dropped_field = shard
                     .state
                     .collection(collection.uid)
-                    .is_some_and(|stored| schema_of(&stored).fields.keys().any(is_dropped));
+                    .is_some_and(|group_state| schema_of(&group_state).fields.keys().any(is_dropped));
                 if !has_dropped_field {
                     continue;
                 }

@@ -1,4 +1,7 @@
 //! Removes subscription events whose retention period has ended, or whose subscription was deleted.
+//!
+//! A *subscription* is a stored query, which generates an *event* for each written image that matches it. The events of
+//! a deleted subscription are called *orphaned*. `uid` is the unique numeric ID of a collection.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +31,7 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, su
         let metadata = metadata.current();
         subscriptions.evict_unused(&metadata);
 
+        // Subscription IDs start at 1, so a `last_subscription_id` of 0 means that the collection never had one.
         let collection_uids: Vec<u64> = metadata
             .collections
             .iter()
@@ -72,7 +76,9 @@ fn retention_cutoff(metadata: &Metadata, uid: u64, id: u64, now: i64) -> Option<
             let retention = entries[index].subscription.as_ref()?.retention?;
             Some(now - MICROS_PER_SECOND * retention.seconds)
         }
-        // A higher ID belongs to a subscription that is newer than this metadata, so all its events are kept.
-        Err(_) => (id > last_subscription_id(metadata, uid).unwrap_or(0)).then_some(i64::MIN),
+        // IDs are assigned in increasing order, so this subscription is newer than this node's metadata. The earliest
+        // possible cutoff keeps all its events.
+        Err(_) if id > last_subscription_id(metadata, uid).unwrap_or(0) => Some(i64::MIN),
+        Err(_) => None,
     }
 }

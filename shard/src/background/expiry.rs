@@ -1,5 +1,8 @@
 //! Deletes expired images. Only the leader of a shard group reads the clock. It proposes the IDs of the expired images,
 //! so that all replicas delete the same ones.
+//!
+//! A collection can name an *expiry attribute*, which holds the time at which each image expires. A *sweep* is one pass
+//! over a tenant's collections that deletes their expired images.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
@@ -29,7 +32,8 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Periodically deletes expired images. Never returns.
 ///
-/// Each tenant is swept separately, because a sweep can be delayed by the tenant's slow reads and other writes.
+/// A sweep may have to wait for its tenant's slow reads and other writes. The sweeps of different tenants therefore run
+/// concurrently, so that a busy tenant does not delay the others.
 pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, admission: &Admission) {
     let permits = &admission.limiters.expiry_sweeps;
     let mut sweeps = FuturesUnordered::new();
@@ -42,11 +46,13 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, ad
                 active_tenants.remove(&tenant);
             }
             _ = ticks.tick() => {
-                let mut by_tenant = BTreeMap::<u64, Vec<_>>::new();
+                let mut collections_by_tenant = BTreeMap::<u64, Vec<_>>::new();
                 for (uid, attribute) in expiring_collections(&metadata.current()) {
-                    by_tenant.entry(admission.accounts.client_id_for_collection(uid)).or_default().push((uid, attribute));
+                    let tenant = admission.accounts.client_id_for_collection(uid);
+                    collections_by_tenant.entry(tenant).or_default().push((uid, attribute));
                 }
-                for (tenant, collections) in by_tenant {
+                for (tenant, collections) in collections_by_tenant {
+                    // Skip a tenant whose previous sweep is still running.
                     if active_tenants.insert(tenant) {
                         sweeps.push(sweep(replicas, collections, permits).map(move |()| tenant));
                     }
@@ -56,16 +62,17 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, ad
     }
 }
 
-/// Deletes the expired images of `collections` in all groups that this node leads.
+/// Deletes the expired images of `collections` in all groups that this node leads. Each collection is given by its UID
+/// and the name of its expiry attribute.
 async fn sweep(replicas: &Replicas, collections: Vec<(u64, String)>, permits: &Semaphore) {
     let _permit = permits.acquire().await;
     for shard in replicas.leader_replicas() {
         for (uid, attribute) in &collections {
-            let until = Timestamp::from(SystemTime::now() - CLOCK_TOLERANCE);
+            let cutoff = Timestamp::from(SystemTime::now() - CLOCK_TOLERANCE);
             let group = shard.replica.group();
             let expiry = Expiry {
                 attribute: attribute.clone(),
-                cutoff: until,
+                cutoff,
             };
             match delete_in_group(&shard, *uid, &expiry).await {
                 Ok(0) => {}
@@ -106,7 +113,8 @@ async fn delete_in_group(shard: &LocalReplica, uid: u64, expiry: &Expiry) -> Res
             break;
         }
 
-        // An image that has changed in the meantime is not deleted.
+        // The command skips any image that has changed since it was found, because its expiry time may have changed
+        // too.
         let (outcome, _) = shard
             .propose_internal(uid, Command::Delete(deletion), Deadline::after(PROPOSAL_TIMEOUT))
             .await?;

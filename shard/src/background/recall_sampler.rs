@@ -51,7 +51,8 @@ impl RecallSampler {
         let is_stopped = self.is_stopped.clone();
         tokio::task::spawn_blocking(move || {
             measure(state, &sample, &is_stopped);
-            // Release the lock only after `state` is dropped, because the caller of `stop` then closes the store.
+            // `stop` waits for this lock, and its caller then closes the store. Release the lock only now that
+            // `measure` has dropped `state`, which holds a handle to the store.
             drop(guard);
         });
     }

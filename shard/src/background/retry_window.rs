@@ -24,6 +24,8 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Periodically removes old outcomes from the groups that this node leads. Never returns.
 pub(crate) async fn run(replicas: &Replicas, window: Duration) {
+    // Each entry holds the Raft status of all local replicas at one point in time. Once the queue has
+    // `SWEEPS_PER_WINDOW` entries, the oldest one was recorded a full window ago.
     let mut history = VecDeque::<Vec<_>>::new();
     loop {
         history.push_back(replicas.shards().iter().map(|shard| shard.replica.status()).collect());

@@ -79,12 +79,14 @@ pub(crate) async fn run(cluster: &Cluster, accounts: &TenantAccounts) {
             let reserve_percent = limits.tenant_reserve_percent;
             for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
                 for shard in &shards {
+                    // Also tell the indexes which tenant owns them, so that indexing time is shared fairly.
                     shard.state.set_tenant(collection.uid, tenant::id(&collection.tenant));
                 }
             }
 
             let disk_usage = bytes_by_tenant(&metadata, &shards, ImageState::collection_disk_bytes);
             let used = disk_usage.values().sum();
+            // If the free disk space is unknown, treat it as unlimited.
             let free = disk.free_bytes().unwrap_or(u64::MAX).saturating_sub(disk.reserve_bytes);
             let disk = ResourceUsage {
                 is_memory: false,
@@ -95,6 +97,7 @@ pub(crate) async fn run(cluster: &Cluster, accounts: &TenantAccounts) {
             };
             abort_oversized_backups(disk, &metadata, &shards);
 
+            // If the memory usage is unknown, treat the free memory as unlimited.
             let (used, free) = memory.used_and_free().unwrap_or((0, u64::MAX));
             let memory = ResourceUsage {
                 is_memory: true,

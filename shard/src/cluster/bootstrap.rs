@@ -3,6 +3,10 @@
 //! If any peer belongs to a cluster or is forming one, this node joins it. A new cluster is formed only if *all* listed
 //! peers respond and none of them knows a cluster. The node with the smallest ID then creates the metadata group, whose
 //! leader assigns the cluster ID and the initial placement. A crash at any point only delays this process.
+//!
+//! The *metadata group* is the Raft group that stores the cluster's nodes, collections and replica placement. Its
+//! leader is the *metadata leader*. A *feature level* is a version number for the behavior of metadata commands. The
+//! cluster raises its level only when all nodes support the new one, which makes rolling upgrades safe.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -91,7 +95,8 @@ async fn try_join_or_form(cluster: &Cluster) -> Result<(), String> {
         .values()
         .find(|peer| peer.forming || !peer.cluster_id.is_empty())
     {
-        // Founding members learn about the cluster through Raft. Other nodes must send a join request.
+        // While the cluster is still forming, wait: if this node is an initial member of the metadata group, it will
+        // learn about the cluster through Raft. Otherwise it sends a join request once the cluster has an ID.
         if peer.cluster_id.is_empty() {
             return Err(format!("{} is forming a cluster", peer.address));
         }
@@ -105,6 +110,7 @@ async fn try_join_or_form(cluster: &Cluster) -> Result<(), String> {
             addresses.len()
         ));
     }
+    // The map is sorted by node ID, so its first entry is the node that must create the metadata group.
     match discovered_nodes.values().next() {
         Some(first) if first.node_id != cluster.node_id => Err(format!("waiting for {} to begin", first.address)),
         // Initializing twice is harmless, even on different nodes, as long as the member list is the same.

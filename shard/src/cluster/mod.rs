@@ -1,4 +1,7 @@
 //! Cluster membership: joining the cluster, communicating with peers, and moving replicas and slots between nodes.
+//!
+//! Each image ID hashes to one of 4,096 *slots*, and each slot belongs to one shard group. The *metadata group* is the
+//! Raft group that stores the cluster's nodes, collections and replica placement.
 
 pub(crate) mod bootstrap;
 mod observe;
@@ -49,7 +52,8 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Returns the vector space of this node's default model.
+    /// Returns the vector space of this node's default model: an ID that is derived from the model's weights and
+    /// preprocessing, and the dimension. Embeddings are only comparable within one vector space.
     pub(crate) fn default_vector_space(&self) -> VectorSpace {
         let info = self.encoder.default_model().info();
         VectorSpace {
@@ -107,7 +111,8 @@ impl Cluster {
             cluster_id: self.metadata.current().cluster_id.clone(),
             encoder: Some(self.encoder_status()),
             zone: self.config.flags.zone.clone(),
-            // If in doubt, keep peers from forming a second cluster.
+            // If the Raft state cannot be read, claim that a cluster is forming, so that peers do not form a second
+            // one.
             forming: self.replicas.metadata.is_initialized().await.unwrap_or(true),
             feature_level: MAX_FEATURE_LEVEL,
         }
@@ -115,6 +120,7 @@ impl Cluster {
 
     /// Returns a client that uses the pooled connection to `node`.
     pub(crate) fn shard_client(&self, node: &internal::Node) -> Result<ShardServiceClient<Channel>, String> {
+        // Drop the connections to nodes that have left the cluster.
         self.connections.retain(&self.metadata.current().nodes);
         self.connections.shard_client(&self.dialer, node)
     }
@@ -134,8 +140,9 @@ impl Cluster {
         })
     }
 
-    /// Returns the recent digests of the local replica of `group`, or `None` if there is no such replica. For the
-    /// metadata group, the metadata version takes the place of the log index.
+    /// Returns the hashes of the local replica's state at recent log indexes, which peers compare to detect divergence.
+    /// Returns `None` if this node has no replica of `group`. The metadata group has only its current hash, with the
+    /// metadata version in place of the log index.
     pub(crate) async fn digest_history(&self, group: GroupId) -> Option<Vec<DigestAtIndex>> {
         if group == METADATA_GROUP {
             let metadata = self.metadata.current();

@@ -20,7 +20,8 @@ use crate::runtime::blocking;
 const LEASE_CHECK_TIMEOUT: Duration = Duration::from_millis(300);
 /// In [`Cluster::wait_applied`], a node that takes longer than this to respond is considered unreachable.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(250);
-/// How long to wait for lagging replicas. Writes to moving slots may be blocked in the meantime.
+/// How long to wait for lagging replicas. It is short, because the wait is a step of resharding, during which writes to
+/// the moving hash slots may be blocked.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
 /// The interval at which lagging replicas are polled. It is shorter than the leader's heartbeat interval.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -40,9 +41,10 @@ impl Cluster {
         let states: Vec<_> = shards.iter().map(|shard| shard.state.clone()).collect();
         let stats = blocking(move || states.iter().map(|state| state.stats()).collect::<Vec<_>>()).await;
 
-        // A leader must be able to encode the images of its group.
+        // A leader computes the embeddings of new images, so it must run the same default model as the cluster.
         let can_encode = self.model_mismatch().is_none();
-        // The first entry is the metadata group, which has no vector index. Only the model decides its `may_lead`.
+        // The first report is for the Raft group of the cluster metadata. That group stores no images, so it has no
+        // indexing backlog to check. The remaining reports are for the shard groups, in the same order as `stats`.
         replicas[0].may_lead = can_encode;
         for (replica, stats) in replicas.iter_mut().skip(1).zip(stats) {
             replica.applied_index = stats.applied_index;

@@ -51,7 +51,7 @@ macro_rules! define_rpcs {
 define_rpcs! {
     MetadataServiceClient::discover(DiscoverRequest) -> DiscoverResponse, RPC_TIMEOUT;
     MetadataServiceClient::get_metadata(GetMetadataRequest) -> GetMetadataResponse, RPC_TIMEOUT;
-    // The metadata leader may send a request back to this node to verify its identity.
+    // Joining has twice the timeout, because the receiver may send a request back to this node to verify its identity.
     MetadataServiceClient::join(JoinRequest) -> JoinResponse, RPC_TIMEOUT * 2;
     MetadataServiceClient::propose_metadata(ProposeMetadataRequest) -> ProposeMetadataResponse, RPC_TIMEOUT;
     ShardServiceClient::drop_collection(DropCollectionRequest) -> DropCollectionResponse, RPC_TIMEOUT;
@@ -104,7 +104,8 @@ impl Connections {
     }
 }
 
-/// The clients for one round of digest requests, by address. `None` marks an unreachable node.
+/// The clients for one round of replica comparison, in which this node fetches the digests (state hashes) of all its
+/// groups from their other members. The map is keyed by address, and `None` marks an unreachable node.
 ///
 /// Each node is dialed only once per round, because a connection costs far more than a request, and each attempt to
 /// reach an unreachable node takes a full timeout.
@@ -130,7 +131,8 @@ impl DigestClients {
         let client = self.0.get_mut(address)?;
         let deadline = Deadline::after(RPC_TIMEOUT);
         let response = client.as_mut()?.get_digests(deadline.wrap_request(request)).await;
-        // A frozen node still accepts connections. Skip it for the rest of the round.
+        // A hung node still accepts connections, but lets every request time out. After the first timeout, skip the
+        // node for the rest of the round.
         if deadline.has_passed() {
             *client = None;
         }

@@ -3,6 +3,9 @@
 //!
 //! The controller keeps no essential state in memory. A new leader continues from the replicated metadata, and only
 //! restarts the timers that detect offline nodes.
+//!
+//! The *metadata group* is the Raft group that stores the cluster's nodes, collections and replica placement. Its
+//! leader is the *metadata leader*. A *round* is one iteration of the control loop: observe, plan and execute.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
@@ -20,10 +23,10 @@ use crate::metadata::planner::{ClusterView, GroupView, Health, NodeView, Step, p
 
 /// The delay between rounds while there is nothing to do.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
-/// The delay between rounds while replicas or slots are moving.
+/// The delay between rounds while replicas are moving between nodes, or hash slots between shard groups.
 const MOVING_INTERVAL: Duration = Duration::from_millis(300);
 /// The delay after a round in which a step succeeded.
-const BUSY_INTERVAL: Duration = Duration::from_millis(100);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// A node that has not responded for this long is considered offline.
 pub(super) const OFFLINE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Leadership is only transferred away from a replica that has been the leader for this long.
@@ -55,7 +58,7 @@ struct Controller {
     /// The leader of each group, with the time when it was first seen as the leader.
     leaders: BTreeMap<GroupId, (NodeId, Instant)>,
     /// The time of the last leadership transfer.
-    transferred_at: Instant,
+    last_transfer_at: Instant,
 }
 
 impl Controller {
@@ -66,7 +69,7 @@ impl Controller {
             observed_at: now,
             last_reports: BTreeMap::new(),
             leaders: BTreeMap::new(),
-            transferred_at: now,
+            last_transfer_at: now,
         }
     }
 
@@ -84,17 +87,17 @@ impl Controller {
 
         // A new leader gives all nodes time to respond before it plans anything.
         if self.started_at.elapsed() < OFFLINE_TIMEOUT && reports.len() < metadata.nodes.len() {
-            return BUSY_INTERVAL;
+            return PROGRESS_INTERVAL;
         }
 
         let nodes = self.build_node_views(&metadata, cluster.config.flags.replace_after);
         let groups = self.build_group_views(&reports);
-        let may_transfer = self.transferred_at.elapsed() > TRANSFER_INTERVAL;
+        let may_transfer_leadership = self.last_transfer_at.elapsed() > TRANSFER_INTERVAL;
         let steps = plan(&ClusterView {
             metadata: &metadata,
             nodes: &nodes,
             groups: &groups,
-            may_transfer,
+            may_transfer_leadership,
         });
 
         let is_transfer = |step: &Step| match step {
@@ -102,14 +105,14 @@ impl Controller {
             _ => false,
         };
         if steps.iter().any(is_transfer) {
-            self.transferred_at = Instant::now();
+            self.last_transfer_at = Instant::now();
         }
 
         let is_moving = metadata.groups.iter().any(|group| group.r#move.is_some())
             || !metadata.slot_moves.is_empty()
             || target_group_count(&metadata) != metadata.groups.len();
         if run_steps(cluster, &metadata, &groups, steps).await {
-            BUSY_INTERVAL
+            PROGRESS_INTERVAL
         } else if is_moving {
             MOVING_INTERVAL
         } else {
@@ -120,6 +123,7 @@ impl Controller {
     /// Extends the timers of all nodes after a long gap between two rounds. This process may have been suspended or
     /// starved of CPU time, which must not make the other nodes look offline.
     fn compensate_for_pause(&mut self, since_last_round: Duration) {
+        // A gap of up to two idle intervals is normal. Only the time beyond that counts as a pause.
         let pause = since_last_round.saturating_sub(IDLE_INTERVAL * 2);
         for (received_at, _) in self.last_reports.values_mut() {
             *received_at += pause;
@@ -127,11 +131,12 @@ impl Controller {
         self.started_at += pause;
     }
 
-    /// Builds the planner's view of each node. A node is lost after `replace_after` seconds without a response, or
-    /// never if that is 0.
+    /// Builds the planner's view of each node. After `replace_after` seconds without a response, a node counts as lost,
+    /// and its replicas are rebuilt elsewhere. A value of 0 disables this.
     fn build_node_views(&self, metadata: &Metadata, replace_after: u64) -> BTreeMap<NodeId, NodeView> {
         let lost_after = Duration::from_secs(replace_after).max(OFFLINE_TIMEOUT);
         let view = |id: NodeId| {
+            // A node that has never responded counts as silent since this controller started.
             let (received_at, report) = self
                 .last_reports
                 .get(&id)
@@ -164,7 +169,8 @@ impl Controller {
             .iter()
             .flat_map(|(id, report)| report.replicas.iter().map(move |replica| (*id, replica)));
         let mut leaders: Vec<(NodeId, &ObservedReplica)> = replicas.filter(|(_, replica)| replica.is_leader).collect();
-        // If two replicas claim to be the leader, the one with the higher term wins.
+        // If two replicas claim to lead a group, the one with the higher term sorts last, and overwrites the other in
+        // the map.
         leaders.sort_by_key(|(_, replica)| replica.term);
         let leaders: BTreeMap<GroupId, _> = leaders
             .into_iter()
@@ -214,6 +220,8 @@ async fn run_steps(
     groups: &BTreeMap<GroupId, GroupView>,
     steps: Vec<Step>,
 ) -> bool {
+    // The epoch is the version of the cluster map. A command is rejected unless it names the current epoch, and each
+    // accepted command increments the epoch.
     let mut epoch = metadata.epoch;
     let mut made_progress = false;
     let mut changes = Vec::new();

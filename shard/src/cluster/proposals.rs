@@ -1,4 +1,4 @@
-//! Proposes commands to the metadata group.
+//! Proposes commands to the metadata group, the Raft group that stores the cluster's nodes, collections and placement.
 
 use std::time::Duration;
 
@@ -39,7 +39,8 @@ impl Cluster {
         decode_metadata_outcome(proposal)
     }
 
-    /// Proposes a command of a background task. The error describes why the command failed or was rejected.
+    /// Proposes a command on behalf of a background task rather than a client, with a fixed timeout. Unlike
+    /// [`Self::propose`], this also returns an error if the state machine rejects the command.
     pub(crate) async fn propose_command(&self, command: Command) -> Result<(), String> {
         let command = MetadataCommand {
             command: Some(command),

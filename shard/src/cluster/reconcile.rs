@@ -1,5 +1,7 @@
 //! Reconciles this node with the cluster map: starts assigned replicas, rebuilds damaged ones, removes unassigned ones,
 //! and updates the addresses of peers.
+//!
+//! The cluster map is the part of the replicated [`Metadata`] that lists the nodes that should host each Raft group.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -19,10 +21,12 @@ use crate::runtime::core_count;
 
 /// The time after which failed steps are retried, even if the metadata has not changed.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// The first replica of a new group initializes it. If that has not happened after this delay, any replica may do so.
+/// A new Raft group is normally initialized by the first node in its replica list. If that has not happened after this
+/// delay, any node in the list may initialize the group.
 const FALLBACK_INIT_DELAY: Duration = Duration::from_secs(5);
 
-/// Returns how many replicas may start concurrently. Each one reads its checkpoint with two threads.
+/// Returns how many replicas may start concurrently. This is half the number of cores, because each starting replica
+/// uses two threads to load its saved indexes.
 pub(crate) fn max_concurrent_starts() -> usize {
     core_count().div_ceil(2)
 }
@@ -30,7 +34,8 @@ pub(crate) fn max_concurrent_starts() -> usize {
 /// Reconciles this node after every metadata change. Never returns.
 pub(crate) async fn run(cluster: &Cluster) {
     let mut changes = cluster.metadata.watch();
-    let mut first_seen: HashMap<GroupId, Instant> = HashMap::new();
+    // When this node first saw that each group is assigned to it. `FALLBACK_INIT_DELAY` counts from that time.
+    let mut first_seen_times: HashMap<GroupId, Instant> = HashMap::new();
     loop {
         let metadata = changes.borrow_and_update().clone();
         for peer in &metadata.nodes {
@@ -44,7 +49,7 @@ pub(crate) async fn run(cluster: &Cluster) {
             .iter()
             .filter(|group| is_placed_on(group, cluster.node_id));
         let starts = assigned_groups.map(|group| {
-            let first_seen_at = *first_seen.entry(group.group_id).or_insert_with(Instant::now);
+            let first_seen_at = *first_seen_times.entry(group.group_id).or_insert_with(Instant::now);
             ensure_running(cluster, &metadata, group, first_seen_at)
         });
         let starts: Vec<_> = starts.collect();
@@ -57,7 +62,8 @@ pub(crate) async fn run(cluster: &Cluster) {
     }
 }
 
-/// Ensures that this node's replica of `group` is running. Logs errors, and records damage.
+/// Ensures that this node's replica of `group` is running. Errors are only logged. If the replica's data is corrupt, it
+/// is marked as damaged, so that [`discard_damaged_replicas`] has it rebuilt.
 async fn ensure_running(cluster: &Cluster, metadata: &Metadata, group: &Group, first_seen_at: Instant) {
     if let Err(error) = start_and_initialize(cluster, metadata, group, first_seen_at).await {
         if let NodeError::State(damage @ StateError::Damaged { .. }) = &error {
@@ -67,7 +73,7 @@ async fn ensure_running(cluster: &Cluster, metadata: &Metadata, group: &Group, f
                 .host
                 .record_damage(group.group_id, damage.to_string());
         }
-        tracing::error!(group = group.group_id, %error, "a replica does not run; trying again");
+        tracing::error!(group = group.group_id, %error, "cannot start a replica; trying again");
     }
 }
 
@@ -107,6 +113,7 @@ async fn discard_damaged_replicas(cluster: &Cluster, metadata: &Metadata) {
         return;
     }
 
+    // A replica is only discarded while another node leads its group, so a damaged leader must step down first.
     for group in damaged_groups.keys() {
         if let Some(shard) = cluster.replicas.get(*group)
             && shard.replica.status().role == Role::Leader
@@ -148,6 +155,7 @@ async fn remove_unassigned_replicas(cluster: &Cluster, metadata: &Metadata) {
             None if metadata.retired_group_ids.contains(&group_id) => replicas.stop(group_id).await,
             None => continue,
             Some(group) if is_placed_on(group, cluster.node_id) => continue,
+            // An earlier call began this removal, so finish it without asking the leader again.
             Some(_) if replicas.storage.inventory.is_being_removed(group_id) => {}
             Some(group) => {
                 if !has_left_group(cluster, metadata, group).await {
@@ -162,7 +170,8 @@ async fn remove_unassigned_replicas(cluster: &Cluster, metadata: &Metadata) {
         }
 
         match replicas.remove(group_id).await {
-            Ok(true) => tracing::info!(group = group_id, retired = group.is_none(), "removed this node's copy"),
+            Ok(true) => tracing::info!(group = group_id, retired = group.is_none(), "removed a replica"),
+            // The replica's state is still in use, so its data cannot be removed yet.
             Ok(false) => {}
             Err(error) => tracing::error!(group = group_id, %error, "cannot remove an unassigned replica"),
         }
@@ -197,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_committed_members_count() {
+    fn only_a_committed_non_joint_membership_confirms_that_a_node_has_left() {
         let members = |voter_ids: &[u64], learner_ids: &[u64]| ObservedReplica {
             is_membership_committed: true,
             voter_ids: voter_ids.to_vec(),

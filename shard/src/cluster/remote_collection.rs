@@ -1,4 +1,8 @@
-//! Reads a collection across all shard groups, and updates its duplicate state, through RPCs to the group leaders.
+//! A client with which a shard node accesses a whole collection, through RPCs to the leaders of all shard groups.
+//!
+//! Each image ID hashes to a *slot*, and each shard group (a Raft group) stores the images of the slots that it owns.
+//! The client reads images, and updates their *duplicate state*: which group of duplicates an image belongs to, and
+//! whether a user has hidden it from search results.
 //!
 //! Failed requests are not retried here: a job repeats its step, and a coordinator repeats its request.
 
@@ -38,13 +42,14 @@ const MAX_IMAGES_PER_REQUEST: usize = 128;
 const MAX_TIES: u32 = 64;
 /// The maximum number of queries in one request. It bounds the time that other reads may have to wait.
 const MAX_QUERIES_PER_REQUEST: usize = 16;
-/// The client ID that all jobs share in the read queue.
+/// Nodes queue reads fairly by client ID. All background jobs share this ID, so together they count as one client.
 const JOBS_CLIENT_ID: u64 = u64::MAX;
 
 /// Whether work is done for a client's request or for a background job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Requester {
     Client {
+        /// The ID under which the client's reads are queued.
         client: u64,
     },
     /// A job queries one shard group at a time, which leaves the other cores to requests.
@@ -138,6 +143,8 @@ impl<'a> RemoteCollection<'a> {
                 .map(|response| response.hits.into_iter())
                 .collect();
 
+            // Each group's response has one list of hits per embedding, in order. For each embedding, take the next
+            // list from every response, and merge those lists.
             for _ in embeddings {
                 let hits = responses
                     .iter_mut()
@@ -285,8 +292,10 @@ impl<'a> RemoteCollection<'a> {
 
             let (_, batch) = open_batches.entry(group.group_id).or_insert((group, Vec::new()));
             batch.push(item);
-            if batch.len() == batch_size {
-                batches.extend(open_batches.remove(&group.group_id));
+            if batch.len() == batch_size
+                && let Some(full_batch) = open_batches.remove(&group.group_id)
+            {
+                batches.push(full_batch);
             }
         }
 
@@ -363,6 +372,7 @@ impl<'a> RemoteCollection<'a> {
                 Err(status) => status,
             };
             match reason_of(&status) {
+                // The RPC failed in transport, or this node cannot serve the group. Try the next replica.
                 None | Some(Reason::NotLeader | Reason::UnknownGroup | Reason::ShuttingDown) => {}
                 Some(reason) => return Err(ApiError::new(reason, status.message())),
             }

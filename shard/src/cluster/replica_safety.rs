@@ -47,10 +47,11 @@ pub(crate) async fn check_safe_to_discard(
         response
             .await?
             .metadata
-            .ok_or_else(|| tonic::Status::unavailable("it has no metadata"))
+            .ok_or_else(|| tonic::Status::unavailable("the peer has no metadata"))
     };
 
-    // Any peer's metadata, even if it is stale, lists further nodes that may be the leader.
+    // The leader of the metadata group may not be among `addresses`. Learn the addresses of further nodes from the
+    // first peer that responds. Stale metadata is good enough for that.
     let linearizable = false;
     let mut known_addresses = addresses.to_vec();
     for address in addresses {

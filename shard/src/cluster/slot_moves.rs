@@ -1,8 +1,12 @@
 //! Moves hash slots, and the images whose IDs hash to them, from a source shard group to a target group.
 //!
-//! The metadata leader copies the images in passes while writes continue. Each pass copies what has changed since the
-//! previous pass. Once a pass is small, writes are blocked for a final pass, the cluster map switches to the target,
-//! and the source purges its copy.
+//! Moves are driven by the leader of the metadata group, the Raft group that stores the cluster map (which shard group
+//! owns which slots). The leader copies the images in *passes* while writes continue. Each pass copies what has changed
+//! since the previous pass. Once a pass is small, writes are blocked for a final pass, the cluster map switches to the
+//! target, and the source purges its copy.
+//!
+//! A *step* is a command that takes the source or the target to the next state of the move, such as blocking writes.
+//! A *round* is one iteration of the loop in [`run`], which works on all pending moves for a short time.
 //!
 //! The leader keeps no essential state in memory. Each group reports its progress, and rejects a step or a batch that
 //! is out of order. A new leader can therefore resume a move, and two concurrent leaders do no harm.
@@ -39,7 +43,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const MAX_ROUND_DURATION: Duration = Duration::from_millis(500);
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// After a copy pass with at most this many changes, writes are blocked for the final pass.
-const MAX_LAST_PASS_CHANGES: usize = 256;
+const CAUGHT_UP_MAX_CHANGES: usize = 256;
 /// After this many passes, writes are blocked regardless. At such a write rate, further passes would not get smaller.
 const MAX_PASSES: u32 = 10;
 
@@ -61,24 +65,26 @@ pub(crate) async fn run(cluster: &Cluster) {
                 .or_insert_with(|| SlotMover::new(slot_move));
         }
 
-        let waits = join_all(movers.values_mut().map(|mover| mover.run_round(cluster))).await;
-        tokio::time::sleep(waits.into_iter().min().unwrap_or(IDLE_INTERVAL)).await;
+        let delays = join_all(movers.values_mut().map(|mover| mover.run_round(cluster))).await;
+        tokio::time::sleep(delays.into_iter().min().unwrap_or(IDLE_INTERVAL)).await;
     }
 }
 
-/// The progress of one slot move.
+/// Drives one slot move, and tracks its progress.
 struct SlotMover {
     move_id: u64,
     source: GroupClient,
     target: GroupClient,
     /// The number of changes copied in the current pass, or `None` if a previous leader started the pass.
     changes_in_pass: Option<usize>,
-    passes: u32,
+    completed_pass_count: u32,
     /// Whether the target is close enough to the source for the final pass.
     is_caught_up: bool,
-    /// The collection UID and key at which the source continues to purge records, or `None` once it has finished.
+    /// The collection UID and key at which the source continues to purge records. It is `(0, 0)` before the purge has
+    /// started, and `None` once it has finished.
     purge_cursor: Option<(u64, u64)>,
-    /// The collection UID and position of the last event that the target has imported.
+    /// The collection UID and position of the last subscription event that the target has imported, or `(0, None)` if
+    /// it has imported none.
     last_event: (u64, Option<EventPosition>),
 }
 
@@ -87,7 +93,8 @@ struct SlotMover {
 struct GroupClient {
     group: GroupId,
     client: Option<PlacementServiceClient<Channel>>,
-    next_replica: usize,
+    /// Which of the group's replicas to connect to, modulo their number.
+    replica_index: usize,
 }
 
 impl GroupClient {
@@ -102,7 +109,7 @@ impl GroupClient {
 
         let group = metadata.groups.iter().find(|group| group.group_id == self.group);
         let replicas = group.map_or(&[][..], |group| &group.replicas);
-        let replica = replicas.get(self.next_replica % replicas.len().max(1));
+        let replica = replicas.get(self.replica_index % replicas.len().max(1));
         let node = replica.and_then(|id| metadata.nodes.iter().find(|node| node.node_id == *id));
         let node = node.ok_or_else(|| format!("no replica of group {} is known", self.group))?;
         let client = peers::placement_client(&cluster.dialer, &node.address)
@@ -114,12 +121,12 @@ impl GroupClient {
     /// Switches to the next replica after a failed request, and returns the error message.
     fn fail_over(&mut self, status: &Status) -> String {
         self.client = None;
-        self.next_replica += 1;
+        self.replica_index += 1;
         status.message().to_owned()
     }
 
     /// Executes `step`, and returns the group's resulting state. The default step only reads the state.
-    async fn step(
+    async fn execute_step(
         &mut self,
         cluster: &Cluster,
         metadata: &Metadata,
@@ -150,7 +157,7 @@ impl SlotMover {
                 ..GroupClient::default()
             },
             changes_in_pass: None,
-            passes: 0,
+            completed_pass_count: 0,
             is_caught_up: false,
             purge_cursor: Some((0, 0)),
             last_event: (0, None),
@@ -189,9 +196,10 @@ impl SlotMover {
         slot_move: &SlotMove,
     ) -> Result<bool, String> {
         let move_id = self.move_id;
+        // Read the current state of both groups, by sending each a step that changes nothing.
         let (source, target) = tokio::join!(
-            self.source.step(cluster, metadata, AdvanceSlotMove::default()),
-            self.target.step(cluster, metadata, AdvanceSlotMove::default())
+            self.source.execute_step(cluster, metadata, AdvanceSlotMove::default()),
+            self.target.execute_step(cluster, metadata, AdvanceSlotMove::default())
         );
         let source = source?;
         let target = target?;
@@ -208,7 +216,8 @@ impl SlotMover {
             MoveAction::Wait => return Ok(false),
             MoveAction::Step(side, action) => {
                 if action == SlotAction::Release {
-                    // This step invalidates the old cluster map, so all nodes should have the new one first.
+                    // After this step, the source rejects reads of the slots. First wait for the nodes to receive the
+                    // new cluster map, which routes those reads to the target.
                     cluster
                         .wait_applied(
                             metadata,
@@ -218,6 +227,8 @@ impl SlotMover {
                         .await;
                 }
 
+                // Only the target's `Accept` step uses this index. Before the target serves the slots, it must have
+                // imported the source's log up to the source's latest step, which blocked writes.
                 let imported_index = source.r#move.as_ref().map_or(0, |slot_move| slot_move.step_index);
                 let step = AdvanceSlotMove {
                     move_id,
@@ -231,10 +242,10 @@ impl SlotMover {
                 };
                 let group = client.group;
                 let step_name = action.as_str_name();
-                if client.step(cluster, metadata, step).await? == previous_state {
+                if client.execute_step(cluster, metadata, step).await? == previous_state {
                     return Err(format!("group {group} did not accept the step {step_name}"));
                 }
-                tracing::info!(move_id, group, step = step_name, "slots move");
+                tracing::info!(move_id, group, step = step_name, "executed a slot move step");
             }
             MoveAction::Copy(cursor) => self.copy_batch(cluster, metadata, cursor).await?,
             MoveAction::UpdateClusterMap(slot_assignment_log_index) => {
@@ -251,7 +262,7 @@ impl SlotMover {
                 tracing::info!(
                     move_id,
                     slot_assignment_log_index,
-                    "the map gives the slots to the new group"
+                    "the cluster map now assigns the slots to the target group"
                 );
             }
             MoveAction::Purge => {
@@ -284,8 +295,8 @@ impl SlotMover {
 
     /// Copies one batch of subscription events to the target, and returns `false` if there is nothing to copy.
     ///
-    /// Events normally stay in the source group. They are copied only if it has no slots left, because the group may
-    /// then be removed.
+    /// An event is a stored notification that an image has matched a subscription. Events normally stay in the source
+    /// group. They are copied only if the source has no slots left, because that group may then be removed.
     async fn copy_events(&mut self, cluster: &Cluster, metadata: &Metadata) -> Result<bool, String> {
         let has_slots = metadata
             .groups
@@ -307,7 +318,7 @@ impl SlotMover {
             .await;
         let ExportEventsResponse { collection_uid, batch } =
             export.map_err(|error| self.source.fail_over(&error))?.into_inner();
-        let Some(last) = batch.as_ref().and_then(|batch| batch.events.last()?.position) else {
+        let Some(last_position) = batch.as_ref().and_then(|batch| batch.events.last()?.position) else {
             return Ok(false);
         };
 
@@ -321,7 +332,7 @@ impl SlotMover {
             .import_events(Deadline::after(STEP_TIMEOUT).wrap_request(request))
             .await;
         import.map_err(|error| self.target.fail_over(&error))?;
-        self.last_event = (collection_uid, Some(last));
+        self.last_event = (collection_uid, Some(last_position));
         Ok(true)
     }
 
@@ -346,8 +357,8 @@ impl SlotMover {
         if starts_pass {
             self.changes_in_pass = Some(0);
         }
-        let batch_changes = batch.removed_ids.len() + batch.records.len() + batch.outcomes.len();
-        self.changes_in_pass = self.changes_in_pass.map(|changes| changes + batch_changes);
+        let batch_change_count = batch.removed_ids.len() + batch.records.len() + batch.outcomes.len();
+        self.changes_in_pass = self.changes_in_pass.map(|changes| changes + batch_change_count);
 
         // If the cursor stays the same, there was nothing new.
         if next_cursor != cursor {
@@ -366,8 +377,9 @@ impl SlotMover {
         }
 
         if ends_pass {
-            self.passes += 1;
-            let allows_final_pass = |changes: usize| changes <= MAX_LAST_PASS_CHANGES || self.passes >= MAX_PASSES;
+            self.completed_pass_count += 1;
+            let allows_final_pass =
+                |changes: usize| changes <= CAUGHT_UP_MAX_CHANGES || self.completed_pass_count >= MAX_PASSES;
             self.is_caught_up = self.changes_in_pass.is_some_and(allows_final_pass);
         }
         Ok(())

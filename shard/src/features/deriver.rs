@@ -1,7 +1,11 @@
 //! The interface for computed fields.
 //!
-//! A field's [`Source`] says what generates its values, for example an embedding model or OCR. The source's [`Deriver`]
-//! computes the value for one image, from the data in an [`ImageContext`].
+//! A field holds one value for each image of a collection. Its [`Source`] says what generates the values, for example
+//! an embedding model or OCR. The source's [`Deriver`] computes the value for one image, from the data in an
+//! [`ImageContext`].
+//!
+//! A deriver runs either during a write, or in a background job that backfills the field for stored images. A job has
+//! only the thumbnail, because original image files are not stored.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +38,7 @@ pub(crate) struct Source {
     pub(crate) deriver: Option<&'static dyn Deriver>,
     /// For the kind `ATTRIBUTES`, the names of the attributes. They are stored as `<field>.<name>`.
     pub(crate) attributes: &'static [&'static str],
-    /// Whether the source requires a label attribute.
+    /// Whether a field with this source must name the attribute that holds each image's class label.
     pub(crate) requires_labels: bool,
 }
 
@@ -153,20 +157,21 @@ pub(crate) fn encode_attributes<const N: usize>(
 /// An image whose field values are being computed.
 pub(crate) struct ImageContext<'a> {
     pub(crate) node: &'a Node,
-    /// The client and the priority for the encoder's queues.
+    /// The tenant and the priority under which this image's work is scheduled in the encoder's fair queues.
     pub(crate) flow: Flow,
-    /// The collection and the ID of the stored image, if a job is computing the values. Jobs use separate queues.
+    /// In a background job, the request header that identifies the collection, and the ID of the stored image. `None`
+    /// during a write. If it is set, decoding and embedding use the queues for background work.
     pub(crate) job_image: Option<(&'a GroupRequestHeader, &'a str)>,
     pub(crate) deadline: Deadline,
     /// The values that are stored, were sent by the client, or have been computed so far.
     pub(crate) values: Values,
     /// The image file. Empty in a job.
     pub(crate) content: Bytes,
-    /// The file attributes in the current request.
+    /// The file attributes (metadata such as the capture time) that the client sent in the current request.
     pub(crate) sent_file_attributes: Attributes,
     /// File attributes that callers supplied earlier, if the image is being re-encoded or renamed.
     pub(crate) inherited_file_attributes: Attributes,
-    /// See `Collection.keep_gps`.
+    /// Whether the collection stores the GPS coordinates of images.
     pub(crate) keep_gps: bool,
     /// The decoder's output. Empty if no field needed it.
     pub(crate) decoded: EncodedImage,
@@ -234,7 +239,8 @@ impl<'a> ImageContext<'a> {
         ))
     }
 
-    /// Returns the `k` nearest other images that match `filter`, nearest first. Searches the input field of `field`.
+    /// Returns the `k` nearest other images that match `filter`, nearest first. Distances are measured in the vector
+    /// field that `field` is computed from.
     pub(crate) async fn neighbors(
         &self,
         field: FieldView<'_>,
@@ -243,6 +249,7 @@ impl<'a> ImageContext<'a> {
     ) -> Result<Vec<GroupHit>, ApiError> {
         let (collection, id) = self.collection_and_id()?;
         let queries = [to_bytes(&self.input_embedding(field)?)];
+        // Request one extra hit, because the image usually finds itself.
         let hits = collection
             .search(field.base_field().id, &queries, k + 1, filter)
             .await?;
@@ -262,7 +269,8 @@ impl<'a> ImageContext<'a> {
         file_attributes::boxes(&values::decode_attributes(&self.values, FILE_ATTRIBUTES).attributes)
     }
 
-    /// Embeds `parts` of the image with the model of `field`, and returns the encoded value. May run on any node.
+    /// Embeds `parts` of the image with the model of `field`, and returns the encoded value. Unless the embeddings
+    /// were already computed after decoding, the model may run on another node.
     pub(crate) async fn embed(&self, field: FieldView<'_>, parts: ImageParts) -> Result<Bytes, ApiError> {
         if let Some(embeddings) = self.embeddings.get(&field.id) {
             return Ok(embeddings.to_value());

@@ -1,5 +1,8 @@
-//! The sources that compute field values. Each source has its own module and an entry in [`SOURCES`]. [`deriver`]
-//! defines their interface, and [`on_write`] and the backfill job run them.
+//! Computed fields: values that the server derives for each image, such as its embedding, its text or its sharpness.
+//!
+//! A *source* is a named way to compute a field, and its *deriver* is the code that computes the value for one image.
+//! Each source has its own module and an entry in [`SOURCES`], and [`deriver`] defines their interface. [`on_write`]
+//! runs the derivers for new images, and the backfill job runs them for images that are already stored.
 
 pub(crate) mod colors;
 mod darkness;

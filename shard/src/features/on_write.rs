@@ -35,12 +35,13 @@ pub(crate) struct RecordBuilder<'a> {
     pub(crate) node: &'a Node,
     pub(crate) state: &'a ImageState,
     pub(crate) header: &'a GroupRequestHeader,
+    /// The tenant and the priority under which the work is scheduled in the encoder's fair queues.
     pub(crate) flow: Flow,
     pub(crate) deadline: Deadline,
 }
 
 /// A field to compute, and its deriver.
-type Task<'a> = (FieldView<'a>, &'static dyn Deriver);
+type FieldTask<'a> = (FieldView<'a>, &'static dyn Deriver);
 
 impl<'a> RecordBuilder<'a> {
     /// Returns a stream with the record or the error for each image, in order.
@@ -48,11 +49,11 @@ impl<'a> RecordBuilder<'a> {
         let records = images
             .into_iter()
             .enumerate()
-            .map(|(position, image)| self.build_record(position, image));
+            .map(|(index_in_request, image)| self.build_record(index_in_request, image));
         futures::stream::iter(records).buffered(MAX_CONCURRENT_IMAGES)
     }
 
-    async fn build_record(&self, position: usize, mut image: NewImage) -> Result<UpsertRecord, ApiError> {
+    async fn build_record(&self, index_in_request: usize, mut image: NewImage) -> Result<UpsertRecord, ApiError> {
         let mut context = ImageContext::new(
             self.node,
             self.flow,
@@ -60,7 +61,8 @@ impl<'a> RecordBuilder<'a> {
             self.take_supplied_values(&mut image)?,
         );
         let mut content_digest = Bytes::new();
-        let mut tasks = self.tasks(|_, deriver| deriver.input() == Input::Field)?;
+        // Fields that are computed from other fields are needed even if the client sent no image file.
+        let mut tasks = self.select_tasks(|_, deriver| deriver.input() == Input::Field)?;
 
         if let Some(Data::Content(content)) = image.data {
             image
@@ -75,7 +77,7 @@ impl<'a> RecordBuilder<'a> {
             self.apply_rename_token(&image.rename_token, &content_digest, &mut context);
 
             // Fields that are computed from the image file come first, because the others depend on them.
-            let content_tasks = self.plan_and_decode(position, &mut context).await?;
+            let content_tasks = self.plan_and_decode(index_in_request, &mut context).await?;
             tasks.splice(..0, content_tasks);
         }
 
@@ -94,11 +96,14 @@ impl<'a> RecordBuilder<'a> {
         } else {
             UpsertMode::Unspecified
         };
+        // With `if_absent`, the expected etag is the empty string, which requires that the image does not exist.
         let expected_etag = (image.if_absent || !image.if_match.is_empty()).then_some(image.if_match);
         Ok(UpsertRecord {
             id: image.id,
             mode: mode.into(),
             values: context.values,
+            // An upsert without an image file may replace an image that was uploaded as a file only if the client has
+            // allowed that with `drop_content`.
             reject_if_has_content: content_digest.is_empty() && mode != UpsertMode::Update && !image.drop_content,
             content_digest,
             expected_etag,
@@ -107,7 +112,10 @@ impl<'a> RecordBuilder<'a> {
     }
 
     /// Returns the computed fields that satisfy `predicate`, in dependency order.
-    fn tasks(&self, predicate: impl Fn(FieldView, &dyn Deriver) -> bool) -> Result<Vec<Task<'a>>, ApiError> {
+    fn select_tasks(
+        &self,
+        predicate: impl Fn(FieldView, &dyn Deriver) -> bool,
+    ) -> Result<Vec<FieldTask<'a>>, ApiError> {
         let mut tasks = Vec::new();
         for field in Schema::from(self.header).all_fields() {
             if let Some(deriver) = find_deriver(field)?
@@ -122,14 +130,18 @@ impl<'a> RecordBuilder<'a> {
     /// Takes the attributes and embeddings that the client supplied out of `image`. A field that the update removes
     /// gets an empty value.
     fn take_supplied_values(&self, image: &mut NewImage) -> Result<Values, ApiError> {
-        let invalid =
+        let invalid_embedding_error =
             |problem: String| ApiError::invalid_field_with_reason(Reason::InvalidEmbedding, "embedding", problem);
         let schema = Schema::from(self.header);
-        let field_dropped = || invalid("is for a field that was dropped".to_owned());
+        let field_dropped_error = || invalid_embedding_error("is for a field that was dropped".to_owned());
 
         let mut values = Values::new();
+        // A partial update lists its fields in `update_mask`. Each is removed unless it receives a new value below.
         for name in &image.update_mask {
-            values.insert(schema.field_by_name(name).ok_or_else(field_dropped)?.id, Bytes::new());
+            values.insert(
+                schema.field_by_name(name).ok_or_else(field_dropped_error)?.id,
+                Bytes::new(),
+            );
         }
         if image.update_mask.is_empty() {
             values.insert(
@@ -146,16 +158,17 @@ impl<'a> RecordBuilder<'a> {
             embeddings.push((schema.embedding_field(), std::mem::take(embedding)));
         }
         for (field, Embedding { values: mut vector }) in embeddings {
-            let field = field.ok_or_else(field_dropped)?;
-            normalize(&mut vector, field.dimension()).map_err(|problem| invalid(problem.to_string()))?;
+            let field = field.ok_or_else(field_dropped_error)?;
+            normalize(&mut vector, field.dimension())
+                .map_err(|problem| invalid_embedding_error(problem.to_string()))?;
             values.insert(field.id, Embeddings::from(vector).to_value());
         }
         Ok(values)
     }
 
     /// Returns the digest of the image file. If the stored image has the same digest, copies its derived values into
-    /// `context`, so that they are not recomputed. The command must include these values, because the stored image may
-    /// be deleted before the command is applied.
+    /// `context`, so that they are not recomputed. The Raft command must carry the values instead of referring to
+    /// them, because the stored image may be deleted before the command is applied.
     ///
     /// With `reencode`, all values are recomputed. Only the file attributes that clients supplied earlier are copied.
     async fn reuse_stored_values(
@@ -172,17 +185,20 @@ impl<'a> RecordBuilder<'a> {
         let state = self.state.clone();
         let uid = self.header.collection_uid;
         let id = id.to_owned();
-        let work = move || {
+        let hash_and_look_up = move || {
             let digest = Bytes::copy_from_slice(blake3::hash(&content).as_bytes());
-            let stored = state
+            let stored_image = state
                 .collection_snapshot(uid)?
                 .find_document(&id, fields)?
-                .filter(|stored| stored.record.content_digest == digest);
-            Ok::<_, StateError>((digest, stored))
+                .filter(|stored_image| stored_image.record.content_digest == digest);
+            Ok::<_, StateError>((digest, stored_image))
         };
-        let (digest, stored) = self.node.run_blocking_for_client(self.flow.tenant, work).await?;
+        let (digest, stored_image) = self
+            .node
+            .run_blocking_for_client(self.flow.tenant, hash_and_look_up)
+            .await?;
 
-        let stored_values = stored.unwrap_or_default().values;
+        let stored_values = stored_image.unwrap_or_default().values;
         if reencode {
             context.inherited_file_attributes = StoredFileAttributes::from_values(&stored_values).client_supplied();
         } else {
@@ -193,8 +209,8 @@ impl<'a> RecordBuilder<'a> {
 
     /// Adds the values from a rename token, unless the upsert overrides them. A client that renames an image passes
     /// this token to carry over the values of the old ID. The coordinator has validated the token.
-    fn apply_rename_token(&self, encoded: &[u8], content_digest: &[u8], context: &mut ImageContext<'_>) {
-        let token = RenameToken::decode(encoded)
+    fn apply_rename_token(&self, encoded_token: &[u8], content_digest: &[u8], context: &mut ImageContext<'_>) {
+        let token = RenameToken::decode(encoded_token)
             .ok()
             .filter(|token| token.content_digest == content_digest);
         let Some(token) = token else { return };
@@ -213,28 +229,31 @@ impl<'a> RecordBuilder<'a> {
     /// requires it.
     async fn plan_and_decode(
         &self,
-        position: usize,
+        index_in_request: usize,
         context: &mut ImageContext<'_>,
-    ) -> Result<Vec<Task<'a>>, ApiError> {
+    ) -> Result<Vec<FieldTask<'a>>, ApiError> {
         let is_stored = |field: FieldView| context.values.contains_key(&field.id);
-        let tasks = self.tasks(|field, deriver| {
+        let tasks = self.select_tasks(|field, deriver| {
             if deriver.input() == Input::Field {
                 false
             } else if is_stored(field) {
                 deriver.is_outdated(context)
             } else {
-                !(field.background || (field.id == THUMBNAIL && self.header.without_thumbnails))
+                // Background fields are left to a job, which computes them after the write.
+                let is_disabled_thumbnail = field.id == THUMBNAIL && self.header.without_thumbnails;
+                !field.background && !is_disabled_thumbnail
             }
         })?;
 
-        let model = |(field, deriver): &Task| {
+        // Collect the embedding models that this node has loaded, so that they can all share one decoded image.
+        let find_local_model = |(field, deriver): &FieldTask| {
             let model = self
                 .node
                 .models
                 .get_for_image_parts(field.space_id(), deriver.parts()?, &context.boxes())?;
             Some((field.id, model))
         };
-        let (field_ids, models): (Vec<_>, Vec<_>) = tasks.iter().filter_map(model).unzip();
+        let (field_ids, models): (Vec<_>, Vec<_>) = tasks.iter().filter_map(find_local_model).unzip();
 
         let needs_input = |input| {
             tasks
@@ -246,7 +265,7 @@ impl<'a> RecordBuilder<'a> {
             && context.thumbnail().is_empty();
         if needs_thumbnail || needs_input(Input::Decoded) || !models.is_empty() {
             context.decoded = self
-                .encode(position, &context.content, &models, needs_thumbnail)
+                .decode_and_embed(index_in_request, &context.content, &models, needs_thumbnail)
                 .await?;
             context.embeddings = field_ids
                 .into_iter()
@@ -256,9 +275,9 @@ impl<'a> RecordBuilder<'a> {
         Ok(tasks)
     }
 
-    async fn encode(
+    async fn decode_and_embed(
         &self,
-        position: usize,
+        index_in_request: usize,
         content: &Bytes,
         models: &[LoadedModel],
         needs_thumbnail: bool,
@@ -272,10 +291,13 @@ impl<'a> RecordBuilder<'a> {
                 .encode(content.clone(), models, self.flow, self.deadline, needs_thumbnail)
                 .await;
             match result.inspect_err(count_rejection) {
-                // An overloaded encoder rejects only the first image of a request. Later images wait, because otherwise
-                // finished work would be lost, and two requests could keep failing each other.
+                // If the encoder is overloaded, fail only the first image of a request, and retry later images after a
+                // backoff. Failing midway would waste the work on earlier images, and two concurrent requests could
+                // repeatedly cause each other to fail.
                 Err(error)
-                    if error.reason == Reason::Overloaded && position > 0 && backoff.sleep(self.deadline).await => {}
+                    if error.reason == Reason::Overloaded
+                        && index_in_request > 0
+                        && backoff.sleep(self.deadline).await => {}
                 result => return result,
             }
         }

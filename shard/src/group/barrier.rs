@@ -1,4 +1,7 @@
 //! Read barriers, which make a read wait until the replica's state is fresh enough for the requested consistency.
+//!
+//! A *session token* carries the log index of a client's earlier write, and the client sends it with later reads. The
+//! leader's *lease* is the period after a quorum's acknowledgment during which no other leader can be elected.
 
 use std::time::Duration;
 
@@ -37,6 +40,7 @@ impl Replica {
     /// - `DEADLINE_EXCEEDED` if `deadline` passes first.
     pub async fn read_barrier(&self, barrier: Barrier, deadline: Deadline) -> Result<u64, GroupError> {
         match barrier {
+            // `broken` injects deliberate faults for tests. In normal builds, this guard is always true.
             Barrier::Linearizable if !broken::serves_stale_reads() => self.confirm_leadership(deadline).await,
             Barrier::AtLeast(index) if self.status().applied_index < index => {
                 self.wait_until_applied(index, deadline).await
@@ -124,14 +128,15 @@ impl Replica {
         let started_at = Instant::now();
         let mut backoff = Backoff::for_internal_rpcs();
 
-        // After the lease has been revoked, only heartbeats that are sent from now on prove that there is no other
-        // leader.
+        // A leader revokes its lease when it hands over leadership, because the successor does not wait for the lease
+        // to expire. Earlier acknowledgments then no longer rule out another leader, so require new heartbeats.
         let is_revoked = lease.is_revoked(self.status().term);
         let mut max_ack_age = if is_revoked { Duration::ZERO } else { lease.duration };
         loop {
             let read_index = self.request_read_index(max_ack_age, deadline).await?;
 
-            // Check openraft's result against the exact send times that the lease has recorded.
+            // openraft only infers which request a follower has acknowledged, whereas `lease` records the exact send
+            // time of each acknowledged request. Use those times to check that the quorum's contact is recent enough.
             let now = Instant::now();
             let max_contact_age = if is_revoked { now - started_at } else { lease.duration };
             if lease.has_quorum_contact(&self.inner.raft.metrics().borrow_watched(), now, max_contact_age) {

@@ -1,8 +1,9 @@
 //! Fast failover: a follower starts an election as soon as the lease of an unresponsive leader has expired.
 //!
-//! On its own, openraft would wait for up to another election timeout. Halving that timeout would speed up failover
-//! too, but it would also halve how long a busy leader may stay silent, and how long a voter may take to fsync its
-//! vote.
+//! The lease is the follower's promise not to vote for anyone else for one election timeout after it has heard from the
+//! leader. Once the lease has expired, openraft on its own would wait for up to another election timeout. Halving that
+//! timeout would speed up failover too, but it would also halve how long a busy leader may stay silent, and how long a
+//! voter may take to fsync its vote.
 //!
 //! Safety does not depend on this module, because no replica grants a pre-vote or a vote while a lease is valid.
 
@@ -48,18 +49,20 @@ pub(super) async fn watch_leader(raft: Raft, log: LogStore, contact: LeaderConta
     let mut metrics = raft.server_metrics();
     // This task campaigns only once for each loss of contact, which it identifies by the time of the last contact. If
     // that campaign fails, openraft's own election timer takes over.
-    let mut handled_contact = None;
+    let mut handled_contact_time = None;
     loop {
-        let current = metrics.borrow_and_update().clone();
+        let current_metrics = metrics.borrow_and_update().clone();
         let last_contact = contact.latest();
-        let follows_a_leader = current.state == ServerState::Follower && current.vote.committed;
+        // In openraft, a vote is "committed" once its candidate has won the election.
+        let follows_a_leader = current_metrics.state == ServerState::Follower && current_metrics.vote.committed;
 
         let wait_and_campaign = async {
-            if handled_contact == Some(last_contact) {
+            if handled_contact_time == Some(last_contact) {
+                // This loss of contact has been handled. Check again later whether a leader has been heard from.
                 sleep(timings.election_max / 2).await;
             } else {
                 campaign_when_lease_expires(&raft, &log, &contact, last_contact, &timings).await;
-                handled_contact = Some(last_contact);
+                handled_contact_time = Some(last_contact);
             }
         };
         // Start over whenever the role, the vote or the membership changes.
@@ -96,6 +99,7 @@ async fn campaign_when_lease_expires(
         grace_period = Duration::ZERO;
 
         let heard_from_leader = contact.latest() != last_contact;
+        // A replica whose log was erased may not vote for itself until it has caught up again.
         if heard_from_leader || !log.may_vote_for_self() {
             return;
         }

@@ -89,9 +89,14 @@ fn check_round_trip<M: Message + Default + Debug + PartialEq, T>(
     let round_trip = |message: &M| decode(message).map(|value| encode(&value));
 
     let Ok(message) = M::decode(bytes) else { return };
-    let Some(first) = round_trip(&message) else { return };
-    let second = round_trip(&first);
-    assert!(second.as_ref() == Some(&first), "{first:?} became {second:?}");
+    let Some(first_result) = round_trip(&message) else {
+        return;
+    };
+    let second_result = round_trip(&first_result);
+    assert!(
+        second_result.as_ref() == Some(&first_result),
+        "{first_result:?} became {second_result:?}"
+    );
 }
 
 /// Decodes `bytes` as a raw log record. If they are a valid log entry, also checks that the entry round-trips through a

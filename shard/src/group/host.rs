@@ -35,7 +35,7 @@ use crate::runtime::blocking;
 use crate::store::StoreError;
 
 /// Runs all Raft replicas of a node.
-pub struct GroupHost {
+pub struct RaftHost {
     pub(super) node_id: NodeId,
     /// The node's data directory. Incoming snapshots are spooled to unnamed temporary files in it.
     pub(super) data_dir: PathBuf,
@@ -50,7 +50,7 @@ pub struct GroupHost {
     log_stores: tokio::sync::Mutex<Option<HashMap<GroupId, LogStore>>>,
 }
 
-impl GroupHost {
+impl RaftHost {
     /// Opens or creates the write-ahead log in `data_dir/raft`. Starts no replica yet. Performs blocking I/O.
     ///
     /// # Errors
@@ -109,7 +109,7 @@ impl GroupHost {
         log: LogStore,
     ) -> Result<Replica, GroupError> {
         let may_have_voted = log.state.lock().vote.is_some();
-        let purged_index = log.state.lock().purged.index().unwrap_or(0);
+        let purged_index = log.state.lock().purged_log_id.index().unwrap_or(0);
 
         let lease = Arc::new(Lease::new(&self.timings));
         let damage = self.shared_log.damage.clone();
@@ -117,7 +117,7 @@ impl GroupHost {
             .await
             .map_err(|error| GroupError::fatal(group, error))?;
 
-        let applied_index = adapter.applied.last_log_id.index().unwrap_or(0);
+        let applied_index = adapter.applied_meta.last_log_id.index().unwrap_or(0);
         if applied_index < purged_index {
             // The entries in between are lost on this node, so the replica has to be rebuilt from another one.
             let reason = format!(
@@ -137,7 +137,7 @@ impl GroupHost {
         };
         let config = openraft::Config {
             // A restarted replica must not vote or campaign until any leader lease that it granted has expired.
-            // `vote_blackout` enables elections after that.
+            // This period is the vote blackout. `vote_blackout::start` below enables elections when it ends.
             enable_elect: !may_have_voted,
             ..self.timings.raft_config(group)
         };
@@ -163,6 +163,7 @@ impl GroupHost {
             self.timings.clone(),
             self.disk_space.clone(),
         ));
+        // A leader that is its group's only member needs no timer for heartbeats and elections.
         tokio::spawn(pause_ticks_while_alone(raft.clone()));
         let leader_contact = LeaderContact::now();
         tokio::spawn(watch_leader(
@@ -230,7 +231,7 @@ impl GroupHost {
     /// Erases the log of `group`, even if it is damaged. The replica must be stopped, and must no longer be a member.
     ///
     /// The vote and the last log ID are kept. If the replica later rejoins the group, it votes only if its own log or
-    /// the candidate's has reached that log ID.
+    /// the candidate's has reached that log ID. Otherwise it could help to elect a leader that lacks committed entries.
     ///
     /// # Errors
     /// Fails if the replica is still running, if its vote is damaged, if the host has been shut down, or if the write
@@ -253,7 +254,7 @@ impl GroupHost {
         })
     }
 
-    /// Returns the damage that has not been repaired yet, by group.
+    /// Returns the groups whose replica on this node has corrupt data and has not been rebuilt yet, with the details.
     pub fn damaged_groups(&self) -> BTreeMap<GroupId, Damage> {
         self.shared_log.damage.0.lock().clone()
     }
@@ -272,7 +273,7 @@ impl GroupHost {
         self.shared_log.damage.record(group, damage);
     }
 
-    /// Clears the damage of `group`. Call this once the damaged replica is no longer in use.
+    /// Removes the mark that [`Self::record_damage`] has set. Call this once the damaged replica is no longer in use.
     pub fn clear_damage(&self, group: GroupId) {
         self.shared_log.damage.0.lock().remove(&group);
     }

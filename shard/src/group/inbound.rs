@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::error::GroupError;
-use super::host::GroupHost;
+use super::host::RaftHost;
 use super::replica::Replica;
 use super::snapshot::{SNAPSHOT_STALL_TIMEOUT, SnapshotSpool};
 use super::state_machine::SnapshotChunks;
@@ -36,8 +36,8 @@ impl From<MalformedMessage> for Status {
     }
 }
 
-/// The gRPC service for all replicas of a [`GroupHost`].
-pub(crate) struct RaftApi(pub(crate) Arc<GroupHost>);
+/// The gRPC service for all replicas of a [`RaftHost`].
+pub(crate) struct RaftApi(pub(crate) Arc<RaftHost>);
 
 #[tonic::async_trait]
 impl RaftService for RaftApi {
@@ -49,7 +49,10 @@ impl RaftService for RaftApi {
         let replica = self.0.find_replica(request.group_id, request.to)?;
         let vote_request = wire::decode_vote_request(&request)?;
 
-        // After a restart, a replica does not vote until any lease that it may have granted has expired (the blackout).
+        // A follower grants its leader a lease: a promise not to vote for anyone else for one election timeout. A
+        // restarted replica has forgotten when it last did so, and rejects votes until any lease must have expired.
+        // This period is the vote blackout.
+        //
         // The exception is a leadership transfer from the leader that this replica follows, because that leader has
         // given up its lease. A transfer from an earlier leader says nothing about the current lease.
         let is_in_blackout = Instant::now() < replica.inner.vote_blackout_end;
@@ -58,6 +61,8 @@ impl RaftService for RaftApi {
                 "this replica has just restarted, and does not vote until the previous leader's lease has expired";
             return Err(replica.unavailable_error(cause).into());
         }
+        // A replica whose log was erased, for example after corruption, must not help to elect a candidate that lacks
+        // the erased entries, because they may have been committed.
         if !replica.inner.log.may_vote_for(vote_request.last_log_id) {
             let cause = "this replica's log was erased, and neither it nor the candidate has all of the erased entries";
             return Err(replica.unavailable_error(cause).into());
@@ -95,32 +100,32 @@ impl RaftService for RaftApi {
     async fn stream_append(&self, request: Request<Streaming<AppendRequest>>) -> RpcResult<Self::StreamAppendStream> {
         // End the stream when its connection reaches its maximum age. The leader then opens a new stream on a new
         // connection.
-        let connection_retired = match request.extensions().get::<ConnectInfo>() {
+        let connection_draining = match request.extensions().get::<ConnectInfo>() {
             Some(connection) => future::Either::Left(connection.wait_until_draining()),
             None => future::Either::Right(future::pending()),
         };
-        let mut requests = request.into_inner().take_until(connection_retired).boxed();
+        let mut requests = request.into_inner().take_until(connection_draining).boxed();
         let host = self.0.clone();
 
         let responses = async move {
-            let Some(first) = requests.next().await.transpose()? else {
+            let Some(first_request) = requests.next().await.transpose()? else {
                 return Ok(stream::empty().boxed());
             };
-            let group = first.group_id;
-            let replica = host.find_replica(group, first.to)?;
-            let first = host.admit_append(first)?;
+            let group = first_request.group_id;
+            let replica = host.find_replica(group, first_request.to)?;
+            let first_request = host.admit_append(first_request)?;
 
             // A later request that is invalid or rejected ends the stream without an error. The leader then sends it
             // again as the first request of a new stream, and receives the error there.
             let later_requests = requests.scan((), move |(), request| {
-                let admitted = match request {
+                let admitted_request = match request {
                     Ok(request) if request.group_id == group => host.admit_append(request).ok(),
                     _ => None,
                 };
-                future::ready(admitted)
+                future::ready(admitted_request)
             });
             let leader_contact = replica.inner.leader_contact.clone();
-            let requests = stream::iter([first])
+            let requests = stream::iter([first_request])
                 .chain(later_requests)
                 .inspect(move |_| leader_contact.renew());
 
@@ -156,7 +161,7 @@ impl RaftService for RaftApi {
     }
 }
 
-impl GroupHost {
+impl RaftHost {
     /// Returns the replica of `group`, provided that the request is addressed to this node.
     ///
     /// A node whose data was wiped gets a new ID, but may keep its address. It must not respond to requests for its old

@@ -3,8 +3,9 @@
 //!
 //! A follower that accepts a message from the leader promises not to vote for anyone else for one election timeout.
 //! While a quorum is bound by that promise, no other leader can exist, so every acknowledged write has been applied on
-//! this leader. The lease starts when the message was *sent*, so stale metrics can only make it appear shorter. See
-//! section 6.4.1 of Ongaro, "Consensus: Bridging Theory and Practice".
+//! this leader. The lease is counted from when the message was *sent*. It is checked against openraft's metrics, a copy
+//! of the Raft state that may lag. Lagging metrics show an earlier send time, which only makes the lease appear
+//! shorter. See section 6.4.1 of Ongaro, "Consensus: Bridging Theory and Practice".
 //!
 //! No such promise binds the leader itself. It must therefore stop serving lease reads, which means that
 //! [`Lease::read_index`] returns `None`, before it votes for another replica.
@@ -71,7 +72,8 @@ impl Lease {
         self.revoked_term.load(Ordering::SeqCst) >= term
     }
 
-    /// Disables the shortcut for a group with a single voter. Call this before starting a membership change.
+    /// Makes reads require a lease from now on, even if the metrics show this replica as the only voter. Call this
+    /// before starting a membership change.
     pub(super) fn record_membership_change(&self) {
         self.membership_changed.store(true, Ordering::SeqCst);
     }
@@ -92,8 +94,8 @@ impl Lease {
         }
 
         if term == contacts.term {
-            let latest = contacts.sent_at.entry(node).or_insert(sent_at);
-            *latest = sent_at.max(*latest);
+            let latest_sent_at = contacts.sent_at.entry(node).or_insert(sent_at);
+            *latest_sent_at = sent_at.max(*latest_sent_at);
         }
     }
 
@@ -116,8 +118,8 @@ impl Lease {
 
         let configurations = metrics.membership_config.membership().get_joint_config();
         configurations.iter().all(|voters| {
-            let in_contact = voters.iter().filter(|node| is_in_contact(node)).count();
-            2 * in_contact > voters.len()
+            let contacted_voter_count = voters.iter().filter(|node| is_in_contact(node)).count();
+            2 * contacted_voter_count > voters.len()
         })
     }
 
@@ -224,7 +226,8 @@ mod tests {
         assert_eq!(lease.read_index(&metrics, now), None);
     }
 
-    /// This must hold even if openraft credits a delayed response to a later message, which no follower received.
+    /// openraft may credit a delayed response to a later message that no follower received. That must not extend the
+    /// lease.
     #[test]
     fn lease_starts_when_the_accepted_message_was_sent() {
         let lease = Lease::new(&RaftTimings::default());

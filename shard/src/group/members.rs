@@ -21,14 +21,12 @@ impl Replica {
     /// Changes the group's membership, and waits until the change is committed. Call this on the leader.
     ///
     /// `membership_log_index` is the log index of the membership that the change was planned for. A new voter must
-    /// already be
-    /// a learner that has caught up. A removed voter leaves the group, except in the metadata group, where it becomes a
-    /// learner.
+    /// already be a learner that has caught up. A removed voter leaves the group, except in the group that replicates
+    /// the cluster metadata, where it becomes a learner.
     ///
     /// # Errors
     /// Fails with `MEMBERS_CHANGED` if the latest membership is not the one at `membership_log_index`, or if a new
-    /// voter is
-    /// lagging. After any other error, the change may still take effect.
+    /// voter is lagging. After any other error, the change may still take effect.
     pub async fn change_members(
         &self,
         membership_log_index: u64,
@@ -68,8 +66,8 @@ impl Replica {
         let mut backoff = Backoff::for_internal_rpcs();
         loop {
             if !remains_voter {
-                // If a single voter remains, it becomes leader immediately, without waiting for this leader's lease to
-                // expire.
+                // This leader is removing itself, so it must stop serving reads under its lease: if a single voter
+                // remains, that voter becomes leader immediately, without waiting for the lease to expire.
                 self.inner.lease.revoke(self.status().term);
             }
 
@@ -106,7 +104,7 @@ fn is_lagging_non_voter(metrics: &RaftMetrics<TypeConfig>, node: NodeId) -> bool
         .and_then(|replication| replication.get(&node)?.index());
     let last_index = metrics.last_log_index.unwrap_or(0);
 
-    !is_voter && matched_index.is_none_or(|matched| matched + MAX_CAUGHT_UP_LAG < last_index)
+    !is_voter && matched_index.is_none_or(|index| index + MAX_CAUGHT_UP_LAG < last_index)
 }
 
 /// Returns whether a membership change that failed with `error` should be retried on this replica.
@@ -114,6 +112,7 @@ fn is_transient(error: &ClientWriteError<TypeConfig>) -> bool {
     match error {
         // A new leader must first commit an entry of its own term.
         ClientWriteError::ChangeMembershipError(ChangeMembershipError::UncommittedLeaderLog(_)) => true,
+        // With any other reason, this replica is still the leader: its lease has expired, or a transfer is pending.
         ClientWriteError::ForwardToLeader(forward) => forward.reason != ForwardReason::NotLeader,
         _ => false,
     }

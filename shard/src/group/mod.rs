@@ -1,14 +1,14 @@
 //! Raft replication. A node runs one replica for each Raft group that it belongs to (multi-Raft). No other module
 //! depends on openraft directly.
 //!
-//! The rest of the node starts replicas through a [`GroupHost`], uses them through a [`Replica`], and implements a
+//! The rest of the node starts replicas through a [`RaftHost`], uses them through a [`Replica`], and implements a
 //! [`state_machine::StateMachine`] for the data that a group replicates.
 //!
 //! | concern | modules |
 //! |---|---|
 //! | writes | `proposals` batches commands for Raft; `state_machine_adapter` applies them once they are committed |
 //! | consistent reads | `barrier` waits until the state is fresh enough; `lease` lets the leader skip the quorum round trip |
-//! | elections | `failover` replaces a silent leader quickly; `vote_blackout` keeps leases safe across restarts |
+//! | elections | `failover` replaces a silent leader quickly; `vote_blackout` delays voting after a restart |
 //! | membership changes | `members` |
 //! | persistence | `storage` implements openraft's log storage on the write-ahead log in `crate::log` |
 //! | RPCs | `network` sends them over the connections in [`peers`]; `inbound` serves them; `snapshot` receives snapshots |
@@ -42,7 +42,7 @@ mod wire;
 pub use crate::log::damage::Damage;
 pub use barrier::Barrier;
 pub use error::GroupError;
-pub use host::GroupHost;
+pub use host::RaftHost;
 pub(crate) use inbound::RaftApi;
 pub use peers::AddressBook;
 pub use proposals::{AppliedProposal, QueueUsage};

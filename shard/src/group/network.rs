@@ -4,7 +4,7 @@
 //! connection. Heartbeats, votes and leadership transfers are unary RPCs on its control connection.
 //!
 //! Every AppendEntries request that a follower accepts is reported to the [`Lease`], with the time at which it was
-//! sent.
+//! sent. From those times, the lease determines how long the leader may serve reads without contacting a quorum.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -61,7 +61,8 @@ pub(super) struct Network {
 pub(super) struct PeerClient {
     network: Network,
     target: NodeId,
-    /// The target's address according to the group's membership. The address book takes precedence.
+    /// The target's address according to the group's membership. It is used only if [`Peers`] has no current address
+    /// for the target.
     membership_address: String,
     /// Whether this client carries heartbeats, which are sent as unary RPCs instead of over an append stream.
     is_heartbeat_client: bool,
@@ -188,7 +189,7 @@ impl PeerClient {
         let target = self.target;
 
         let in_flight = Arc::new(Mutex::new(VecDeque::new()));
-        let outbound = requests.map({
+        let outbound_messages = requests.map({
             let in_flight = in_flight.clone();
             move |request| {
                 in_flight.lock().push_back(SentRequest::new(&request));
@@ -200,7 +201,7 @@ impl PeerClient {
             .await_response(
                 RPCTypes::AppendEntries,
                 STREAM_OPEN_TIMEOUT,
-                client.stream_append(outbound),
+                client.stream_append(outbound_messages),
             )
             .await?;
         Ok(AppendStream { responses, in_flight })
@@ -231,8 +232,8 @@ impl PeerClient {
                     return Some(Err(error));
                 }
                 Err(_) => {
-                    let oldest = stream.in_flight.lock().front().copied();
-                    if oldest.is_some_and(|request| request.sent_at.elapsed() > STREAM_STALL_TIMEOUT) {
+                    let oldest_request = stream.in_flight.lock().front().copied();
+                    if oldest_request.is_some_and(|request| request.sent_at.elapsed() > STREAM_STALL_TIMEOUT) {
                         return Some(Err(self.timeout_error(RPCTypes::AppendEntries, STREAM_STALL_TIMEOUT)));
                     }
                 }
@@ -249,11 +250,11 @@ impl PeerClient {
         let (sender, receiver) = mpsc::channel(SNAPSHOT_READ_AHEAD_CHUNKS);
         let sender_task =
             tokio::task::spawn_blocking(move || send_snapshot_messages(header, snapshot.snapshot, &sender));
-        let outbound = tokio_stream::wrappers::ReceiverStream::new(receiver);
+        let outbound_messages = tokio_stream::wrappers::ReceiverStream::new(receiver);
         let rpc = self.await_response(
             RPCTypes::InstallSnapshot,
             rpc_timeout,
-            client.install_snapshot(outbound),
+            client.install_snapshot(outbound_messages),
         );
         tokio::pin!(rpc);
 

@@ -72,7 +72,8 @@ impl ProposalTrace {
         let Some(trace) = &self.0 else { return };
         let parent = &trace.parent;
 
-        // The entry may not be durable here yet, because the followers alone can form the quorum that commits it.
+        // The commit span starts at the local fsync. Omit it if that fsync has not finished, which is possible because
+        // the followers alone can form the quorum that commits the entry.
         if let Some(durable_at) = trace.durable_at.get() {
             parent.record_child("raft commit", *durable_at, started_at, &[]);
         }

@@ -147,8 +147,8 @@ impl Replica {
                 Err(rejection) => rejection,
             };
 
-            // A leader rejects proposals while it has no lease. A newly elected leader gets one within a round trip, so
-            // retry for a short time.
+            // A leader rejects proposals while it has no lease, that is, no recent acknowledgment from a quorum. A
+            // newly elected leader gets its lease within a round trip, so retry for a short time.
             let has_no_lease = matches!(
                 &rejection,
                 ClientWriteError::ForwardToLeader(forward) if forward.reason == ForwardReason::LeaseExpired
@@ -221,8 +221,8 @@ impl ProposalQueue {
             _caller: caller_permit,
         };
 
-        // The channel has a slot for every count permit, so sending fails only if the task has ended. The proposal is
-        // then dropped, which closes the result channel.
+        // The permits limit the number of proposals to the channel's capacity, so sending fails only if the
+        // `submit_batches` task has ended. The proposal is then dropped, which closes the result channel.
         let (result_sender, result_receiver) = oneshot::channel();
         let _ = self.sender.try_send(Proposal {
             command,
@@ -235,29 +235,32 @@ impl ProposalQueue {
 
 /// Submits the queued proposals to Raft in batches, until the queue is dropped and all batches have finished.
 async fn submit_batches(raft: Raft, max_batch_wait: Duration, mut queue: mpsc::Receiver<Proposal>) {
-    let mut in_flight = FuturesUnordered::new();
+    let mut batches_in_flight = FuturesUnordered::new();
     let mut batch = Vec::new();
     loop {
         // Wait for a batch to finish, but not indefinitely. If the group is stuck, submit the next batch anyway, so
         // that Raft can reject it.
-        while in_flight.len() >= MAX_BATCHES_IN_FLIGHT {
-            if tokio::time::timeout(max_batch_wait, in_flight.next()).await.is_err() {
+        while batches_in_flight.len() >= MAX_BATCHES_IN_FLIGHT {
+            if tokio::time::timeout(max_batch_wait, batches_in_flight.next())
+                .await
+                .is_err()
+            {
                 break;
             }
         }
 
         tokio::select! {
-            received = queue.recv_many(&mut batch, MAX_PENDING_PROPOSALS) => {
-                if received == 0 {
+            received_count = queue.recv_many(&mut batch, MAX_PENDING_PROPOSALS) => {
+                if received_count == 0 {
                     break;
                 }
-                in_flight.push(submit_batch(&raft, std::mem::take(&mut batch)));
+                batches_in_flight.push(submit_batch(&raft, std::mem::take(&mut batch)));
             }
-            Some(()) = in_flight.next() => {}
+            Some(()) = batches_in_flight.next() => {}
         }
     }
 
-    while in_flight.next().await.is_some() {}
+    while batches_in_flight.next().await.is_some() {}
 }
 
 /// Submits one batch to Raft, and sends each result to its caller. Proposals whose callers have given up are skipped.

@@ -50,7 +50,8 @@ pub(super) struct ReplicaInner {
     pub(super) leader_contact: LeaderContact,
     /// Held while a snapshot is being received.
     pub(super) snapshot_lock: Mutex<()>,
-    /// The replica rejects vote requests until this time. See [`super::vote_blackout`].
+    /// After a restart, the replica rejects vote requests until this time, when any leader lease that it granted before
+    /// the restart has expired. See [`super::vote_blackout`].
     pub(super) vote_blackout_end: Instant,
     /// Whether the replica has been within [`MAX_CAUGHT_UP_LAG`] of the commit index at any time since it started.
     pub(super) has_caught_up: AtomicBool,
@@ -66,9 +67,9 @@ impl Replica {
     /// leader, because the commit index is then unknown.
     pub fn startup_lag(&self) -> Option<u64> {
         let state = self.status();
-        let lag = state
-            .leader
-            .map(|_| state.commit_index.saturating_sub(state.applied_index))?;
+        // Without a leader, the commit index is unknown.
+        state.leader?;
+        let lag = state.commit_index.saturating_sub(state.applied_index);
 
         let is_caught_up = lag <= MAX_CAUGHT_UP_LAG;
         let was_caught_up = self.inner.has_caught_up.fetch_or(is_caught_up, Ordering::Relaxed);
@@ -213,12 +214,12 @@ impl Replica {
 
     /// Returns the other voter with the longest replicated log. Ties go to the one that responded most recently.
     ///
-    /// This ignores whether the voter's vector index is ready: only the metadata leader knows that, and any leader is
-    /// better than none.
+    /// The chosen voter may still be building its vector index. This replica cannot tell, because only the leader of
+    /// the cluster's metadata group collects that information. Such a successor is still better than having no leader.
     fn pick_successor(&self) -> Option<NodeId> {
         let metrics = self.metrics();
         let voters: BTreeSet<NodeId> = metrics.membership_config.voter_ids().collect();
-        let last_response = |id: NodeId| {
+        let last_response_time = |id: NodeId| {
             let time = metrics.heartbeat.as_ref()?.get(&id).copied().flatten()?;
             Some(time.into_inner())
         };
@@ -228,7 +229,7 @@ impl Replica {
             .iter()
             .flatten()
             .filter(|(id, _)| **id != metrics.id && voters.contains(id))
-            .max_by_key(|(id, matched)| (**matched, last_response(**id)))
+            .max_by_key(|(id, matched_log_id)| (**matched_log_id, last_response_time(**id)))
             .map(|(id, _)| *id)
     }
 

@@ -77,18 +77,18 @@ impl SnapshotSpool {
     /// Verifies the received chunks against the sender's trailer, and returns an iterator that reads them back.
     ///
     /// # Errors
-    /// Fails if the size or the checksum differs from `expected`, or on an I/O error.
-    pub(super) fn finish(self, expected: &proto::SnapshotTrailer) -> io::Result<SnapshotChunks> {
-        let received = self.checksum.trailer();
-        if received != *expected {
-            let comparison = if received.digest == expected.digest {
+    /// Fails if the size or the checksum differs from `sender_trailer`, or on an I/O error.
+    pub(super) fn finish(self, sender_trailer: &proto::SnapshotTrailer) -> io::Result<SnapshotChunks> {
+        let computed_trailer = self.checksum.trailer();
+        if computed_trailer != *sender_trailer {
+            let comparison = if computed_trailer.digest == sender_trailer.digest {
                 "match"
             } else {
                 "differ"
             };
             return Err(io::Error::other(format!(
                 "the snapshot was damaged in transit: received {} of {} bytes, and the checksums {comparison}",
-                received.bytes, expected.bytes
+                computed_trailer.bytes, sender_trailer.bytes
             )));
         }
 

@@ -57,7 +57,8 @@ pub enum StateError {
     /// The tenant is running too many backups of the group. The value is the group's limit for all tenants together.
     #[error("this tenant is using its share of the group's {0} concurrent backups: try again in two minutes")]
     TooManyBackups(usize),
-    /// The cluster's feature level is newer than this version supports.
+    /// The cluster's feature level, a cluster-wide version number for the behavior of metadata commands, is newer than
+    /// this binary supports.
     #[error(
         "the cluster has feature level {0}, which this version does not support: run the same version as the other nodes"
     )]

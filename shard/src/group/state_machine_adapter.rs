@@ -30,20 +30,22 @@ const MAX_BATCH_BYTES: usize = 4 << 20;
 pub(super) struct StateMachineAdapter {
     group: GroupId,
     state_machine: Arc<dyn StateMachine>,
+    /// Where corrupt data is reported, so that the node can rebuild the replica.
     damage: DamageRegistry,
+    /// The leader lease, which needs the applied index to serve linearizable reads.
     lease: Arc<Lease>,
     /// The last applied log ID and membership.
-    pub(super) applied: SnapshotMeta,
+    pub(super) applied_meta: SnapshotMeta,
 }
 
 /// Decodes the opaque `raft_state` that a [`StateMachine`] stores.
 fn decode_raft_state(raft_state: Bytes) -> io::Result<SnapshotMeta> {
-    let applied = proto::RaftApplied::decode(raft_state).map_err(io::Error::other)?;
-    wire::decode_applied_state(&applied).map_err(io::Error::other)
+    let applied_meta = proto::RaftApplied::decode(raft_state).map_err(io::Error::other)?;
+    wire::decode_applied_state(&applied_meta).map_err(io::Error::other)
 }
 
-fn encode_raft_state(applied: &SnapshotMeta) -> Bytes {
-    wire::encode_applied_state(applied).encode_to_vec().into()
+fn encode_raft_state(applied_meta: &SnapshotMeta) -> Bytes {
+    wire::encode_applied_state(applied_meta).encode_to_vec().into()
 }
 
 impl StateMachineAdapter {
@@ -62,12 +64,12 @@ impl StateMachineAdapter {
             state_machine,
             damage,
             lease,
-            applied: SnapshotMeta::default(),
+            applied_meta: SnapshotMeta::default(),
         };
 
         let raft_state = adapter.run_blocking(|machine| machine.raft_state()).await?;
         if let Some(raft_state) = raft_state {
-            adapter.applied = decode_raft_state(raft_state)?;
+            adapter.applied_meta = decode_raft_state(raft_state)?;
         }
         Ok(adapter)
     }
@@ -104,7 +106,7 @@ impl StateMachineAdapter {
         let mut responders = Vec::with_capacity(entry_count);
         let mut traces = Vec::new();
         for (entry, responder) in batch {
-            self.applied.last_log_id = Some(entry.log_id);
+            self.applied_meta.last_log_id = Some(entry.log_id);
             let command = match entry.payload {
                 EntryPayload::Blank => None,
                 EntryPayload::Normal(Command { bytes, trace }) => {
@@ -114,7 +116,7 @@ impl StateMachineAdapter {
                     Some(bytes)
                 }
                 EntryPayload::Membership(membership) => {
-                    self.applied.last_membership = StoredMembership::new(Some(entry.log_id), membership);
+                    self.applied_meta.last_membership = StoredMembership::new(Some(entry.log_id), membership);
                     None
                 }
             };
@@ -125,7 +127,7 @@ impl StateMachineAdapter {
             responders.push(responder);
         }
 
-        let raft_state = encode_raft_state(&self.applied);
+        let raft_state = encode_raft_state(&self.applied_meta);
         let started_at = Instant::now();
         let results = self
             .run_blocking(move |machine| machine.apply(entries, raft_state))
@@ -146,7 +148,7 @@ impl StateMachineAdapter {
 
         // Update the lease before responding, so that the read index covers every write that a client has seen
         // acknowledged.
-        let applied_index = self.applied.last_log_id.map_or(0, |id| id.index);
+        let applied_index = self.applied_meta.last_log_id.map_or(0, |id| id.index);
         self.lease.record_acknowledged(applied_index);
         for (responder, result) in responders.into_iter().zip(results) {
             if let Some(responder) = responder {
@@ -170,17 +172,17 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
-        Ok((self.applied.last_log_id, self.applied.last_membership.clone()))
+        Ok((self.applied_meta.last_log_id, self.applied_meta.last_membership.clone()))
     }
 
     async fn apply<Strm>(&mut self, mut entries: Strm) -> io::Result<()>
     where
         Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        while let Some(first) = entries.next().await {
-            let first = first?;
-            let mut batch_bytes = command_len(&first);
-            let mut batch = vec![first];
+        while let Some(first_entry) = entries.next().await {
+            let first_entry = first_entry?;
+            let mut batch_bytes = command_len(&first_entry);
+            let mut batch = vec![first_entry];
 
             // Add the entries that are already available, but do not wait for more.
             while batch.len() < MAX_BATCH_ENTRIES
@@ -207,14 +209,14 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
             .await?;
 
         SNAPSHOTS.inc();
-        self.applied = meta.clone();
+        self.applied_meta = meta.clone();
         Ok(())
     }
 
     /// Takes a new snapshot of the current state. Its metadata matches its data exactly, because openraft never runs
     /// this concurrently with `apply`.
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
-        if self.applied.last_log_id.is_none() {
+        if self.applied_meta.last_log_id.is_none() {
             return Ok(None);
         }
 
@@ -237,7 +239,7 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachineAdapter {
         // openraft uses only the metadata of this snapshot. To send one to a follower, it calls `get_current_snapshot`.
         let no_data = StateError::Transfer(io::Error::other("a local snapshot has no data"));
         Ok(Snapshot {
-            meta: self.applied.clone(),
+            meta: self.applied_meta.clone(),
             snapshot: Box::new(std::iter::once(Err(no_data))),
         })
     }

@@ -110,7 +110,7 @@ impl Replica {
             .iter()
             .flatten()
             .filter(|(id, _)| **id != metrics.id)
-            .map(|(id, matched)| (*id, matched.index().unwrap_or(0)))
+            .map(|(id, matched_log_id)| (*id, matched_log_id.index().unwrap_or(0)))
             .collect()
     }
 }

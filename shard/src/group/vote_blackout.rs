@@ -4,7 +4,7 @@
 //! it has acknowledged a heartbeat. Followers do not persist that promise, because it would cost a disk write for every
 //! heartbeat. A restarted replica must therefore assume that it made such a promise just before it stopped.
 //!
-//! A replica whose log was erased additionally does not campaign until it has caught up.
+//! A replica that has erased its log to recover from corruption also does not campaign until it has caught up.
 
 use omma_common::ids::NodeId;
 use openraft::async_runtime::watch::WatchReceiver;

@@ -264,8 +264,8 @@ pub(super) fn decode_append_request(
     Ok(request)
 }
 
-/// Encodes the result of an AppendEntries request. The hint of a conflict is omitted, because the leader finds the last
-/// matching entry by binary search.
+/// Encodes the result of an AppendEntries request. With a conflict, openraft can add a `hint` about the follower's log.
+/// The hint is not sent, because the leader finds the last matching entry by binary search.
 pub(super) fn encode_append_response(result: &AppendResult<TypeConfig>) -> proto::AppendResponse {
     use proto::append_response::Result as ProtoResult;
 

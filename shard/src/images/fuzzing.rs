@@ -14,6 +14,7 @@ use crate::format::{read_message, read_u64, with_checksum};
 use crate::store::Store;
 
 const GROUP: u32 = 1;
+/// A replica numbers the successive copies of its state on disk. The fuzz target always uses the first copy.
 const GENERATION: u64 = 0;
 /// Only the collections with a UID below this limit are read back.
 const CHECKED_UID_LIMIT: u64 = 4;
@@ -29,10 +30,10 @@ pub fn snapshot(store: &Store, bytes: &[u8]) {
 
     if installed.is_ok() {
         for uid in 0..CHECKED_UID_LIMIT {
-            let stored = table
+            let encoded = table
                 .get(keys::collection(uid))
                 .unwrap_or_else(|error| panic!("{error}"));
-            let collection: StoredCollection = stored.and_then(|stored| decode(&stored)).unwrap_or_default();
+            let collection: StoredCollection = encoded.and_then(|encoded| decode(&encoded)).unwrap_or_default();
             let images = DocumentReader {
                 table: &*table,
                 collection: &collection,
@@ -46,6 +47,7 @@ pub fn snapshot(store: &Store, bytes: &[u8]) {
         }
     }
 
+    // Clear the table for the next input. The empty prefix matches every key.
     table
         .remove_prefix(&[], || ())
         .unwrap_or_else(|error| panic!("{error}"));

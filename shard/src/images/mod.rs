@@ -1,7 +1,7 @@
 //! The image state machine: the images that one replica of a shard group holds.
 //!
-//! This module knows the kinds of fields (embeddings, attributes and so on), but nothing about the features built on
-//! them. It is layered, and each layer uses only the ones listed before it:
+//! This module knows the kinds of fields (embeddings, attributes and so on), but not how their values are computed, for
+//! example by OCR or duplicate detection. It is layered, and each layer uses only the layers listed before it:
 //!
 //! 1. `store`: the layout of the key-value table, which is the source of truth.
 //! 2. `indexes`: the vector and attribute indexes of each collection, which can be rebuilt from the table.

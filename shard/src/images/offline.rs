@@ -18,10 +18,10 @@ pub fn open_table(store: &Store, group: GroupId) -> Result<Table, StateError> {
     state_table(store, group, current_generation(store, group)?)
 }
 
-/// Loads the checkpoints of `group` into memory, as a node does at startup.
+/// Loads the checkpoints (the saved indexes) of `group` into memory, as a node does at startup.
 ///
-/// Returns the number of images in the usable checkpoints, and the loaded indexes. Freeing these is slow, so a caller
-/// that measures the load time should drop them afterwards.
+/// Returns the number of images in the usable checkpoints, and the loaded indexes. The indexes are returned only
+/// because freeing them is slow: a caller that measures the load time should drop them after it has stopped its timer.
 ///
 /// # Errors
 /// Fails if the store cannot be read. Unusable checkpoints are skipped.

@@ -1,6 +1,7 @@
 //! [`ImageState`], the handle to one replica's images, and the statistics that it reports.
 //!
-//! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group.
+//! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group. A
+//! *checkpoint* is a copy of a collection's indexes on disk. A *digest* is a checksum by which replicas are compared.
 
 use std::any::Any;
 use std::collections::HashMap;
@@ -23,7 +24,8 @@ use super::store::{digest, keys};
 use crate::group::state_machine::StateError;
 use crate::store::Store;
 
-/// A handle to the images of one replica. Clones share the same state; the last one stops the maintenance thread.
+/// A handle to the images of one replica. Clones share the same state; dropping the last clone stops the background
+/// thread that maintains the indexes.
 #[derive(Clone)]
 pub struct ImageState {
     pub(super) replica: Arc<Replica>,
@@ -162,13 +164,14 @@ impl ImageState {
         digests
     }
 
-    /// Whether the group still keeps, for retries, the outcome of any request at log index `until` or earlier.
+    /// Whether the group still stores the result (*outcome*) of any request at `log_index` or earlier. Outcomes are
+    /// stored so that a retry gets the same response.
     ///
     /// # Errors
     /// Fails if the table cannot be read.
-    pub fn has_outcomes_up_to(&self, until: u64) -> Result<bool, StateError> {
+    pub fn has_outcomes_up_to(&self, log_index: u64) -> Result<bool, StateError> {
         let data = self.data();
-        let oldest = outcomes_between(&data.table, data.forgotten_index.load(Ordering::Relaxed), until).next();
+        let oldest = outcomes_between(&data.table, data.forgotten_index.load(Ordering::Relaxed), log_index).next();
         Ok(oldest.transpose()?.is_some())
     }
 
@@ -204,7 +207,7 @@ impl ImageState {
         let vectors = indexes.vectors.read().clone();
         vectors
             .iter()
-            .filter_map(|(field, vector)| Some((*field, vector.index.recall()?)))
+            .filter_map(|(field, vector_index)| Some((*field, vector_index.index.recall()?)))
             .collect()
     }
 
@@ -226,7 +229,11 @@ impl ImageState {
             .indexes(uid)
             .map(|indexes| indexes.vector_indexes())
             .unwrap_or_default();
-        vectors.iter().map(|vector| vector.index.unindexed()).max().unwrap_or(0)
+        vectors
+            .iter()
+            .map(|vector_index| vector_index.index.unindexed())
+            .max()
+            .unwrap_or(0)
     }
 
     /// Whether updates to a collection's attribute index are queued in memory, behind a slow read or the drop of a
@@ -239,7 +246,8 @@ impl ImageState {
         })
     }
 
-    /// Applies the deferred updates to a collection's attribute index, unless a read holds its lock. Blocks.
+    /// Applies the queued updates to a collection's attribute index, unless a read holds its lock. May perform blocking
+    /// I/O.
     pub(crate) fn try_apply_deferred(&self, uid: u64) -> Result<(), StateError> {
         let data = self.data();
         if let Some(indexes) = data.collections.indexes(uid) {

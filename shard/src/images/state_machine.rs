@@ -1,4 +1,4 @@
-//! Implements the Raft [`StateMachine`] trait for [`ImageState`].
+//! Implements the Raft [`StateMachine`] trait for [`ImageState`], the images of one replica of a shard group.
 
 use bytes::Bytes;
 
@@ -15,7 +15,8 @@ impl StateMachine for ImageState {
     }
 
     fn apply(&self, entries: Vec<CommittedEntry>, raft_state: Bytes) -> Result<Vec<Bytes>, StateError> {
-        // The maintenance thread also does this, but it may be busy for minutes.
+        // Release the store snapshots of backups that are no longer being read. The maintenance thread releases them
+        // too, but other work can keep that thread busy for minutes.
         self.replica.backups.drop_idle();
         apply(&self.data(), &entries, &raft_state)
     }
@@ -29,6 +30,7 @@ impl StateMachine for ImageState {
     }
 
     fn install(&self, raft_state: Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
+        // Write the snapshot to a new table (the next "generation" of the state), which then replaces the current one.
         self.replica
             .install_generation(|table, progress| snapshot::install(table, &raft_state, chunks, progress))
     }

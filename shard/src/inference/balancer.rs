@@ -1,5 +1,5 @@
-//! Balances encode requests across all shard nodes. Jobs use this to spread their work, and writes use it if this node
-//! has not loaded a model yet.
+//! Balances requests to encode (embed) an image across all shard nodes. Background jobs use the balancer to spread
+//! their work. Writes use it only if this node has not loaded the required model yet.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ use super::Inference;
 
 /// How long a node is avoided after a request to it has failed.
 const FAILURE_COOLDOWN: Duration = Duration::from_secs(5);
-/// A request fails after this many attempts for each node in the cluster.
+/// A request fails once its number of attempts reaches this number times the number of nodes.
 const ATTEMPTS_PER_NODE: usize = 3;
 
 /// Tracks the encode requests that this node has in flight on each node, including itself.
@@ -56,7 +56,9 @@ impl LoadBalancer {
         let mut peers = self.peers.lock();
         peers.retain(|id, _| nodes.iter().any(|node| node.node_id == *id));
 
-        let load = |node: &&internal::Node| {
+        // The lowest key wins. Prefer nodes without a recent failure (`None` sorts first), then nodes that are not
+        // leaving the cluster, then the fewest requests in flight. A random number breaks ties.
+        let preference_key = |node: &&internal::Node| {
             let peer = peers.get(&node.node_id);
             let failed_at = peer
                 .and_then(|peer| peer.failed_at)
@@ -71,7 +73,7 @@ impl LoadBalancer {
             )
         };
 
-        let node = nodes.iter().min_by_key(load)?;
+        let node = nodes.iter().min_by_key(preference_key)?;
         peers.entry(node.node_id).or_default().in_flight += 1;
         Some((
             node,
@@ -94,13 +96,14 @@ impl Inference {
         deadline: Deadline,
     ) -> Result<Embeddings, ApiError> {
         let mut backoff = Backoff::for_internal_rpcs();
-        let mut failures = 0;
+        let mut failure_count = 0;
         loop {
             let metadata = self.cluster.metadata.current();
-            let no_node = || ApiError::new(Reason::ClusterForming, "no known node can encode the image");
-            let (node, in_flight) = self.balancer.choose(&metadata.nodes).ok_or_else(no_node)?;
+            let no_node_error = || ApiError::new(Reason::ClusterForming, "no known node can encode the image");
+            let (node, in_flight) = self.balancer.choose(&metadata.nodes).ok_or_else(no_node_error)?;
             let error = match self.encode_on_node(node, request.clone(), deadline).await {
                 Err(error) if error.reason.code() != Code::InvalidArgument => error,
+                // Either the request succeeded, or the image is invalid and a retry would not help.
                 response => {
                     let embeddings = Embeddings::from_message(&response?.embeddings.unwrap_or_default());
                     return embeddings
@@ -113,9 +116,9 @@ impl Inference {
                 self.balancer
                     .update(node.node_id, |peer| peer.failed_at = Some(Instant::now()));
             }
-            failures += 1;
+            failure_count += 1;
             // Give up once all nodes have failed repeatedly, so that the caller can report the cause.
-            if failures >= ATTEMPTS_PER_NODE * metadata.nodes.len() || !backoff.sleep(deadline).await {
+            if failure_count >= ATTEMPTS_PER_NODE * metadata.nodes.len() || !backoff.sleep(deadline).await {
                 return Err(error);
             }
         }

@@ -19,9 +19,9 @@ use crate::offload::link::EncoderNodes;
 /// The components that decode, embed and compare images.
 pub(crate) struct Inference {
     pub(crate) encoder: Encoder,
-    /// The encoder nodes that are connected to this node.
+    /// The connected encoder nodes: remote workers that run models and store no data.
     pub(crate) encoder_nodes: EncoderNodes,
-    /// Runs geometric verification of thumbnails for client requests.
+    /// Runs geometric verification, which aligns and compares two thumbnails, for client requests.
     pub(crate) comparer: Comparer,
     /// Runs geometric verification of thumbnails for background jobs.
     pub(crate) job_comparer: Comparer,
@@ -53,6 +53,7 @@ impl Inference {
             boxes::check(*bounding_box).map_err(|problem| ApiError::invalid_field("box", problem))?;
         }
 
+        // Get the model, set up for the parts of the image that the request wants to embed, such as given boxes.
         let model = self
             .models
             .get_for_image_parts(&request.vector_space_id, request.parts(), &request.boxes)
@@ -79,6 +80,7 @@ impl Inference {
         }
 
         let models = [model];
+        // The flow tells the encoder's fair queue whose request this is, and which priority it has.
         let flow = Flow {
             tenant: client,
             is_urgent: true,

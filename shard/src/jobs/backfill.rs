@@ -4,6 +4,9 @@
 //! forward from the oldest image. Images whose value cannot be computed in this pass are counted as skipped. The second
 //! pass then continues with newly written images.
 //!
+//! The job's progress (`JobPart`) holds the position of the backward pass in `last_doc`, and the position of the
+//! forward pass in `cursor`. Both are document IDs, which number the stored images in the order of their writes.
+//!
 //! An image gets a new, higher document ID when its file is replaced. A value that was computed for the old document ID
 //! is discarded, and the second pass reaches the new document later.
 
@@ -38,7 +41,7 @@ const MAX_IMAGES_PER_STEP: usize = 4096;
 const MAX_IN_FLIGHT: usize = 160;
 /// The maximum number of images in one command.
 const MAX_IMAGES_PER_COMMAND: usize = 512;
-/// The maximum number of floats in the embeddings of one command, which fill half of a message.
+/// The maximum number of floats in the embeddings of one Raft command: half of the maximum RPC message size.
 const MAX_FLOATS_PER_COMMAND: usize = MAX_MESSAGE_BYTES / 2 / size_of::<f32>();
 /// The value of `JobPart.last_doc` before the first step.
 const NOT_STARTED: DocId = 0;
@@ -48,10 +51,12 @@ const BACKWARD_PASS_DONE: DocId = 1;
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Step<'_> {
+    /// Computes and stores the field's values for the next batch of images, and updates the job's progress.
     pub(super) async fn backfill(&mut self, id: FieldId) -> Result<(), ApiError> {
         let uid = self.uid;
         let header = self.node.cluster.collection_header(self.uid)?;
         let field = Schema::from(&header).get(id).ok_or(StateError::FieldDropped)?;
+        // If the shard group's copy of the schema does not have the field yet, replicate the current schema first.
         if self
             .shard
             .state
@@ -61,7 +66,7 @@ impl Step<'_> {
             self.shard.replicate_schema(&header).await?;
         }
 
-        self.begin_read().await?;
+        self.wait_for_read_barrier().await?;
         let state = self.shard.state.clone();
         let scan = self.next_scan(field);
         let is_backward_pass = self.progress.last_doc != BACKWARD_PASS_DONE;
@@ -72,7 +77,8 @@ impl Step<'_> {
             } else {
                 snapshot.scan_for_backfill(&scan)?
             };
-            let missing_count = snapshot.count_missing(id, &scan.slots, batch.is_end && !is_backward_pass)?;
+            let needs_exact_count = batch.is_end && !is_backward_pass;
+            let missing_count = snapshot.count_missing(id, &scan.slots, needs_exact_count)?;
             Ok::<_, StateError>((batch, missing_count))
         })
         .await?;
@@ -84,9 +90,9 @@ impl Step<'_> {
             ..
         } = batch;
 
-        let count = documents.len() as u64;
-        let mut unusable_count = 0;
-        if count > 0 {
+        let batch_size = documents.len() as u64;
+        let mut invalid_count = 0;
+        if batch_size > 0 {
             // Update the progress first, so that it is correct even if the step fails.
             self.progress.finished = false;
             self.progress.remaining_count = missing_count.saturating_sub(self.progress.skipped_count);
@@ -94,28 +100,30 @@ impl Step<'_> {
                 .admission
                 .check_can_store(self.shard, uid, Deadline::after(Duration::ZERO))
                 .await?;
-            unusable_count = self.compute_and_store(&header, field, documents).await?;
+            invalid_count = self.compute_and_store(&header, field, documents).await?;
         }
 
-        let still_missing = missing_count.saturating_sub(count) + unusable_count;
+        let still_missing_count = missing_count.saturating_sub(batch_size) + invalid_count;
         let progress = &mut *self.progress;
         if is_backward_pass {
             progress.last_doc = if is_end { BACKWARD_PASS_DONE } else { cursor };
             progress.finished = false;
-            progress.remaining_count = still_missing.saturating_sub(progress.skipped_count);
+            progress.remaining_count = still_missing_count.saturating_sub(progress.skipped_count);
             return Ok(());
         }
 
+        // At the end of the forward pass, every image that still lacks the field counts as skipped. Before that, the
+        // running total is capped, because images that were skipped earlier may have been deleted or replaced since.
         progress.skipped_count = if is_end {
-            still_missing
+            still_missing_count
         } else {
-            still_missing.min(progress.skipped_count + skipped_count + unusable_count)
+            still_missing_count.min(progress.skipped_count + skipped_count + invalid_count)
         };
         // An image that was replaced during this step may lack the field again, which only another step can detect.
-        let all_processed = self.done_count + unusable_count == count;
+        let all_processed = self.done_count + invalid_count == batch_size;
         progress.cursor = cursor;
         progress.finished = is_end && all_processed;
-        progress.remaining_count = still_missing - progress.skipped_count;
+        progress.remaining_count = still_missing_count - progress.skipped_count;
         Ok(())
     }
 
@@ -129,7 +137,8 @@ impl Step<'_> {
         BackfillScan {
             missing_field: field.id,
             // The scan skips and counts the images that lack the required field. A text field (OCR) cannot be
-            // backfilled, because original files are not stored. It therefore requires itself, which skips every image.
+            // backfilled, because original files are not stored. For such a field, the missing field is also passed as
+            // the required field. No image can both lack and have it, so all images that lack it count as skipped.
             required_field: Some(if field.is_ocr_text() {
                 field.id
             } else {
@@ -139,10 +148,12 @@ impl Step<'_> {
             cursor,
             last_doc: DocId::MAX,
             slots: self.slots.clone(),
-            // The first step only counts, so that users immediately see the total amount of work.
-            limit: self.progress.report_time.map_or(0, |_| {
+            // The first step, before any progress report, only counts, so that users immediately see the total work.
+            limit: if self.progress.report_time.is_none() {
+                0
+            } else {
                 images_per_step.max(self.concurrency(field)).min(MAX_IMAGES_PER_STEP)
-            }),
+            },
         }
     }
 
@@ -153,12 +164,14 @@ impl Step<'_> {
             .models
             .get(field.space_id())
             .map_or(0, |model| model.job_concurrency());
+        // Allow at least two images per CPU core in the cluster, assuming that all nodes have this node's core count.
         model_capacity
             .clamp(1, MAX_IN_FLIGHT)
             .max(self.node.cluster.metadata.current().nodes.len().max(1) * 2 * core_count())
     }
 
-    /// Computes and stores as many values as possible. Returns the number of unusable images, or the first other error.
+    /// Computes and stores as many values as possible. Returns the number of images that were rejected as invalid
+    /// input, for example because they cannot be decoded. If any other error occurs, returns the first such error.
     async fn compute_and_store(
         &mut self,
         header: &GroupRequestHeader,
@@ -174,6 +187,7 @@ impl Step<'_> {
             .collect();
         let concurrency = self.concurrency(field);
         let permit = self.permit.take();
+        // Assume the worst case: an embedding for the whole image, and one for each region (a part of the image).
         let images_per_command =
             MAX_IMAGES_PER_COMMAND.min(MAX_FLOATS_PER_COMMAND / (field.dimension().max(1) * (MAX_REGIONS + 1)));
 
@@ -186,10 +200,11 @@ impl Step<'_> {
                     break;
                 }
             }
+            // Inference is done, so another job step may start while the last values are stored.
             drop(permit);
         };
         let store = async {
-            let mut unusable_count = 0;
+            let mut invalid_count = 0;
             let mut failure = None;
             let mut chunks = ReceiverStream::new(receiver).chunks(images_per_command);
             while let Some(results) = chunks.next().await {
@@ -197,14 +212,14 @@ impl Step<'_> {
                 for result in results {
                     match result {
                         Ok(value) => values.push(value),
-                        Err(error) if error.reason.code() == Code::InvalidArgument => unusable_count += 1,
+                        Err(error) if error.reason.code() == Code::InvalidArgument => invalid_count += 1,
                         Err(error) => failure = failure.or(Some(error)),
                     }
                 }
                 values.sort_unstable_by_key(|value| value.doc);
                 self.done_count += self.set_values(field.id, header, values).await?;
             }
-            failure.map_or(Ok(unusable_count), Err)
+            failure.map_or(Ok(invalid_count), Err)
         };
         let ((), result) = tokio::join!(compute, store);
         result
@@ -219,11 +234,13 @@ async fn compute(
     document: Document,
     deadline: Deadline,
 ) -> Result<ComputedValue, ApiError> {
+    // Replicas use this version to discard the value if its input field has changed meanwhile. 0 means no input.
     let input_version = field
         .computed_from()
         .and_then(|input| document.versions.get(&input.id))
         .copied()
         .unwrap_or(0);
+    // The flow tells the encoder's fair queue whose request this is, and which priority it has.
     let flow = Flow {
         tenant: node.admission.accounts.client_id_for_collection(header.collection_uid),
         is_urgent: false,
@@ -242,7 +259,8 @@ async fn compute(
     for target in targets {
         let Some(deriver) = find_deriver(target)? else { continue };
         let value = match deriver.derive(target, &context).await {
-            // Retry once. The decoder may have crashed for an unrelated reason, and a skipped image stays skipped.
+            // Retry once, because the decoder may have crashed for a reason that is unrelated to this image, and the
+            // job never returns to an image that it has counted as skipped.
             Err(error) if error.reason.code() == Code::InvalidArgument => deriver.derive(target, &context).await?,
             value => value?,
         };

@@ -13,24 +13,26 @@ use crate::cluster::remote_collection::{RemoteCollection, Requester};
 use crate::images::MAX_DELETES_PER_COMMAND;
 use crate::runtime::blocking;
 
-const KEPT_COPIES_TIMEOUT: Duration = Duration::from_secs(60);
+/// The timeout for the request to all shard groups in [`Step::protect_last_copies`].
+const FIND_ORPHANS_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Step<'_> {
+    /// Deletes batches of matching images until none is left, or until the time for one job step is used up.
     pub(super) async fn delete(&mut self, filter: &Filter) -> Result<(), ApiError> {
         let uid = self.uid;
         let filter = &self.protect_last_copies(filter).await?;
         let step_start = Instant::now();
         while step_start.elapsed() < TARGET_STEP_DURATION {
             let batch_start = Instant::now();
-            self.begin_read().await?;
+            self.wait_for_read_barrier().await?;
             let state = self.shard.state.clone();
             let filter = filter.clone();
             let slots = self.slots.clone();
             let deletion = blocking(move || state.prepare_delete_by_filter(uid, &filter, &slots)).await?;
 
-            let count = deletion.ids.len();
+            let matched_count = deletion.ids.len();
             let mut deleted_count = 0;
-            if count > 0 {
+            if matched_count > 0 {
                 let deadline = Deadline::after(PROPOSAL_TIMEOUT);
                 let (outcome, index) = self
                     .shard
@@ -41,8 +43,9 @@ impl Step<'_> {
                 self.done_count += deleted_count as u64;
             }
 
-            // An image that has changed in the meantime was not deleted, but may still match.
-            if count < MAX_DELETES_PER_COMMAND && deleted_count == count {
+            // The job is finished if this batch held all remaining matches, and all of them were deleted. The command
+            // skips an image that has changed since the scan. That image may still match, so it needs another scan.
+            if matched_count < MAX_DELETES_PER_COMMAND && deleted_count == matched_count {
                 self.progress.finished = true;
                 self.progress.remaining_count = 0;
                 return Ok(());
@@ -63,6 +66,7 @@ impl Step<'_> {
     /// Rewrites `filter` so that "is a hidden duplicate" matches an image only if its kept copy (the image that is
     /// shown instead) still exists. Otherwise, deleting all hidden duplicates could delete the last copy of an image.
     ///
+    /// A hidden duplicate is an image that searches omit, because duplicate detection has found a better copy.
     /// Negations of this condition need no handling, because the coordinator rejects them.
     pub(super) async fn protect_last_copies(&self, filter: &Filter) -> Result<Filter, ApiError> {
         let mut filter = filter.clone();
@@ -71,7 +75,8 @@ impl Step<'_> {
         }
 
         let header = self.node.cluster.collection_header(self.uid)?;
-        let deadline = Deadline::after(KEPT_COPIES_TIMEOUT);
+        let deadline = Deadline::after(FIND_ORPHANS_TIMEOUT);
+        // An orphan is a hidden duplicate whose kept copy no longer exists in any shard group.
         let orphans = RemoteCollection::new(&self.node.cluster, header, Requester::Job, deadline)
             .find_orphans()
             .await?;

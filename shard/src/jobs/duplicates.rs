@@ -1,5 +1,11 @@
-//! The steps of a duplicate detection job. First, each shard group stores the matches of its images. Then the leader of
-//! one shard group forms the duplicate groups for the whole collection.
+//! The steps of a duplicate detection job, which has two phases:
+//!
+//! 1. *Matching*: each shard group searches for copies of its images, and stores these *matches* with each image.
+//! 2. *Grouping*: the leader of one shard group clusters the matches of the whole collection into duplicate groups.
+//!
+//! Matching visits images in the order of their document IDs, which increase with each write. In the job's progress,
+//! `cursor` is the last document that was processed, `retry_cursor` is the position among the images that earlier jobs
+//! skipped, and `last_doc` is the document at which the job ends, or 0 before the first step.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -48,8 +54,8 @@ impl<'a> Step<'a> {
     pub(super) async fn match_images(&mut self) -> Result<(), ApiError> {
         let uid = self.uid;
         let finder = self.finder()?;
-        self.begin_read().await?;
-        let scan = self.next_images(finder.vector_field_id());
+        self.wait_for_read_barrier().await?;
+        let scan = self.next_matching_scan(finder.vector_field_id());
         if scan.limit > 0 && self.must_wait_for_backfill(finder.vector_field_id(), &scan).await? {
             return Ok(());
         }
@@ -64,6 +70,7 @@ impl<'a> Step<'a> {
         let (is_retry, batch) = blocking(move || {
             let skipped_batch = state.scan_marked_for_retry(uid, &retry_scan)?;
             let is_retry = !skipped_batch.is_end || !skipped_batch.documents.is_empty();
+            // While there are images to retry, a limit of 0 makes this scan only count the new images.
             let new_batch = state.collection_snapshot(uid)?.scan_for_backfill(&BackfillScan {
                 limit: if is_retry { 0 } else { scan.limit },
                 ..scan
@@ -96,8 +103,10 @@ impl<'a> Step<'a> {
         let result = finder
             .find_matches(documents.iter().map(to_query_image).collect(), &mut matches)
             .await;
+        // The searches are done, so release the concurrency permit for another job step.
         self.permit = None;
 
+        // If the search failed partway, `matches` covers only the first documents. Store these results anyway.
         let (processed, unprocessed) = documents.split_at(matches.len());
         let values = processed
             .iter()
@@ -114,6 +123,7 @@ impl<'a> Step<'a> {
             blocking(move || state.count_unchecked_for_duplicates(uid, &slots, is_end)).await?;
 
         let cursor = match unprocessed.first() {
+            // A scan starts after its cursor, so the next step begins with the first unprocessed document.
             Some(document) => document.doc - 1,
             None if is_end => cursor.max(last_doc),
             None => cursor,
@@ -122,6 +132,7 @@ impl<'a> Step<'a> {
         if is_retry {
             progress.retry_cursor = cursor;
         } else {
+            // No skipped images are left to retry.
             progress.retry_cursor = DocId::MAX;
             progress.cursor = cursor;
         }
@@ -133,7 +144,7 @@ impl<'a> Step<'a> {
         result
     }
 
-    fn next_images(&self, field: FieldId) -> BackfillScan {
+    fn next_matching_scan(&self, field: FieldId) -> BackfillScan {
         let images_per_step = (self.progress.images_per_second * TARGET_STEP_DURATION.as_secs_f64()) as usize;
         // The job ignores images that are written after its first step, so that it ends under any write load. Each log
         // entry owns a range of `MAX_RECORDS_PER_COMMAND` document IDs.
@@ -181,17 +192,17 @@ impl<'a> Step<'a> {
             limit: 1,
             ..job_scan.clone()
         };
-        let is_behind = !blocking(move || state.collection_snapshot(uid)?.scan_for_backfill(&scan))
+        let is_backfill_behind = !blocking(move || state.collection_snapshot(uid)?.scan_for_backfill(&scan))
             .await?
             .documents
             .is_empty();
-        if is_behind && matches!(job.state(), JobState::Paused | JobState::Failed) {
+        if is_backfill_behind && matches!(job.state(), JobState::Paused | JobState::Failed) {
             let JobEntry { id, field, .. } = job;
             let problem =
                 format!("images lack the field {field}, and job {id} does not run: `omma jobs resume {id}` resumes it");
             return Err(ApiError::new(Reason::ModelNotReady, problem));
         }
-        Ok(is_behind)
+        Ok(is_backfill_behind)
     }
 
     /// Advances the grouping phase for the duration of one step, and completes the job when it is done.
@@ -199,13 +210,14 @@ impl<'a> Step<'a> {
         let finder = self.finder()?;
         let started_at = Instant::now();
         if self.grouping.is_none() {
-            let begin = |guard| Grouping {
+            let new_grouping = |guard| Grouping {
                 work: Regrouping::default(),
                 _guard: guard,
             };
-            *self.grouping = self.permits.begin_grouping(self.tenant).map(begin);
+            *self.grouping = self.permits.begin_grouping(self.tenant).map(new_grouping);
         }
         let Some(Grouping { work, .. }) = self.grouping else {
+            // Another job of this tenant is in its grouping phase. Try again in the next step.
             return Ok(());
         };
 
@@ -214,7 +226,8 @@ impl<'a> Step<'a> {
                 return Ok(());
             }
             self.shard.replica.check_leader()?;
-            // Fail quickly, because the grouping's memory is not freed until the job has failed.
+            // Treat a lack of memory as a permanent error, which fails the job soon. As long as the job retries, it
+            // holds on to the memory of its grouping state.
             work.check_memory(&finder)
                 .map_err(|error| StepError(Severity::Permanent, error))?;
             work.advance(&finder).await?;
@@ -227,6 +240,7 @@ impl<'a> Step<'a> {
 /// Returns the field value that stores `matches` for a document, or `None` if the stored value is the same. If the
 /// image lacks a thumbnail or an embedding, it is marked as skipped, so that a later job tries it again.
 fn changed_value(finder: &DuplicateFinder, document: &Document, mut matches: Matches) -> Option<ComputedValue> {
+    // An image without a content digest was written without an image file, so it cannot have a thumbnail.
     let may_get_thumbnail = !document.record.content_digest.is_empty() && !finder.collection.header.without_thumbnails;
     let has_thumbnail = document.values.contains_key(&THUMBNAIL);
     let has_embedding = document.values.contains_key(&finder.vector_field_id());
@@ -237,12 +251,12 @@ fn changed_value(finder: &DuplicateFinder, document: &Document, mut matches: Mat
     }
 
     let value = encode_matches(&matches);
-    let old = document.values.get(&DUPLICATE_MATCHES);
-    let has_changed = old.map_or(!value.is_empty(), |old| *old != value);
+    let old_value = document.values.get(&DUPLICATE_MATCHES);
+    let has_changed = old_value.map_or(!value.is_empty(), |old_value| *old_value != value);
     has_changed.then(|| ComputedValue {
         doc: document.doc,
         value,
-        overwrite: old.is_some(),
+        overwrite: old_value.is_some(),
         ..ComputedValue::default()
     })
 }

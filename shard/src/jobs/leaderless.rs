@@ -1,5 +1,5 @@
-//! Fails jobs that are stuck because a shard group has no leader. Such a group has no worker that could report the
-//! failure.
+//! Fails jobs that are stuck because a shard group has no leader. Jobs run on the leader of each shard group, so
+//! without a leader, no node would report that the job makes no progress.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -16,6 +16,8 @@ const CHECKS_PER_DEADLINE: u32 = 10;
 /// Checks for stuck jobs whenever this node leads the metadata group. Never returns.
 pub(super) async fn watch(node: &Node) {
     let deadline = Duration::from_secs(node.config.flags.job_progress_deadline);
+    // When each job was first seen stuck, by job ID, attempt and shard group. Resuming a failed job starts a new
+    // attempt, and thus restarts the timer.
     let mut stuck_since = HashMap::new();
     loop {
         tokio::time::sleep(deadline / CHECKS_PER_DEADLINE).await;
@@ -50,10 +52,10 @@ pub(super) async fn watch(node: &Node) {
                 continue;
             };
             let key = (job.id, job.attempt, group);
-            let since: Instant = previously_stuck.get(&key).copied().unwrap_or_else(Instant::now);
-            stuck_since.insert(key, since);
-            if since.elapsed() >= deadline {
-                let seconds = since.elapsed().as_secs();
+            let first_stuck_at: Instant = previously_stuck.get(&key).copied().unwrap_or_else(Instant::now);
+            stuck_since.insert(key, first_stuck_at);
+            if first_stuck_at.elapsed() >= deadline {
+                let seconds = first_stuck_at.elapsed().as_secs();
                 report::fail(
                     node,
                     job,

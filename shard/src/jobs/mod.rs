@@ -3,9 +3,12 @@
 //! The leader of each shard group processes the group's images in short steps, and reports each step to the metadata
 //! group (`metadata/jobs.rs`). Steps are idempotent, so a new leader continues from the latest report.
 //!
-//! Work on an image has three outcomes. If it succeeds, the cursor advances. If it fails temporarily, the cursor stays,
-//! and `stall` decides how long the job retries. If it is impossible, the image is counted as skipped, and can be
-//! listed (`images/read/skipped.rs`).
+//! Work on an image has three possible outcomes. On success, the job's cursor advances past the image. After a
+//! temporary failure, the cursor stays, and the `stall` module decides how long the job retries. An image that cannot
+//! be processed at all is counted as skipped, and users can list it (`images/read/skipped.rs`).
+//!
+//! A job in the state `Waiting` is a backfill that has processed all current images, and waits for further writes.
+//! Duplicate detection first finds the copies of each image, and then clusters them in its *grouping* phase.
 
 mod backfill;
 mod delete;
@@ -77,7 +80,7 @@ struct Step<'a> {
     made_progress: bool,
     /// The collection's tenant.
     tenant: u64,
-    /// The step's permit, which it may release early.
+    /// The semaphore permit that limits concurrent steps. A step may release it once its expensive part is done.
     permit: Option<Permits>,
     /// The state of a duplicate detection job's grouping phase, which is kept between steps.
     grouping: &'a mut Option<Grouping>,
@@ -93,14 +96,14 @@ async fn start_workers(node: &Node) {
     let permits = &StepPermits::new();
     let mut changes = node.cluster.metadata.watch();
     let mut workers = FuturesUnordered::new();
-    let mut running = HashSet::new();
+    let mut running_workers = HashSet::new();
     loop {
         let metadata = changes.borrow_and_update().clone();
         for shard in node.replicas.shards().iter().filter(|shard| is_leader(shard)) {
             let group = shard.replica.group();
             for job in &metadata.jobs {
                 let job_id = job.id;
-                if progress::has_work(&metadata, job, group) && running.insert((job_id, group)) {
+                if progress::has_work(&metadata, job, group) && running_workers.insert((job_id, group)) {
                     workers.push(async move {
                         run_worker(node, job_id, group, permits).await;
                         (job_id, group)
@@ -110,8 +113,8 @@ async fn start_workers(node: &Node) {
         }
 
         tokio::select! {
-            Some(ended) = workers.next() => {
-                running.remove(&ended);
+            Some(ended_worker) = workers.next() => {
+                running_workers.remove(&ended_worker);
             }
             _ = tokio::time::timeout(POLL_INTERVAL, changes.changed()) => {}
         }
@@ -145,9 +148,11 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
             break;
         };
         let slots = progress::group_slots(&node.cluster.metadata.current(), group).to_vec();
+        // In the first step, or after resharding has changed the group's slots, start from the reported progress.
         if progress.slots != slots {
             progress = progress::resume_point(&job, group, &slots);
         }
+        // Resuming a failed job starts a new attempt, in which the earlier failures no longer count.
         if attempt.is_some_and(|previous| previous != job.attempt) {
             stall.reset(&mut progress);
         }
@@ -177,11 +182,12 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
         drop(shard);
         progress::update_throughput(&mut progress, done_count, requested_at.elapsed());
 
-        // An outage does not fail a job that has nothing to do.
+        // An error does not count toward failing the job if the step made progress anyway, or if the cluster was
+        // unavailable while the job had nothing to do.
         let is_idle = job.state() == JobState::Waiting && progress.finished;
         let is_harmless =
             |StepError(_, error): &StepError| made_progress || (is_idle && error.reason.code() == Code::Unavailable);
-        let next_delay = match result {
+        let delay_or_failure = match result {
             Err(error) if !is_harmless(&error) => {
                 stall.record_failure(&mut progress, &error, step_time, progress_deadline)
             }
@@ -191,10 +197,10 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
             }
         };
         reporter.record_step(&job, &mut progress, done_count).await;
-        if let Err(failure) = &next_delay {
+        if let Err(failure) = &delay_or_failure {
             report::fail(node, &job, failure.clone()).await;
         }
-        tokio::time::sleep(next_delay.unwrap_or(POLL_INTERVAL)).await;
+        tokio::time::sleep(delay_or_failure.unwrap_or(POLL_INTERVAL)).await;
 
         // An idle job skips steps until its collection changes, because a tenant may have hundreds of idle jobs.
         while is_idle
@@ -209,7 +215,7 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
     }
 
     reporter.finish(&mut progress).await;
-    // Freeing millions of entries would block the runtime.
+    // The grouping state can have millions of entries, so freeing it here would block the async runtime.
     blocking(move || drop(grouping)).await;
 }
 
@@ -229,28 +235,30 @@ fn delay_after_step(job: &JobEntry, progress: &JobPart, made_progress: bool, ste
         Some(Work::FindDuplicates(_)) if made_progress && (!progress.finished || job.work == GROUPING_STAGE) => {
             Duration::ZERO
         }
-        // The job waits for its next stage, or for another job.
+        // This group is done, and waits for the grouping phase to begin, or for another job's grouping phase to end.
         Some(Work::FindDuplicates(_)) if progress.finished => POLL_INTERVAL,
         Some(Work::FindDuplicates(_)) => (step_time * IDLE_SLEEP_RATIO).clamp(POLL_INTERVAL, TARGET_STEP_DURATION),
         _ if !progress.finished => Duration::ZERO,
         _ if made_progress => POLL_INTERVAL,
-        // Looking for work may be expensive while slots move.
+        // The step found no work. During resharding even such a step can be slow, so sleep in proportion to its time.
         _ => (step_time * IDLE_SLEEP_RATIO).clamp(POLL_INTERVAL, IDLE_SLEEP_RATIO * TARGET_STEP_DURATION),
     }
 }
 
 impl Step<'_> {
     async fn run(&mut self, job: &JobEntry) -> Result<(), StepError> {
-        let unreadable = || ApiError::new(Reason::Internal, "the filter of the job is unreadable");
+        let unreadable_filter_error = || ApiError::new(Reason::Internal, "the filter of the job is unreadable");
         match &job.work {
             Some(Work::DeleteMatching(filter)) => {
                 let _lock = self.begin_filter_step(job).await?;
-                Ok(self.delete(&filter::decode(filter).ok_or_else(unreadable)?).await?)
+                Ok(self
+                    .delete(&filter::decode(filter).ok_or_else(unreadable_filter_error)?)
+                    .await?)
             }
             Some(Work::UpdateMatching(update)) => {
                 let _lock = self.begin_filter_step(job).await?;
                 Ok(self
-                    .update(MatchingUpdate::decode(update.clone()).map_err(|_| unreadable())?)
+                    .update(MatchingUpdate::decode(update.clone()).map_err(|_| unreadable_filter_error())?)
                     .await?)
             }
             Some(Work::Backfill(field)) => Ok(self.backfill(*field).await?),
@@ -276,7 +284,7 @@ impl Step<'_> {
     ///
     /// Fails if the group has had an election during this step, because another leader may have run a later job
     /// meanwhile.
-    async fn begin_read(&mut self) -> Result<(), ApiError> {
+    async fn wait_for_read_barrier(&mut self) -> Result<(), ApiError> {
         let barrier = self
             .shard
             .replica

@@ -19,7 +19,8 @@ use crate::metadata::jobs::GROUPING_STAGE;
 /// The permits for the job steps on one node.
 pub(super) struct StepPermits {
     limiters: JobLimiters,
-    /// The tenants whose duplicate detection is in its grouping phase. That phase holds memory between steps.
+    /// The tenants with a duplicate detection job in its grouping phase, which clusters similar images and holds memory
+    /// between steps. Each value refers to the guard from [`Self::begin_grouping`], and expires when that is dropped.
     grouping_tenants: Mutex<HashMap<u64, Weak<()>>>,
 }
 
@@ -35,8 +36,8 @@ impl StepPermits {
     pub(super) async fn acquire(&self, job: &JobEntry, tenant: u64) -> Option<Permits> {
         let semaphore = match job.work {
             Some(Work::Backfill(_)) => &self.limiters.backfills,
-            Some(Work::FindDuplicates(_)) if job.work == GROUPING_STAGE => &self.limiters.groupings,
-            Some(Work::FindDuplicates(_)) => &self.limiters.matches,
+            Some(Work::FindDuplicates(_)) if job.work == GROUPING_STAGE => &self.limiters.duplicate_groupings,
+            Some(Work::FindDuplicates(_)) => &self.limiters.duplicate_searches,
             Some(Work::DeleteMatching(_) | Work::UpdateMatching(_)) | None => &self.limiters.filter_jobs,
         };
         semaphore.acquire(tenant).await
@@ -48,6 +49,7 @@ impl StepPermits {
     /// A canceled job finishes its current step while the next job in the queue is already running. Without this lock,
     /// that step could overwrite the changes of the later job.
     pub(super) async fn lock_filter_steps(&self, collection_uid: u64, group: GroupId) -> Option<OwnedSemaphorePermit> {
+        // Combine both IDs into one lock key, with the collection in the high half and the group in the low half.
         let key = collection_uid.rotate_left(GroupId::BITS) ^ u64::from(group);
         self.limiters.filter_steps.acquire(key, 1).await
     }

@@ -1,7 +1,8 @@
 //! Derives a job's progress in one shard group from the reports in the metadata.
 //!
-//! A [`JobPart`] is the progress in a set of hash slots. Progress is tracked by slot instead of by shard group, because
-//! resharding can move slots to another group while the job runs.
+//! Every image ID hashes to a *slot*, and each shard group owns a set of slots. A *part* ([`JobPart`]) is a job's
+//! progress in a set of slots. Progress is tracked by slot instead of by shard group, because resharding can move slots
+//! to another group while the job runs.
 
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ pub(super) fn group_slots(metadata: &Metadata, group: GroupId) -> &[SlotRange] {
         .map_or(&[], |group| &group.slots)
 }
 
-fn parts_in<'a>(job: &'a JobEntry, slots: &'a [SlotRange]) -> impl Iterator<Item = &'a JobPart> + Clone {
+fn parts_overlapping<'a>(job: &'a JobEntry, slots: &'a [SlotRange]) -> impl Iterator<Item = &'a JobPart> + Clone {
     let overlaps = |a: &SlotRange| slots.iter().any(|b| a.first <= b.last && b.first <= a.last);
     job.parts.iter().filter(move |part| part.slots.iter().any(overlaps))
 }
@@ -31,31 +32,35 @@ fn parts_in<'a>(job: &'a JobEntry, slots: &'a [SlotRange]) -> impl Iterator<Item
 /// Returns whether the group's leader should run steps of the job.
 ///
 /// Normally, a group has work until all its parts are finished. A backfill continues until the whole job ends, because
-/// new images may lack the field. The grouping phase of duplicate detection runs only in the group that owns slot 0.
+/// new images may lack the field. The last stage of duplicate detection ([`GROUPING_STAGE`]) clusters the images of the
+/// whole collection, so only one shard group runs it: the owner of slot 0.
 pub(super) fn has_work(metadata: &Metadata, job: &JobEntry, group: GroupId) -> bool {
     if job.work == GROUPING_STAGE {
         return is_runnable(job) && group_slots(metadata, group).iter().any(|range| range.first == 0);
     }
     let is_backfill = matches!(job.work, Some(Work::Backfill(_)));
-    is_runnable(job) && parts_in(job, group_slots(metadata, group)).any(|part| is_backfill || !part.finished)
+    is_runnable(job) && parts_overlapping(job, group_slots(metadata, group)).any(|part| is_backfill || !part.finished)
 }
 
 /// Returns the progress from which a new leader resumes. If some of the slots were moved here from another group, their
 /// images have new document IDs, so the job restarts from the beginning.
 pub(super) fn resume_point(job: &JobEntry, group: GroupId, slots: &[SlotRange]) -> JobPart {
-    let parts = parts_in(job, slots);
-    let earliest = parts
-        .clone()
-        .min_by_key(|part| part.cursor)
-        .filter(|_| parts.clone().all(|part| part.group_id == group));
+    let parts = parts_overlapping(job, slots);
+    let are_cursors_valid = parts.clone().all(|part| part.group_id == group);
+    let least_advanced_part = if are_cursors_valid {
+        parts.clone().min_by_key(|part| part.cursor)
+    } else {
+        None
+    };
     let remaining_count = parts.clone().map(|part| part.remaining_count).sum();
     let part = JobPart {
         slots: slots.to_vec(),
         group_id: group,
         remaining_count,
-        ..earliest.cloned().unwrap_or_default()
+        ..least_advanced_part.cloned().unwrap_or_default()
     };
     JobPart {
+        // A job reaches the grouping stage only after all its parts have finished.
         finished: part.finished || job.work == GROUPING_STAGE,
         ..part
     }
@@ -64,27 +69,27 @@ pub(super) fn resume_point(job: &JobEntry, group: GroupId, slots: &[SlotRange]) 
 /// Updates the moving average of the throughput in `part` after a step.
 pub(super) fn update_throughput(part: &mut JobPart, done_count: u64, elapsed: Duration) {
     let rate = done_count as f64 / elapsed.as_secs_f64().max(1e-3);
-    let is_first = part.images_per_second == 0.0;
-    part.images_per_second = if is_first || part.finished {
+    let is_first_sample = part.images_per_second == 0.0;
+    part.images_per_second = if is_first_sample || part.finished {
         rate
     } else {
         (part.images_per_second + rate) / 2.0
     };
 }
 
-/// Returns the stored report that shows the same job state as `part`, if there is one.
+/// Returns the job's stored report for the slots of `part`, unless `part` differs from it in a way that must be
+/// reported immediately.
 pub(super) fn equivalent_report<'a>(job: &'a JobEntry, part: &JobPart) -> Option<&'a JobPart> {
-    // Ignore the text of the error, which may change with each attempt.
-    let stall = |part: &JobPart| {
-        (
-            (part.stalled_seconds / STALL_REPORT_SECONDS) as u64,
-            part.last_error.is_empty(),
-        )
-    };
-    let state = |part: &JobPart| (part.group_id, part.finished.then_some(part.skipped_count), stall(part));
-    job.parts
-        .iter()
-        .find(|entry| entry.slots == part.slots && state(entry) == state(part))
+    let stalled_intervals = |part: &JobPart| (part.stalled_seconds / STALL_REPORT_SECONDS) as u64;
+    job.parts.iter().find(|report| {
+        report.slots == part.slots
+            && report.group_id == part.group_id
+            && report.finished == part.finished
+            && (!part.finished || report.skipped_count == part.skipped_count)
+            && stalled_intervals(report) == stalled_intervals(part)
+            // Compare only whether there is an error, because its text may change with each retry.
+            && report.last_error.is_empty() == part.last_error.is_empty()
+    })
 }
 
 #[cfg(test)]
@@ -102,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cursor_counts_only_in_the_group_that_reported_it() {
+    fn a_cursor_is_valid_only_in_the_group_that_reported_it() {
         let job = JobEntry {
             parts: vec![part(0, 9, 1, 70), part(10, 19, 1, 50), part(20, 29, 2, 90)],
             ..Default::default()

@@ -19,7 +19,8 @@ use crate::node::Node;
 /// metadata.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The minimum interval between reports that change only the cursor, which is needed to list skipped images.
+/// The minimum interval between reports that change only the job's cursor. Such reports are sent only if the job has
+/// skipped images, because listing the skipped images relies on the reported cursor.
 const CURSOR_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Reports the progress of one job in one shard group.
@@ -41,7 +42,7 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// Reports a step, or keeps its count for the next report.
+    /// Records that a step has processed `done_count` images, and sends a report if one is due.
     pub(super) async fn record_step(&mut self, job: &JobEntry, part: &mut JobPart, done_count: u64) {
         self.done_count += done_count;
         let is_due = |interval| self.reported_at.is_none_or(|time| time.elapsed() >= interval);
@@ -50,6 +51,7 @@ impl<'a> Reporter<'a> {
                 is_due(MIN_INTERVAL)
             }
             Some(previous) => part.skipped_count > 0 && previous.cursor != part.cursor && is_due(CURSOR_INTERVAL),
+            // The status has changed, for example to finished or stalled, which is reported immediately.
             None => true,
         };
         if should_report {
@@ -68,7 +70,8 @@ impl<'a> Reporter<'a> {
         part.report_time = Some(SystemTime::now().into());
         self.reported_at = Some(Instant::now());
         let done_count = std::mem::take(&mut self.done_count);
-        // A lost report loses only its count. The next report restores the job's position.
+        // Ignore a failure. It only makes the job's count of processed images too low, because the next report contains
+        // the full position again.
         let _ = propose(
             self.node,
             Command::ReportJob(ReportJob {
@@ -81,7 +84,8 @@ impl<'a> Reporter<'a> {
     }
 }
 
-/// Checks with the metadata leader that the job is still running.
+/// Checks with the metadata leader that the job is still running, by sending a report without progress. The leader
+/// rejects such a report if the job may not run.
 pub(super) async fn confirm_still_running(node: &Node, job_id: u64) -> Result<(), ApiError> {
     propose(
         node,
@@ -93,7 +97,7 @@ pub(super) async fn confirm_still_running(node: &Node, job_id: u64) -> Result<()
     .await
 }
 
-/// Marks a job as failed. If the proposal is lost, the caller will reach the same decision again.
+/// Marks a job as failed. Errors are ignored: the job then remains stuck, so the caller will call this function again.
 pub(super) async fn fail(node: &Node, job: &JobEntry, failure: String) {
     tracing::warn!(job = job.id, collection = job.collection, "a job has failed: {failure}");
     let _ = propose(
@@ -107,7 +111,7 @@ pub(super) async fn fail(node: &Node, job: &JobEntry, failure: String) {
     .await;
 }
 
-/// Completes a duplicate detection job after its groups have been stored.
+/// Completes a duplicate detection job after its groups of duplicates have been stored.
 pub(super) async fn complete_duplicates(node: &Node, job_id: u64) -> Result<(), ApiError> {
     propose(
         node,
@@ -136,6 +140,7 @@ async fn propose(node: &Node, report: Command) -> Result<(), ApiError> {
             .leader
             .filter(|leader| *leader != node.cluster.node_id);
         let response = match leader.and_then(|leader| node.cluster.addresses.get(leader)) {
+            // This node is the leader, or does not know how to reach the leader, so propose locally.
             None => node.cluster.propose(command.clone(), deadline).await.ok(),
             Some(address) => {
                 let request = ProposeMetadataRequest {

@@ -1,4 +1,6 @@
 //! The retry policy for failed job steps: when to show the error to users, and when to fail the job.
+//!
+//! A *stall* is a period in which all steps of a job fail without making progress.
 
 use std::time::Duration;
 
@@ -14,6 +16,11 @@ const MIN_RETRY_SECONDS: f64 = 0.5;
 const MAX_RETRY_SECONDS: f64 = 5.0;
 /// The delay before a retry is the duration of the stall divided by this, within the bounds above.
 const RETRY_DELAY_DIVISOR: f64 = 10.0;
+
+/// A stall with [`Severity::Busy`] errors may last this many times the progress deadline.
+const BUSY_DEADLINE_FACTOR: u32 = 12;
+/// A stall with [`Severity::Permanent`] errors may last the progress deadline divided by this number.
+const PERMANENT_DEADLINE_DIVISOR: u32 = 20;
 
 /// How likely it is that retrying a failed step will help.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,16 +53,16 @@ impl<E: Into<ApiError>> From<E> for StepError {
 }
 
 /// The failures of one job in one shard group since it last made progress. The duration of the stall is stored in the
-/// [`JobPart`], so that it survives a failover.
+/// job's replicated progress ([`JobPart`]), so that it survives a failover.
 #[derive(Debug, Default)]
 pub(super) struct StallTracker {
-    /// For each severity, the number of failures with that or a higher severity.
-    failures: [u32; 3],
+    /// Indexed by [`Severity`]: the number of failures with that or a higher severity.
+    failure_counts: [u32; 3],
 }
 
 impl StallTracker {
     pub(super) fn reset(&mut self, progress: &mut JobPart) {
-        self.failures = [0; 3];
+        self.failure_counts = [0; 3];
         progress.stalled_seconds = 0.0;
         progress.last_error.clear();
     }
@@ -70,10 +77,10 @@ impl StallTracker {
         deadline: Duration,
     ) -> Result<Duration, String> {
         let StepError(severity, ApiError { message, .. }) = step_error;
-        for count in &mut self.failures[..=*severity as usize] {
+        for count in &mut self.failure_counts[..=*severity as usize] {
             *count += 1;
         }
-        let is_repeated = self.failures[*severity as usize] >= MIN_REPEATED_FAILURES;
+        let is_repeated = self.failure_counts[*severity as usize] >= MIN_REPEATED_FAILURES;
         let problem = &message[..message.floor_char_boundary(MAX_ERROR_BYTES)];
         if is_repeated && *severity != Severity::Busy {
             problem.clone_into(&mut progress.last_error);
@@ -81,9 +88,9 @@ impl StallTracker {
 
         // With a deadline of 5 minutes, these timeouts are 1 hour, 5 minutes and 15 seconds.
         let timeout = match severity {
-            Severity::Busy => deadline * 12,
+            Severity::Busy => deadline * BUSY_DEADLINE_FACTOR,
             Severity::Recoverable => deadline,
-            Severity::Permanent => deadline / 20,
+            Severity::Permanent => deadline / PERMANENT_DEADLINE_DIVISOR,
         };
         let stalled_seconds = progress.stalled_seconds + elapsed.as_secs_f64();
         if is_repeated && stalled_seconds >= timeout.as_secs_f64() {
@@ -146,10 +153,10 @@ mod tests {
             stalled_seconds: 1000.0,
             ..JobPart::default()
         };
-        let election = ApiError::new(Reason::GroupUnavailable, "why").into();
+        let election_error = ApiError::new(Reason::GroupUnavailable, "why").into();
         assert!(
             StallTracker::default()
-                .record_failure(&mut progress, &election, Duration::ZERO, Duration::from_secs(300))
+                .record_failure(&mut progress, &election_error, Duration::ZERO, Duration::from_secs(300))
                 .is_ok()
         );
         assert_eq!(progress.last_error, "");

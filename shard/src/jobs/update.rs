@@ -28,9 +28,11 @@ const MAX_VALUES_PER_COMMAND: usize = 4096;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Step<'_> {
+    /// Updates batches of matching images until none is left, or until the time for one job step is used up.
     pub(super) async fn update(&mut self, MatchingUpdate { update, limits }: MatchingUpdate) -> Result<(), ApiError> {
         let uid = self.uid;
         let mut update = update.unwrap_or_default();
+        // If the filter selects redundant duplicates, exclude images that have become the only remaining copy.
         let filter = Arc::new(
             self.protect_last_copies(&update.condition.take().unwrap_or_default())
                 .await?,
@@ -50,15 +52,15 @@ impl Step<'_> {
         let step_start = Instant::now();
         while step_start.elapsed() < TARGET_STEP_DURATION {
             let batch_start = Instant::now();
-            self.begin_read().await?;
+            self.wait_for_read_barrier().await?;
             let state = self.shard.state.clone();
             let scan_filter = filter.clone();
             let slots = self.slots.clone();
             let cursor = self.progress.cursor;
-            let (images, remaining) =
+            let (images, count_after_batch) =
                 blocking(move || state.next_matching_images(uid, &scan_filter, &slots, cursor, batch_size)).await?;
             self.progress.finished = images.is_empty();
-            self.progress.remaining_count = (images.len() + remaining) as u64;
+            self.progress.remaining_count = (images.len() + count_after_batch) as u64;
             if self.progress.finished {
                 break;
             }
@@ -77,6 +79,7 @@ impl Step<'_> {
                 limits,
                 ..build_upsert(header, images.iter().map(record).collect())
             };
+            // An empty filter matches every image, so it needs no write condition.
             let condition = filter.condition.is_some().then(|| filter.clone());
             let processed_count = self
                 .propose_updates(Upsert {
@@ -87,6 +90,7 @@ impl Step<'_> {
                 })
                 .await?;
             let Some((last_doc, _)) = images.iter().take(processed_count).next_back() else {
+                // Not even the first image was processed, because of the limit on subscription events.
                 return Err(self.node.upserter.event_limit_error());
             };
 
@@ -112,12 +116,13 @@ impl Step<'_> {
             .upserter
             .propose(self.shard, upsert, Deadline::after(COMMAND_TIMEOUT))
             .await?;
-        let skipped = outcome
+        // Count the rejected updates as skipped, except for images that no longer match the filter.
+        let skipped_records = outcome
             .details
             .values()
             .filter(|details| details.problem() != RecordProblem::ConditionNotMet);
         self.progress.applied_index = index;
-        self.progress.skipped_count += skipped.count() as u64;
+        self.progress.skipped_count += skipped_records.count() as u64;
         self.done_count += outcome
             .effects()
             .filter(|effect| *effect == WriteEffect::Updated)

@@ -1,5 +1,5 @@
-//! Changes to a group's log, and their encoding in a *frame*, which is one atomic write to the write-ahead log. This
-//! module performs no I/O.
+//! Changes to a Raft group's log, and their encoding in a *frame*, which is one atomic write to the write-ahead log.
+//! This module performs no I/O.
 //!
 //! Each change has a short record header. A frame stores all record headers first and the payloads of its entries after
 //! them, so recovery can rebuild the index without parsing any payload.
@@ -12,7 +12,7 @@ use omma_common::ids::GroupId;
 pub(crate) enum Change {
     /// Stores the entry at `index`, replacing any existing one. `value` must not be empty.
     Entry { group: GroupId, index: u64, value: Vec<u8> },
-    /// Sets the group's metadata of the given `kind`, or removes it if `value` is empty.
+    /// Sets the group's metadata of the given `kind`, such as its Raft vote, or removes it if `value` is empty.
     GroupMetadata { group: GroupId, kind: u8, value: Vec<u8> },
     /// Removes the entries with `index >= from`.
     Truncate { group: GroupId, from: u64 },

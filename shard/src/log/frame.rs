@@ -5,7 +5,7 @@
 //!
 //! | bytes | field |
 //! |--:|---|
-//! | 4 | CRC-32 of the segment's salt and the rest of this 32-byte header |
+//! | 4 | CRC-32 of the segment's random salt and the rest of this 32-byte header |
 //! | 4 | length of the record headers |
 //! | 4 | length of the entries |
 //! | 4 | CRC-32 of the record headers |
@@ -13,7 +13,7 @@
 //! | 4 | number of sectors in which the frame's body (everything after the header) is all zeros |
 //! | 8 | sequence number, which continues from one segment to the next |
 //! | variable | record headers (see [`super::change`]) |
-//! | variable | entries |
+//! | variable | entries: the payloads of the Raft log entries that the record headers describe |
 //! | 1 | a nonzero end marker |
 //!
 //! # Torn writes and damage
@@ -43,10 +43,13 @@ pub(super) const FRAME_HEADER_BYTES: usize = 32;
 pub(super) const SECTOR_BYTES: usize = 512;
 /// The last byte of every frame.
 const END_MARKER: u8 = 0xE5;
+const END_MARKER_BYTES: usize = 1;
+/// Size of the checksum at the start of a frame header.
+const HEADER_CRC_BYTES: usize = 4;
 
 /// Returns the size of the frame for `contents`, without the padding that follows it.
 pub(super) fn encoded_frame_len(contents: &FrameContents) -> usize {
-    FRAME_HEADER_BYTES + contents.record_headers.len() + contents.entries.len() + 1
+    FRAME_HEADER_BYTES + contents.record_headers.len() + contents.entries.len() + END_MARKER_BYTES
 }
 
 /// Encodes the frame with the given `sequence` number, to be written at `offset` in a segment with the given `salt`.
@@ -58,7 +61,7 @@ pub(super) fn encode_frame(contents: &FrameContents, offset: usize, salt: u32, s
     frame.push(END_MARKER);
 
     let zero_sectors = count_zero_sectors(&frame[FRAME_HEADER_BYTES..], offset + FRAME_HEADER_BYTES);
-    let mut header = &mut frame[4..FRAME_HEADER_BYTES];
+    let mut header = &mut frame[HEADER_CRC_BYTES..FRAME_HEADER_BYTES];
     header.put_u32_le(contents.record_headers.len() as u32);
     header.put_u32_le(contents.entries.len() as u32);
     header.put_u32_le(crc32fast::hash(&contents.record_headers));
@@ -67,7 +70,7 @@ pub(super) fn encode_frame(contents: &FrameContents, offset: usize, salt: u32, s
     header.put_u64_le(sequence);
 
     let crc = header_checksum(salt, &frame[..FRAME_HEADER_BYTES]);
-    frame[..4].copy_from_slice(&crc.to_le_bytes());
+    frame[..HEADER_CRC_BYTES].copy_from_slice(&crc.to_le_bytes());
     frame
 }
 
@@ -129,7 +132,7 @@ impl FrameHeader {
 pub(super) fn header_checksum(salt: u32, header: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&salt.to_le_bytes());
-    hasher.update(&header[4..]);
+    hasher.update(&header[HEADER_CRC_BYTES..]);
     hasher.finalize()
 }
 
@@ -209,7 +212,7 @@ impl<'a> FrameReader<'a> {
 
         // A checksum does not match, so look for the signs of a torn write. If the segment was not preallocated, the
         // file may end within the frame.
-        let body_end = (entries_end + 1).min(self.segment.len());
+        let body_end = (entries_end + END_MARKER_BYTES).min(self.segment.len());
         let body = self.segment.get(body_start..body_end).unwrap_or_default();
         let has_end_marker = self.segment.get(entries_end).is_some_and(|marker| *marker != 0);
         if !has_end_marker || count_zero_sectors(body, body_start) > header.zero_sectors {
@@ -256,7 +259,7 @@ impl<'a> FrameReader<'a> {
             .chunks_exact(ALIGNMENT)
             .filter_map(|bytes| bytes.first_chunk::<FRAME_HEADER_BYTES>());
         candidates.any(|header| {
-            // There are many candidates, so check the sequence number before computing the checksum.
+            // There are many candidates, so check the sequence number (the last field) before computing the checksum.
             let sequence = header.last_chunk().map(|bytes| u64::from_le_bytes(*bytes));
             sequence.is_some_and(|sequence| later_sequences.contains(&sequence))
                 && FrameHeader::decode(header, self.salt).is_some()
@@ -275,7 +278,7 @@ impl<'a> Iterator for FrameReader<'a> {
         let item = self.decode_next().transpose();
         if let Some(Ok(frame)) = &item {
             // Skip the end marker and the padding.
-            self.offset = align_up(frame.entries.end + 1);
+            self.offset = align_up(frame.entries.end + END_MARKER_BYTES);
             self.next_frame = self.next_frame.saturating_add(1);
         } else {
             self.finished = true;

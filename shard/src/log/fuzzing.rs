@@ -14,8 +14,8 @@ pub(super) const FIRST_FRAME: u64 = 5;
 pub(super) const SEGMENT_HEADER_BYTES: usize = 32;
 /// Number of zeros after the last frame.
 const TRAILING_ZEROS: usize = 1024;
-/// Frames with a higher log index are not applied to the [`WalIndex`]. They would only make it allocate many
-/// placeholders, and a unit test already covers the limit on placeholders.
+/// Frames with a higher log index are not applied to the [`WalIndex`]. It fills each gap between log indexes with
+/// placeholders, so such frames would only cause large allocations. A unit test covers the limit on that gap.
 const MAX_ENTRY_INDEX: u64 = 1 << 12;
 
 /// Fuzzes the encoding and decoding of frames, and the index.
@@ -123,7 +123,7 @@ fn check_index<'a>(frames: impl Iterator<Item = Frame<'a>>) {
         }
     }
 
-    // The running total of live bytes must equal the sum over all live entries.
+    // The running total of live bytes must equal the sum over all live (not truncated or purged) entries.
     let live_bytes: u64 = (1..=last_segment)
         .flat_map(|segment| index.live_entries_in(segment))
         .filter_map(|(group, log_index)| index.location(group, log_index))
@@ -151,8 +151,8 @@ fn exceeds_max_entry_index(frame: &Frame<'_>) -> bool {
         .any(|header| matches!(header, Some(RecordHeader::Entry { index, .. }) if index > MAX_ENTRY_INDEX))
 }
 
-/// Reads `input` as a segment, after fixing the checksum of its first frame header so that the arbitrary fields are
-/// used.
+/// Reads raw `input` as a segment. The first frame header is given a valid checksum, because the reader would otherwise
+/// reject the header without ever using the fuzzer's values for its other fields.
 fn check_arbitrary_header(input: &[u8]) {
     let mut segment = input.to_vec();
     let Some(header) = segment.first_chunk_mut::<FRAME_HEADER_BYTES>() else {
@@ -160,6 +160,7 @@ fn check_arbitrary_header(input: &[u8]) {
     };
     let crc = header_checksum(SALT, header);
     header[..4].copy_from_slice(&crc.to_le_bytes());
+    // Make the reader expect the sequence number in the header's last field.
     let sequence = header.last_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
 
     check_index(FrameReader::new(&segment, 0, SALT, sequence, None).flatten());

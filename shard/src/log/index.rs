@@ -1,5 +1,5 @@
-//! The in-memory index of the WAL: each group's metadata, and the location of each live entry. This module performs no
-//! I/O.
+//! The in-memory index of the write-ahead log (WAL): each Raft group's metadata, such as its vote, and the location of
+//! each live entry. This module performs no I/O.
 //!
 //! The writer applies every frame to the index, and recovery rebuilds the same index by replaying the remaining
 //! segments. Recovery does not need the deleted segments: they had no live entries, and their truncations and purges
@@ -27,7 +27,7 @@ pub(super) struct EntryLocation {
 
 /// Placeholder for an entry that recovery has not reached yet. Compaction copies old entries to the end of the WAL, so
 /// an entry can be stored after entries with higher indexes.
-const MISSING: EntryLocation = EntryLocation {
+const PLACEHOLDER: EntryLocation = EntryLocation {
     segment: 0,
     offset: 0,
     length: 0,
@@ -60,7 +60,7 @@ impl GroupIndex {
 
     /// Sets the location of the entry at `index`, and fills any gap to the existing entries with placeholders.
     ///
-    /// Returns the previous location, which is [`MISSING`] for a new entry. Returns `None` if the log would exceed
+    /// Returns the previous location, which is [`PLACEHOLDER`] for a new entry. Returns `None` if the log would exceed
     /// [`MAX_ENTRIES`].
     fn set_location(&mut self, index: u64, location: EntryLocation) -> Option<EntryLocation> {
         if self.locations.is_empty() {
@@ -74,16 +74,16 @@ impl GroupIndex {
         }
 
         while index < self.first_index {
-            self.locations.push_front(MISSING);
+            self.locations.push_front(PLACEHOLDER);
             self.first_index -= 1;
         }
         while index >= self.end_index() {
-            self.locations.push_back(MISSING);
+            self.locations.push_back(PLACEHOLDER);
         }
 
         let position = self.position(index)?;
-        let slot = self.locations.get_mut(position)?;
-        Some(std::mem::replace(slot, location))
+        let stored_location = self.locations.get_mut(position)?;
+        Some(std::mem::replace(stored_location, location))
     }
 
     /// Removes the entries with `index >= from`, and returns their locations.
@@ -185,7 +185,7 @@ impl WalIndex {
     pub(super) fn location(&self, group: GroupId, index: u64) -> Option<EntryLocation> {
         let group = self.groups.get(&group)?;
         let location = *group.locations.get(group.position(index)?)?;
-        (location != MISSING).then_some(location)
+        (location != PLACEHOLDER).then_some(location)
     }
 
     /// Returns the group's log indexes as a half-open range `(first, end)`, or `None` if it has no entries.
@@ -238,7 +238,7 @@ impl WalIndex {
         let mut entries = VecDeque::new();
         for (group_id, group) in &self.groups {
             for (location, index) in group.locations.iter().zip(group.first_index..) {
-                if location.segment == segment && *location != MISSING {
+                if location.segment == segment && *location != PLACEHOLDER {
                     entries.push_back((*group_id, index));
                 }
             }

@@ -36,8 +36,8 @@ pub(crate) use reader::Reader;
 pub(crate) use recovery::{OpenedLog, open};
 pub(crate) use writer::Writer;
 
-/// Target size of a segment, in bytes. Even a small disk must have room for two: the active one and the preallocated
-/// one.
+/// Target size of a segment, in bytes. Even a small disk must have room for two segments: the segment that is being
+/// written, and the next segment, which is preallocated.
 pub(crate) const SEGMENT_BYTES: usize = 16 << 20;
 
 #[cfg(test)]

@@ -74,7 +74,8 @@ impl SegmentPreallocator {
 
     /// Starts preallocating a file, unless one is ready or in progress.
     ///
-    /// If no thread can be spawned, nothing is preallocated, and the writer falls back to a segment that grows.
+    /// If no thread can be spawned, nothing is preallocated, and the writer falls back to an empty file that grows
+    /// with each write.
     pub(super) fn preallocate_next(&mut self) {
         if self.is_ready() || self.preallocation_thread.is_some() {
             return;
@@ -87,7 +88,7 @@ impl SegmentPreallocator {
         self.preallocation_thread = try_spawn(move || preallocate(&path, segment_bytes, &disk_space, &canceled));
     }
 
-    /// Deletes the files at `paths` in order, in the background. Falls back to the calling thread if none can be
+    /// Deletes the files at `paths` in order, in the background. Falls back to the calling thread if no thread can be
     /// spawned.
     pub(super) fn delete_segments(&mut self, paths: Vec<PathBuf>) {
         let previous_thread = self.deletion_thread.take();

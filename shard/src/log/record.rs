@@ -40,7 +40,7 @@ pub(crate) enum RecordKind {
     Erased = 4,
 }
 
-/// Returns the [`Damage`] for the record with the given key.
+/// Builds the error for a corrupt record with the key `(group, kind, index)`.
 pub(crate) fn damaged(group: GroupId, kind: RecordKind, index: u64, reason: impl Display) -> Damage {
     let record_name = match kind {
         RecordKind::Vote => "vote",

@@ -1,5 +1,5 @@
 //! Opens the WAL: replays all segments in order to rebuild the index, discards a torn write at the end, and reports
-//! damage.
+//! damage. A segment is one file of the WAL. It consists of *frames*, each of which is one atomic write.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -29,7 +29,7 @@ pub(crate) struct OpenedLog {
     pub(crate) writer: Writer,
     pub(crate) reader: Reader,
     /// Group and index of each entry that may be damaged. All entries of a frame share one checksum, so the caller must
-    /// check these records individually to find out which are.
+    /// check these records individually to find the damaged ones.
     pub(crate) suspect_entries: Vec<(GroupId, u64)>,
 }
 
@@ -117,8 +117,8 @@ impl Replay {
     fn run(dir: &Path) -> Result<Self, StoreError> {
         let all_segments = segment::list(dir).map_err(|error| StoreError::from_io(dir, error))?;
 
-        // Skip the segments before the last gap in the numbering. Obsolete segments are deleted oldest first, but a
-        // power failure can undo any of those deletions.
+        // Replay only the last run of consecutively numbered segments. A power failure can undo the deletion of any
+        // obsolete segment, which then reappears, separated from the needed segments by a gap in the numbering.
         let consecutive_pairs = all_segments
             .windows(2)
             .rev()
@@ -175,6 +175,7 @@ impl Replay {
                 self.mark_entries_suspect(&frame);
             }
         }
+        // A segment file gets its name only after its first frame is durable, so a segment without frames is damaged.
         if frames.next_frame == header.first_frame {
             return Err(damaged(&path, "the first frame of the segment is missing"));
         }

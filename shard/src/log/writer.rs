@@ -23,11 +23,12 @@ use super::segment::{self, SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::disk_space::DiskSpace;
 use crate::store::StoreError;
 
-/// Compaction lets the sealed segments take twice the size of all live entries, plus this many segments.
+/// The space budget of the sealed (no longer written) segments is twice the size of all live entries, plus this many
+/// segments. Above the budget, compaction rewrites the oldest segment.
 const SLACK_SEGMENTS: u64 = 4;
 /// Live entries are rewritten in chunks of `segment size / REWRITE_CHUNKS_PER_SEGMENT` bytes. Under load, one chunk is
 /// rewritten for every half chunk of regular writes. A write therefore waits for at most one chunk, and an old segment
-/// is emptied before two new ones have filled up.
+/// is emptied before the copies and the regular writes together have filled two new segments.
 const REWRITE_CHUNKS_PER_SEGMENT: usize = 16;
 /// Temporary name of a segment that was not preallocated, until its first frame is durable.
 const NEW_SEGMENT_NAME: &str = "new";
@@ -64,7 +65,7 @@ pub(crate) struct Writer {
     /// Bytes appended since the last call of [`Self::rewrite_next_chunk`].
     bytes_since_rewrite: usize,
     /// Whether entries or segments may have been removed since the last call of [`Self::rewrite_next_chunk`].
-    removed_since_rewrite: bool,
+    has_removals_since_rewrite: bool,
     /// Declared last, so that the lock is released only after the preallocator's threads have finished.
     _lock_file: File,
 }
@@ -85,6 +86,7 @@ impl Writer {
             None => {
                 let first_segment_number = 0;
                 let segment = create_segment(&reader, first_segment_number, next_frame, None)?;
+                // `create_segment` has written one frame.
                 next_frame += 1;
                 segment
             }
@@ -99,7 +101,7 @@ impl Writer {
             preallocator,
             rewrite: Rewrite::default(),
             bytes_since_rewrite: 0,
-            removed_since_rewrite: true,
+            has_removals_since_rewrite: true,
             _lock_file: lock_file,
         })
     }
@@ -113,7 +115,7 @@ impl Writer {
         for change in changes {
             contents.push(change);
             if matches!(change, Change::Purge { .. } | Change::Truncate { .. }) {
-                self.removed_since_rewrite = true;
+                self.has_removals_since_rewrite = true;
             }
         }
 
@@ -136,7 +138,7 @@ impl Writer {
                 writer.delete_obsolete_segments()?;
 
                 let is_chunk_due = writer.bytes_since_rewrite >= writer.rewrite_chunk_bytes() / 2;
-                let may_have_work = writer.removed_since_rewrite || !writer.rewrite.pending_entries.is_empty();
+                let may_have_work = writer.has_removals_since_rewrite || !writer.rewrite.pending_entries.is_empty();
                 let has_idle_work = may_have_work && is_idle();
                 if !is_chunk_due && !has_idle_work {
                     return Ok(());
@@ -210,6 +212,7 @@ impl Writer {
     fn roll_over(&mut self) -> io::Result<()> {
         let preallocated = self.preallocator.take();
         let segment = create_segment(&self.reader, self.active.number + 1, self.next_frame, preallocated)?;
+        // `create_segment` has written one frame.
         self.next_frame += 1;
 
         self.preallocator.preallocate_next();
@@ -244,7 +247,7 @@ impl Writer {
     /// Returns `false` if there was nothing to rewrite.
     fn rewrite_next_chunk(&mut self, end_segment: u32) -> io::Result<bool> {
         self.bytes_since_rewrite = 0;
-        self.removed_since_rewrite = false;
+        self.has_removals_since_rewrite = false;
 
         if self.rewrite.pending_entries.is_empty() {
             let Some(segment) = self.pick_segment_to_rewrite().filter(|segment| *segment < end_segment) else {
@@ -287,8 +290,10 @@ impl Writer {
         }
         drop(index);
 
-        // The marker must be durable before any file is deleted. Otherwise recovery would report a missing segment.
-        self.removed_since_rewrite = true;
+        self.has_removals_since_rewrite = true;
+
+        // Durably record which segment is now the oldest before deleting any file. Otherwise recovery would report the
+        // deleted segments as missing.
         let mut marker = FrameContents::default();
         marker.push_oldest_segment(oldest_needed);
         self.append_frame(&marker)?;

@@ -9,7 +9,7 @@ use std::path::Path;
 pub(crate) struct Headroom {
     /// The bytes that can still be allocated.
     pub(crate) free: u64,
-    /// What imposes the limit, as a phrase for error messages.
+    /// What imposes the limit, as a phrase for error messages about the node, such as "its machine".
     pub(crate) cause: &'static str,
 }
 
@@ -19,21 +19,22 @@ pub(super) struct Usage {
     /// The anonymous resident memory of this process, in bytes.
     pub(super) used: u64,
     /// The lowest limit, in bytes.
-    pub(super) total: u64,
-    /// The limit with the least headroom, which other processes may share.
-    pub(super) tightest: Headroom,
+    pub(super) limit_bytes: u64,
+    /// The least headroom under any limit. This need not be the lowest limit, because other processes also count
+    /// toward the limits of the machine and the container.
+    pub(super) min_headroom: Headroom,
 }
 
 /// The size of a limit in bytes, and the headroom under it.
-struct SizedLimit {
-    total: u64,
+struct MemoryLimit {
+    limit_bytes: u64,
     headroom: Headroom,
 }
 
-impl SizedLimit {
-    fn new(total: u64, free: u64, cause: &'static str) -> Self {
+impl MemoryLimit {
+    fn new(limit_bytes: u64, free: u64, cause: &'static str) -> Self {
         Self {
-            total,
+            limit_bytes,
             headroom: Headroom { free, cause },
         }
     }
@@ -64,28 +65,28 @@ const CGROUP_V1: CgroupLayout = CgroupLayout {
 /// cgroup v1 represents "no limit" by a number of at least this size.
 const UNLIMITED_BYTES: u64 = 1 << 60;
 
-/// Measures the usage under the limits of the machine, the container and `max_bytes`. Returns `None` if it is unknown.
+/// Measures the usage under the limits of the machine, the container and `max_bytes`. Returns `None` without procfs.
 ///
 /// `read` returns the contents of a file, so that tests can replace the file system.
 pub(super) fn usage(max_bytes: Option<u64>, read: impl Fn(&Path) -> Option<String>) -> Option<Usage> {
     let procfs_bytes = |file: &str, key: &str| -> Option<u64> {
         let kib = parse_value(&read(Path::new(file))?, key)?;
-        Some(kib << 10)
+        Some(kib * 1024)
     };
     let used = procfs_bytes("/proc/self/status", "RssAnon")?;
 
     let mut limits = Vec::new();
-    if let Some(total) = max_bytes {
-        limits.push(SizedLimit::new(
-            total,
-            total.saturating_sub(used),
+    if let Some(limit_bytes) = max_bytes {
+        limits.push(MemoryLimit::new(
+            limit_bytes,
+            limit_bytes.saturating_sub(used),
             "its --max-memory-mib",
         ));
     }
     let machine_total = procfs_bytes("/proc/meminfo", "MemTotal");
     let machine_free = procfs_bytes("/proc/meminfo", "MemAvailable");
-    if let Some((total, free)) = machine_total.zip(machine_free) {
-        limits.push(SizedLimit::new(total, free, "its machine"));
+    if let Some((limit_bytes, free)) = machine_total.zip(machine_free) {
+        limits.push(MemoryLimit::new(limit_bytes, free, "its machine"));
     }
     let memberships = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
     for layout in [CGROUP_V2, CGROUP_V1] {
@@ -94,15 +95,15 @@ pub(super) fn usage(max_bytes: Option<u64>, read: impl Fn(&Path) -> Option<Strin
 
     Some(Usage {
         used,
-        total: limits.iter().map(|limit| limit.total).min()?,
-        tightest: limits.iter().map(|limit| limit.headroom).min()?,
+        limit_bytes: limits.iter().map(|limit| limit.limit_bytes).min()?,
+        min_headroom: limits.iter().map(|limit| limit.headroom).min()?,
     })
 }
 
 impl CgroupLayout {
     /// Returns the limits of this process's cgroup and of its ancestors. `memberships` is the text of
     /// `/proc/self/cgroup`.
-    fn limits(&self, memberships: &str, read: &impl Fn(&Path) -> Option<String>) -> Vec<SizedLimit> {
+    fn limits(&self, memberships: &str, read: &impl Fn(&Path) -> Option<String>) -> Vec<MemoryLimit> {
         // Each line has the form `hierarchy:controller:/path`.
         let process_cgroup = memberships.lines().find_map(|line| {
             let (_hierarchy, rest) = line.split_once(':')?;
@@ -113,17 +114,17 @@ impl CgroupLayout {
         // The ancestors include the mount point itself, which in a container may be the process's cgroup.
         for cgroup in Path::new(process_cgroup.unwrap_or_default()).ancestors() {
             let directory = Path::new(self.mount_point).join(cgroup);
-            let total = read(&directory.join(self.limit_file)).and_then(|text| text.trim().parse::<u64>().ok());
+            let limit_bytes = read(&directory.join(self.limit_file)).and_then(|text| text.trim().parse::<u64>().ok());
             // Skip unlimited cgroups, because the statistics of cgroup v1 are slow to read.
-            let Some(total) = total.filter(|total| *total < UNLIMITED_BYTES) else {
+            let Some(limit_bytes) = limit_bytes.filter(|limit_bytes| *limit_bytes < UNLIMITED_BYTES) else {
                 continue;
             };
 
             let statistics = read(&directory.join("memory.stat")).unwrap_or_default();
             let used = parse_value(&statistics, self.used_key).unwrap_or(0);
-            limits.push(SizedLimit::new(
-                total,
-                total.saturating_sub(used),
+            limits.push(MemoryLimit::new(
+                limit_bytes,
+                limit_bytes.saturating_sub(used),
                 "the memory limit of its container",
             ));
         }
@@ -159,8 +160,12 @@ mod tests {
                 .find(|(name, _)| Path::new(name) == path)?;
             Some((*contents).to_owned())
         };
-        let Usage { total, tightest, .. } = usage(max_bytes, read).unwrap();
-        (total, tightest.free, tightest.cause)
+        let Usage {
+            limit_bytes,
+            min_headroom,
+            ..
+        } = usage(max_bytes, read).unwrap();
+        (limit_bytes, min_headroom.free, min_headroom.cause)
     }
 
     #[test]

@@ -23,13 +23,14 @@ const MEASUREMENT_TTL: Duration = Duration::from_millis(100);
 const RESERVE_DIVISOR: u64 = 5;
 const MIN_RESERVE_BYTES: u64 = 64 << 20;
 
-/// The error that too little memory is free. All sizes are in bytes.
+/// The error returned when too little memory is free. All sizes are in bytes. In the message, "it" is the node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("it has taken {} MiB, {cause} leaves {} MiB more, and {} must stay free", used >> 20, free >> 20, required >> 20)]
 pub(crate) struct MemoryFull {
     used: u64,
     free: u64,
     required: u64,
+    /// What imposes the limit, such as "its machine".
     cause: &'static str,
 }
 
@@ -74,26 +75,26 @@ impl MemoryMonitor {
         latest.usage
     }
 
-    /// Returns the limit with the least headroom.
+    /// Returns the free memory under the limit that is closest to being reached.
     pub(crate) fn min_headroom(&self) -> Option<Headroom> {
-        self.usage().map(|usage| usage.tightest)
+        self.usage().map(|usage| usage.min_headroom)
     }
 
     /// Returns the lowest limit in bytes, regardless of how much is in use.
     pub(crate) fn limit_bytes(&self) -> Option<u64> {
-        self.usage().map(|usage| usage.total)
+        self.usage().map(|usage| usage.limit_bytes)
     }
 
     /// Whether less memory is free than this process uses.
     pub(crate) fn is_half_full(&self) -> bool {
-        self.usage().is_some_and(|usage| usage.tightest.free < usage.used)
+        self.usage().is_some_and(|usage| usage.min_headroom.free < usage.used)
     }
 
     /// Whether the free memory would still be at least 1.25 times the used memory after allocating `bytes`. The margin
     /// ensures that the allocation does not make [`Self::is_half_full`] true.
     pub(crate) fn has_ample_room_for(&self, bytes: usize) -> bool {
         let Some(usage) = self.usage() else { return true };
-        let free_after = usage.tightest.free.saturating_sub(bytes as u64);
+        let free_after = usage.min_headroom.free.saturating_sub(bytes as u64);
         let used_after = usage.used + bytes as u64;
         free_after >= used_after / 4 * 5
     }
@@ -137,7 +138,7 @@ impl MemoryMonitor {
             "omma_memory_limit_bytes",
             "Memory that this node may take.",
             &[],
-            usage.total as f64,
+            usage.limit_bytes as f64,
         );
         out.gauge(
             "omma_memory_free_bytes",
@@ -153,11 +154,11 @@ fn reserve(usage: Usage) -> u64 {
 }
 
 fn free_above_reserve(usage: Usage) -> u64 {
-    usage.tightest.free.saturating_sub(reserve(usage))
+    usage.min_headroom.free.saturating_sub(reserve(usage))
 }
 
 fn require_free(usage: Usage, required: u64) -> Result<(), MemoryFull> {
-    let Headroom { free, cause } = usage.tightest;
+    let Headroom { free, cause } = usage.min_headroom;
     if free < required {
         return Err(MemoryFull {
             used: usage.used,

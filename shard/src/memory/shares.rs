@@ -8,10 +8,10 @@ pub(crate) const MIN_MEMORY_MIB: u64 = 512;
 /// The shares of the memory budget.
 ///
 /// They add up to 13/16. The rest is for the process itself, inference sessions and messages. Indexes have no share:
-/// they grow with the data, into the memory that the budget leaves free.
+/// they grow with the data, and use the node's memory outside of this budget.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MemoryShares {
-    /// The bytes for the store's cache, and again for the cache of embeddings that searches read: 1/16 each.
+    /// The size of each of two caches, the key-value store's cache and the embedding cache for searches: 1/16 each.
     pub(crate) cache_bytes: usize,
     /// The bytes for decoding images: 1/2.
     pub(crate) decode_bytes: u64,
@@ -27,13 +27,13 @@ impl MemoryShares {
         let Some(limit_mib) = limit_mib else {
             let EncoderConfig {
                 decode_memory,
-                max_queued_bytes: waiting_bytes,
+                max_queued_bytes,
                 ..
             } = EncoderConfig::default();
             return Self {
                 cache_bytes: 512 << 20,
                 decode_bytes: decode_memory,
-                decode_queue_bytes: waiting_bytes,
+                decode_queue_bytes: max_queued_bytes,
                 response_bytes: 256 << 20,
             };
         };
@@ -68,6 +68,7 @@ mod tests {
             let sum = 2 * shares.cache_bytes as u64
                 + shares.decode_bytes
                 + (shares.decode_queue_bytes + shares.response_bytes) as u64;
+            // The sum is 13/16 of the budget, except for a few bytes that rounding may lose.
             assert!(sum <= budget / 16 * 13 && sum > budget / 16 * 13 - 8, "{limit}");
             assert!(shares.max_image_pixels() * MAX_DECODE_BYTES_PER_PIXEL <= shares.decode_bytes);
         }

@@ -9,6 +9,7 @@ use omma_proto::v1::{Alias, Collection};
 
 use super::effect::{CommandResult, Effect, collection_position, live_collection};
 
+/// Searches the aliases, which are sorted by name. As in [`slice::binary_search`], `Err` holds the insertion point.
 fn alias_position(metadata: &Metadata, name: &str) -> Result<usize, usize> {
     metadata.aliases.binary_search_by(|alias| alias.name.as_str().cmp(name))
 }
@@ -36,6 +37,7 @@ pub(super) fn set(metadata: &mut Metadata, set: SetAlias) -> CommandResult {
         collection,
         previous_collection,
     } = set;
+    // Alias names follow the same rules as collection names.
     if check_collection_name(&name).is_err() {
         return Err(MetadataRejection::Invalid);
     }

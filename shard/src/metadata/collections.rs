@@ -2,6 +2,9 @@
 //!
 //! A deletion has two phases: [`mark_deleting`] begins it, and [`remove`] ends it once every shard group has dropped
 //! the collection's images.
+//!
+//! A *field* holds one value for each image, such as an embedding. The *default field* is the vector field that a
+//! search uses if it names none. A *subscription* is a stored query that is matched against new writes.
 
 use omma_common::ids::{FieldId, check_collection_name};
 use omma_common::schema::{self, Schema};
@@ -79,30 +82,31 @@ fn entry_without_fields(requested: &Collection, uid: u64) -> CollectionEntry {
 /// cannot be created.
 pub(super) fn restore(metadata: &mut Metadata, restore: RestoreCollection) -> CommandResult {
     // Work on a copy, because a rejected command must change nothing.
-    let mut updated = metadata.clone();
+    let mut updated_metadata = metadata.clone();
     let backup = restore.collection.unwrap_or_default();
 
-    match create(&mut updated, Some(backup.clone())) {
+    match create(&mut updated_metadata, Some(backup.clone())) {
         Ok(_) | Err(MetadataRejection::CollectionExists) => {}
         Err(rejection) => return Err(rejection),
     }
-    if !schema::incompatible_settings(live_collection(&mut updated, &backup.name)?, &backup).is_empty() {
+    if !schema::incompatible_settings(live_collection(&mut updated_metadata, &backup.name)?, &backup).is_empty() {
         return Err(MetadataRejection::CollectionExists);
     }
-    fields::choose_default(live_entry(&mut updated, &backup.name)?, &backup.default_field)?;
+    fields::choose_default(live_entry(&mut updated_metadata, &backup.name)?, &backup.default_field)?;
 
-    let collection = live_collection(&mut updated, &backup.name)?.clone();
+    let collection = live_collection(&mut updated_metadata, &backup.name)?.clone();
     for mut entry in restore.subscriptions {
         entry.collection_uid = collection.uid;
         entry.field_id = subscribed_field_id(&collection, &entry)?;
-        subscriptions::restore(&mut updated, entry)?;
+        subscriptions::restore(&mut updated_metadata, entry)?;
     }
 
-    *metadata = updated;
+    *metadata = updated_metadata;
     Ok(Effect::changed(collection))
 }
 
-/// Returns the ID that a subscription's field has in `collection`, or 0 if the subscription has no embedding.
+/// Returns the ID of the field in `collection` with which a subscription compares its query embedding, or 0 if it has
+/// no query embedding. The field is looked up by name, because a restore may assign different IDs.
 fn subscribed_field_id(collection: &Collection, entry: &SubscriptionEntry) -> Result<FieldId, MetadataRejection> {
     if entry.embedding.is_empty() {
         return Ok(0);
@@ -122,7 +126,7 @@ fn subscribed_field_id(collection: &Collection, entry: &SubscriptionEntry) -> Re
 /// fields.
 pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> CommandResult {
     let entry = live_entry(metadata, &update.name)?;
-    let before = entry.clone();
+    let old_entry = entry.clone();
     if let Some(name) = update.default_field {
         fields::choose_default(entry, &name)?;
     }
@@ -143,7 +147,9 @@ pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Comma
     collection.target_recall = update.target_recall.or(collection.target_recall);
     collection.keep_gps |= update.keep_gps;
 
-    Ok(Effect::without_job(collection.clone(), *entry != before))
+    let updated_collection = collection.clone();
+    let has_changed = *entry != old_entry;
+    Ok(Effect::without_job(updated_collection, has_changed))
 }
 
 /// Begins to delete a collection: marks it, cancels its jobs and removes its subscriptions.
@@ -178,7 +184,7 @@ pub(super) fn mark_deleting(metadata: &mut Metadata, mark: &MarkCollectionDeleti
 /// group that is added after this command cannot have any of these images, because it gets its data from those groups.
 ///
 /// # Errors
-/// `StaleEpoch` if a newer group exists, which may still have images of the collection.
+/// `StaleEpoch` (the command is outdated) if a newer group exists, which may still have images of the collection.
 pub(super) fn remove(metadata: &mut Metadata, remove: &RemoveCollection) -> CommandResult {
     let uid = remove.collection_uid;
     let position = metadata

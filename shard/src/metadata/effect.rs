@@ -7,7 +7,7 @@ use omma_proto::v1::Collection;
 pub(super) struct Effect {
     /// The collection that the command applies to, or an empty one if there is none.
     pub(super) collection: Collection,
-    /// The job that the command started or joined, or 0 if there is none.
+    /// The background job that the command started, or an existing job that does the same work. 0 if there is none.
     pub(super) job_id: u64,
     /// Whether the metadata changed.
     pub(super) changed: bool,
@@ -31,6 +31,7 @@ impl Effect {
         }
     }
 
+    /// Returns the effect of a command that started no job, and may or may not have changed the metadata.
     pub(super) fn without_job(collection: Collection, changed: bool) -> Self {
         Self {
             collection,

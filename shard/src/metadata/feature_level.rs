@@ -8,7 +8,7 @@
 //! Older versions of Omma drop unknown protobuf fields from the metadata. Writing a new field therefore also requires a
 //! new feature level.
 //!
-//! There is currently one level.
+//! This version of Omma supports exactly one level, so the minimum and the maximum below are equal.
 
 use omma_proto::internal::v1::Metadata;
 
@@ -19,8 +19,8 @@ pub(crate) const MAX_FEATURE_LEVEL: u32 = 15;
 /// The lowest level that this version supports. Versions that support only lower levels interpret the log differently,
 /// and must never be in the same cluster as this one.
 pub(crate) const MIN_FEATURE_LEVEL: u32 = MAX_FEATURE_LEVEL;
-/// The level of a cluster that has not been formed yet.
-const UNFORMED: u32 = 0;
+/// The level of a cluster that has not been bootstrapped yet, and whose metadata is still empty.
+const LEVEL_BEFORE_BOOTSTRAP: u32 = 0;
 
 /// Raises the cluster's level to `level`, and returns whether it changed. The level is never lowered.
 pub(super) fn raise(metadata: &mut Metadata, level: u32) -> bool {
@@ -37,7 +37,7 @@ pub(super) fn raise(metadata: &mut Metadata, level: u32) -> bool {
 /// [`StateError::UnknownFeatureLevel`] if it does not.
 pub(super) fn check(metadata: &Metadata) -> Result<(), StateError> {
     let level = metadata.feature_level;
-    if level == UNFORMED || (MIN_FEATURE_LEVEL..=MAX_FEATURE_LEVEL).contains(&level) {
+    if level == LEVEL_BEFORE_BOOTSTRAP || (MIN_FEATURE_LEVEL..=MAX_FEATURE_LEVEL).contains(&level) {
         Ok(())
     } else {
         Err(StateError::UnknownFeatureLevel(level))

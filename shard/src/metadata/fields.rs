@@ -1,5 +1,9 @@
 //! Commands that add and drop the fields of a collection, and the rules that choose its default field. The default
 //! field is the vector field that a search uses if it names none.
+//!
+//! A *field* holds one value for each image. Clients supply the value, or it is computed from the image file or from
+//! another field, its *input*. A *derived attribute* field, such as tags, computes attributes from the embeddings of
+//! its input. A *backfill* is a job that computes a new field for the existing images.
 
 use omma_common::ids::{FieldId, check_collection_name};
 use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_PER_COLLECTION, MAX_VECTOR_FIELDS};
@@ -22,24 +26,24 @@ use super::{jobs, models, subscriptions};
 pub(super) fn insert(
     entry: &mut CollectionEntry,
     models: &[Model],
-    mut new: Field,
+    mut new_field: Field,
 ) -> Result<FieldId, MetadataRejection> {
-    new.id = 0;
-    new.image_count = None;
+    new_field.id = 0;
+    new_field.image_count = None;
     let collection = entry.collection.get_or_insert_default();
     let schema = Schema::from(&*collection);
-    validate(schema.view(&new), models, collection)?;
+    validate(schema.view(&new_field), models, collection)?;
 
     let existing = schema
         .user_fields()
-        .find(|field| field.name == new.name || field.computes_same_values_as(&new));
+        .find(|field| field.name == new_field.name || field.computes_same_values_as(&new_field));
     if let Some(existing) = existing {
-        let identical = Field {
+        let new_field_with_existing_id = Field {
             id: existing.id,
             state: existing.state,
-            ..new.clone()
+            ..new_field.clone()
         };
-        if *existing != identical {
+        if *existing != new_field_with_existing_id {
             return Err(MetadataRejection::FieldExists);
         }
         return Ok(existing.id);
@@ -47,7 +51,7 @@ pub(super) fn insert(
 
     let vector_field_count = schema
         .user_fields()
-        .chain([schema.view(&new)])
+        .chain([schema.view(&new_field)])
         .filter(|field| field.has_embeddings())
         .count();
     if collection.fields.len() >= MAX_FIELDS || vector_field_count > MAX_VECTOR_FIELDS {
@@ -57,13 +61,14 @@ pub(super) fn insert(
     let highest_id = entry.last_field_id.max(LAST_RESERVED_ID);
     let id = highest_id.checked_add(1).ok_or(MetadataRejection::TooManyFields)?;
     entry.last_field_id = id;
-    collection.fields.push(Field { id, ..new });
+    collection.fields.push(Field { id, ..new_field });
     Ok(id)
 }
 
 /// Checks the invariants that shard groups rely on. The coordinator has already validated the request, with detailed
 /// error messages, but its metadata may have been stale.
 fn validate(field: FieldView, models: &[Model], collection: &Collection) -> Result<(), MetadataRejection> {
+    // Reject a field whose definition names an input field that does not exist.
     if !field.definition().input.is_empty() && field.input().is_none() {
         return Err(MetadataRejection::FieldNotFound);
     }
@@ -80,6 +85,7 @@ fn validate(field: FieldView, models: &[Model], collection: &Collection) -> Resu
         return Err(MetadataRejection::ModelNotFound);
     }
 
+    // Field names follow the same rules as collection names.
     let is_valid = check_collection_name(&field.name).is_ok()
         && has_valid_output(field)
         && has_valid_input(field)
@@ -151,7 +157,7 @@ fn collection_weights(collection: &Collection) -> impl Iterator<Item = &Weights>
     collection.fields.iter().filter_map(Field::weights)
 }
 
-/// Checks that the weights of a collection fit into its backup.
+/// Checks the total size of the weight matrices of a collection's fields. It is limited because backups include them.
 ///
 /// # Errors
 /// `TooManyProjections` if their total size exceeds [`MAX_PROJECTION_BYTES_PER_COLLECTION`].
@@ -200,23 +206,23 @@ pub(super) fn add(metadata: &mut Metadata, add: AddField) -> CommandResult {
     })
 }
 
-/// Drops a field and its regions field, and cancels their backfills. The leaders of the shard groups then remove the
-/// values.
+/// Drops a field, together with the regions field that has it as input, and cancels their backfills. The leaders of the
+/// shard groups then remove the values.
 ///
 /// # Errors
 /// `FieldNeeded` if a subscription or another field depends on the field. `FieldInUse` if it is the default field and
 /// no other field can replace it. Also fails if the collection or the field does not exist.
 pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
-    let before = live_entry(metadata, &drop.collection)?
+    let old_collection = live_entry(metadata, &drop.collection)?
         .collection
         .clone()
         .unwrap_or_default();
-    let schema = Schema::from(&before);
+    let schema = Schema::from(&old_collection);
     let field = schema
         .field_by_name(&drop.field)
         .ok_or(MetadataRejection::FieldNotFound)?;
 
-    let has_subscription = subscriptions::collection_subscriptions(metadata, before.uid)
+    let has_subscription = subscriptions::collection_subscriptions(metadata, old_collection.uid)
         .iter()
         .any(|entry| entry.field_id == field.id);
     let has_dependent_field = schema
@@ -227,17 +233,19 @@ pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
         return Err(MetadataRejection::FieldNeeded);
     }
 
-    let mut collection = before.clone();
-    if before.default_field == field.name {
+    let mut collection = old_collection.clone();
+    if old_collection.default_field == field.name {
         let can_be_default =
             |other: &FieldView| other.id != field.id && other.is_vector() && other.has_model() && other.is_ready();
+        // The new default is the dropped field's input if it has one, and otherwise the newest suitable field.
         let next_default = field
             .computed_from()
             .or(schema.user_fields().rfind(can_be_default))
             .ok_or(MetadataRejection::FieldInUse)?;
         set_default(&mut collection, &next_default.name)?;
     }
-    if before.embedding_field == field.name {
+    // `embedding_field` is the field that receives the embeddings that clients send without a field name.
+    if old_collection.embedding_field == field.name {
         collection.embedding_field.clear();
     }
 
@@ -249,7 +257,8 @@ pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
     live_entry(metadata, &drop.collection)?.collection = Some(collection.clone());
 
     let backfills_dropped_field = |job: &JobEntry| {
-        job.collection_uid == before.uid && matches!(job.work, Some(Work::Backfill(id)) if dropped_ids.contains(&id))
+        job.collection_uid == old_collection.uid
+            && matches!(job.work, Some(Work::Backfill(id)) if dropped_ids.contains(&id))
     };
     jobs::end_matching_jobs(metadata, backfills_dropped_field, JobState::Cancelled, drop.time);
     Ok(Effect::changed(collection))
@@ -266,7 +275,8 @@ fn set_default(collection: &mut Collection, name: &str) -> Result<(), MetadataRe
     Ok(())
 }
 
-/// Sets the default field at a client's request. Backfills that are already running will not override this choice.
+/// Sets the default field at a client's request. A vector field normally becomes the default when its backfill
+/// completes, but fields that already exist now will not override this choice.
 ///
 /// # Errors
 /// `FieldNotFound` if the collection has no vector field with this name.

@@ -1,5 +1,7 @@
 //! Commands for resharding: they add and retire shard groups, and move hash slots between them.
 //!
+//! Every image ID hashes to a *slot*, and the *cluster map* assigns each slot to a shard group.
+//!
 //! Each command carries the epoch (version) of the cluster map, or the ID of the slot move, that it was planned for.
 //! Delayed and duplicated commands therefore have no effect.
 
@@ -18,7 +20,7 @@ use crate::images::slots::{slot_ranges, slot_set};
 /// Maximum number of retired group IDs that are remembered.
 const MAX_RETIRED_IDS: usize = 10_000;
 
-/// Sets the number of groups that the planner should reach.
+/// Sets the desired number of shard groups. The metadata leader then adds or retires groups until it is reached.
 ///
 /// # Errors
 /// `Invalid` unless the number is between 1 and the number of slots.
@@ -168,6 +170,7 @@ pub(super) fn switch_slots(metadata: &mut Metadata, switch: &SwitchSlots) -> Cha
     let target = group_mut(metadata, target_id)?;
     let target_slots: SlotSet = slot_set(&target.slots).iter().chain(moved_slots.iter()).collect();
     target.slots = slot_ranges(&target_slots);
+    // A replica of the target group may serve the new slots only after it has applied this log index.
     target.slot_assignment_log_index = switch.slot_assignment_log_index;
 
     metadata.epoch += 1;
@@ -177,7 +180,7 @@ pub(super) fn switch_slots(metadata: &mut Metadata, switch: &SwitchSlots) -> Cha
 /// Removes a slot move from the map.
 ///
 /// # Errors
-/// `Invalid` if the move does not exist, or if its slots have not been switched yet.
+/// `Invalid` if the move does not exist, or if its slots have not been reassigned by [`switch_slots`] yet.
 pub(super) fn end_slot_move(metadata: &mut Metadata, move_id: u64) -> ChangeResult {
     let position = metadata
         .slot_moves

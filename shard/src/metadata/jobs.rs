@@ -1,6 +1,10 @@
 //! The state machine of jobs. A job's progress consists of *parts* ([`JobPart`]). Each part covers a set of hash slots,
 //! and holds the latest report of the shard group that processes them.
 //!
+//! A *slot* is a partition of the image IDs. Shard groups run a job in short *steps*, and report their progress between
+//! steps. A `Queued` job waits for an earlier job. A `Waiting` job is a backfill (it computes a field for existing
+//! images) that has processed all current images, and waits for further writes.
+//!
 //! This module only keeps the records. The work itself is done by [`crate::jobs`].
 
 mod history;
@@ -26,7 +30,8 @@ use crate::images::slots::{slot_ranges, slot_set};
 
 /// The first stage of finding duplicates, in which each shard group looks for the copies of its images.
 const MATCHING_STAGE: Work = Work::FindDuplicates(DuplicatesStage::Matching as i32);
-/// The second stage of finding duplicates, which forms the groups.
+/// The second stage of finding duplicates, which clusters the copies into duplicate groups. The constant is an
+/// `Option` so that it can be compared with `JobEntry::work` directly.
 pub(crate) const GROUPING_STAGE: Option<Work> = Some(Work::FindDuplicates(DuplicatesStage::Grouping as i32));
 
 /// Whether a job is done or canceled. A failed job has not ended, because it can be resumed.
@@ -151,16 +156,17 @@ pub(super) fn start_backfill(
     field_id: FieldId,
     time: Option<Timestamp>,
 ) -> u64 {
-    let is_same = |job: &JobEntry| job.collection_uid == collection.uid && job.work == Some(Work::Backfill(field_id));
-    let running = metadata
+    let backfills_this_field =
+        |job: &JobEntry| job.collection_uid == collection.uid && job.work == Some(Work::Backfill(field_id));
+    let running_job = metadata
         .jobs
         .iter()
-        .find(|job| is_same(job) && job.state() == JobState::Running);
-    if let Some(running) = running {
-        return running.id;
+        .find(|job| backfills_this_field(job) && job.state() == JobState::Running);
+    if let Some(running_job) = running_job {
+        return running_job.id;
     }
 
-    end_matching_jobs(metadata, is_same, JobState::Cancelled, time);
+    end_matching_jobs(metadata, backfills_this_field, JobState::Cancelled, time);
     add(metadata, collection, Work::Backfill(field_id), time)
 }
 
@@ -234,6 +240,7 @@ pub(super) fn set_state(metadata: &mut Metadata, set: &SetJobState) -> ChangeRes
             if previous == JobState::Failed {
                 begin_next_attempt(job);
             }
+            // A resumed job goes through its queue, which starts it at once unless an earlier job is ahead of it.
             job.set_state(JobState::Queued);
             queue::advance(metadata);
             update_state_from_parts(metadata, set.job_id, set.time);
@@ -243,6 +250,8 @@ pub(super) fn set_state(metadata: &mut Metadata, set: &SetJobState) -> ChangeRes
     Ok(true)
 }
 
+/// Clears the errors of a failed job that is being resumed. The new attempt number makes [`fail`] ignore delayed
+/// failure reports from the previous attempt.
 fn begin_next_attempt(job: &mut JobEntry) {
     job.attempt = job.attempt.wrapping_add(1);
     job.failure.clear();
@@ -292,14 +301,15 @@ pub(super) fn report(metadata: &mut Metadata, report: ReportJob) -> ChangeResult
 
     let reported_slots = slot_set(&part.slots);
     let time = part.report_time;
-    let is_repeated = job
+    let is_duplicate_report = job
         .parts
         .iter()
-        .any(|known| known.group_id == part.group_id && known.report_time == time);
-    if reported_slots.is_empty() || is_repeated {
+        .any(|stored_part| stored_part.group_id == part.group_id && stored_part.report_time == time);
+    if reported_slots.is_empty() || is_duplicate_report {
         return Ok(false);
     }
 
+    // The new part supersedes all earlier reports for its slots.
     for other in &mut job.parts {
         remove_slots(other, &reported_slots);
     }
@@ -313,10 +323,11 @@ pub(super) fn report(metadata: &mut Metadata, report: ReportJob) -> ChangeResult
 
 /// Removes slots from a part, and scales its estimate of the remaining images accordingly.
 fn remove_slots(part: &mut JobPart, removed: &SlotSet) {
-    let before = slot_set(&part.slots);
-    let after: SlotSet = before.iter().filter(|slot| !removed.contains(*slot)).collect();
-    part.remaining_count = part.remaining_count.saturating_mul(after.len() as u64) / before.len().max(1) as u64;
-    part.slots = slot_ranges(&after);
+    let old_slots = slot_set(&part.slots);
+    let remaining_slots: SlotSet = old_slots.iter().filter(|slot| !removed.contains(*slot)).collect();
+    part.remaining_count =
+        part.remaining_count.saturating_mul(remaining_slots.len() as u64) / old_slots.len().max(1) as u64;
+    part.slots = slot_ranges(&remaining_slots);
 }
 
 /// Updates the state of a running or waiting job from the progress of its parts. A backfill that has computed all
@@ -336,7 +347,8 @@ fn update_state_from_parts(metadata: &mut Metadata, id: u64, time: Option<Timest
 
     if let Some(Work::Backfill(field_id)) = job.work {
         job.set_state(JobState::Waiting);
-        // Wait until the skipped images are uploaded again or deleted.
+        // The backfill skips images whose value it cannot compute. The field is not ready until clients have uploaded
+        // these images again or deleted them.
         if job.parts.iter().any(|part| part.skipped_count > 0) {
             return;
         }
@@ -345,7 +357,8 @@ fn update_state_from_parts(metadata: &mut Metadata, id: u64, time: Option<Timest
         if let Some(entry) = metadata.collections.iter_mut().find(|entry| has_uid(entry, uid)) {
             fields::complete_backfill(entry, field_id);
             let mut all_fields = entry.collection.iter().flat_map(|collection| &collection.fields);
-            // The job of a background field never ends, because it also computes the values of future images.
+            // A background field is computed by this job after each write, instead of during the write, so the job
+            // never ends.
             if all_fields.any(|field| field.id == field_id && field.background) {
                 return;
             }

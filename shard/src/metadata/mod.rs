@@ -1,4 +1,5 @@
-//! The metadata group: the Raft group that replicates collections, models, jobs, nodes and the cluster map.
+//! The metadata group: the Raft group that replicates collections, models, jobs, nodes and the cluster map. The
+//! cluster map is the routing table: which shard group holds which images, and which nodes hold its replicas.
 //!
 //! `state_machine` persists the metadata, and `state` dispatches each command to the module that handles it. Those
 //! modules are deterministic: they do no I/O and read no clock, so all replicas compute the same state. A command that

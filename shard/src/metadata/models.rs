@@ -1,4 +1,7 @@
 //! Commands that register and delete the models of the cluster.
+//!
+//! A model's *vector space* identifies its embeddings: it has a dimension, and an ID that is a digest of the model's
+//! weights, graph and preprocessing.
 
 use omma_common::ids::check_collection_name;
 use omma_common::limits::{MAX_DIMENSION, MAX_MODELS};
@@ -48,6 +51,7 @@ pub(super) fn delete(metadata: &mut Metadata, name: &str) -> ChangeResult {
         .position(|model| model.name == name)
         .ok_or(MetadataRejection::ModelNotFound)?;
 
+    // `encoder_space` is the vector space of the cluster's default model.
     let is_default = metadata.models[position].vector_space == metadata.encoder_space;
     let is_used = metadata
         .collections

@@ -1,4 +1,5 @@
-//! Commands that record replica moves and preferred leaders in the cluster map.
+//! Commands that record replica moves and preferred leaders in the cluster map, which lists the nodes that hold the
+//! replicas of each shard group. A *move* transfers one replica from a source node to a target node.
 //!
 //! Each command carries the epoch (version) of the cluster map that it was planned for, so delayed and duplicated
 //! commands have no effect.
@@ -41,7 +42,7 @@ pub(super) fn begin(metadata: &mut Metadata, begin: BeginMove) -> ChangeResult {
 pub(super) fn end(metadata: &mut Metadata, end: &EndMove) -> ChangeResult {
     check_epoch(metadata, end.epoch)?;
     let group = group_mut(metadata, end.group_id)?;
-    let ended = group
+    let ended_move = group
         .r#move
         .take_if(|replica_move| replica_move.to_node_id == end.to_node_id)
         .ok_or(MetadataRejection::Invalid)?;
@@ -49,8 +50,8 @@ pub(super) fn end(metadata: &mut Metadata, end: &EndMove) -> ChangeResult {
     if end.done {
         group.finished_moves += 1;
         for replica in &mut group.replicas {
-            if *replica == ended.from_node_id {
-                *replica = ended.to_node_id;
+            if *replica == ended_move.from_node_id {
+                *replica = ended_move.to_node_id;
             }
         }
     }
@@ -58,7 +59,7 @@ pub(super) fn end(metadata: &mut Metadata, end: &EndMove) -> ChangeResult {
     Ok(true)
 }
 
-/// Makes a replica the preferred leader of its group, by moving it to the first position.
+/// Makes a replica the preferred leader of its group, by moving it to the front of the group's `replicas`.
 ///
 /// # Errors
 /// `StaleEpoch` if the map has changed. `Invalid` if the node has no replica of the group.

@@ -2,6 +2,9 @@
 //!
 //! A node normally goes from `Active` to `Draining` to `Drained`, and is then removed. Its state becomes `Replaced` if
 //! a node with a different ID joins at the same address.
+//!
+//! Each command returns `Ok(true)` if it changed the metadata, and `Ok(false)` if there was nothing to do. Every change
+//! increments `epoch`, the version of the cluster map, which records the nodes and the placement of replicas on them.
 
 use omma_proto::internal::v1::{Group, Metadata, MetadataRejection, Node, PutNode, SetNodeState};
 use omma_proto::v1::NodeState;
@@ -16,7 +19,7 @@ pub(super) fn is_active(node: &Node) -> bool {
     matches!(node.state(), NodeState::Active | NodeState::Unspecified)
 }
 
-/// Whether the map places a replica of `group` on the node, or is moving one there.
+/// Whether the cluster map places a replica of `group` on the node, or is moving one there.
 pub(crate) fn is_placed_on(group: &Group, node_id: u64) -> bool {
     group.replicas.contains(&node_id)
         || group
@@ -55,7 +58,7 @@ pub(super) fn upsert(metadata: &mut Metadata, upsert: PutNode) -> ChangeResult {
             if existing.state() == NodeState::Replaced {
                 return Err(MetadataRejection::NodeRemoved);
             }
-            // A node announces itself again after every restart.
+            // A node announces itself again after every restart, usually without any change.
             if existing.address == node.address && existing.zone == node.zone {
                 return Ok(false);
             }
@@ -83,10 +86,10 @@ pub(super) fn upsert(metadata: &mut Metadata, upsert: PutNode) -> ChangeResult {
 /// - `TooFewNodes` if draining would leave fewer active nodes than the replication factor.
 /// - `NodeInUse` if `Drained` is requested for a node that is not draining, or that still has replicas.
 /// - `NodeNotFound` if the node is unknown or replaced.
-pub(super) fn set_state(metadata: &mut Metadata, set: &SetNodeState) -> ChangeResult {
-    let position = node_position(metadata, set.node_id).map_err(|_| MetadataRejection::NodeNotFound)?;
+pub(super) fn set_state(metadata: &mut Metadata, command: &SetNodeState) -> ChangeResult {
+    let position = node_position(metadata, command.node_id).map_err(|_| MetadataRejection::NodeNotFound)?;
 
-    match (metadata.nodes[position].state(), set.state()) {
+    match (metadata.nodes[position].state(), command.state()) {
         (NodeState::Replaced, _) => return Err(MetadataRejection::NodeNotFound),
         (current, requested) if current == requested => return Ok(false),
         (_, NodeState::Active) => {}
@@ -96,18 +99,18 @@ pub(super) fn set_state(metadata: &mut Metadata, set: &SetNodeState) -> ChangeRe
             let other_active_nodes = metadata
                 .nodes
                 .iter()
-                .filter(|node| node.node_id != set.node_id && is_active(node))
+                .filter(|node| node.node_id != command.node_id && is_active(node))
                 .count();
             if other_active_nodes < replication_factor(metadata) {
                 return Err(MetadataRejection::TooFewNodes);
             }
         }
-        (NodeState::Draining, NodeState::Drained) if !holds_replicas(metadata, set.node_id) => {}
+        (NodeState::Draining, NodeState::Drained) if !holds_replicas(metadata, command.node_id) => {}
         (_, NodeState::Drained) => return Err(MetadataRejection::NodeInUse),
         _ => return Err(MetadataRejection::Invalid),
     }
 
-    metadata.nodes[position].state = set.state;
+    metadata.nodes[position].state = command.state;
     metadata.epoch += 1;
     Ok(true)
 }
@@ -161,21 +164,21 @@ mod tests {
         }
     }
 
-    fn cluster(nodes: u64, replicas: &[u64]) -> Metadata {
+    fn cluster(node_count: u64, replicas: &[u64]) -> Metadata {
         let group = Group {
             group_id: 1,
             replicas: replicas.to_vec(),
             ..Group::default()
         };
         Metadata {
-            nodes: (1..=nodes).map(node).collect(),
+            nodes: (1..=node_count).map(node).collect(),
             groups: vec![group],
             epoch: 1,
             ..Metadata::default()
         }
     }
 
-    fn set(metadata: &mut Metadata, node_id: u64, state: NodeState) -> ChangeResult {
+    fn request_state(metadata: &mut Metadata, node_id: u64, state: NodeState) -> ChangeResult {
         set_state(
             metadata,
             &SetNodeState {
@@ -189,26 +192,26 @@ mod tests {
     fn a_node_can_drain_only_if_enough_active_nodes_remain() {
         let mut metadata = cluster(4, &[1, 2, 3]);
         assert_eq!(
-            set(&mut metadata, 9, NodeState::Draining),
+            request_state(&mut metadata, 9, NodeState::Draining),
             Err(MetadataRejection::NodeNotFound)
         );
-        assert_eq!(set(&mut metadata, 3, NodeState::Draining), Ok(true));
-        assert_eq!(set(&mut metadata, 3, NodeState::Draining), Ok(false));
+        assert_eq!(request_state(&mut metadata, 3, NodeState::Draining), Ok(true));
+        assert_eq!(request_state(&mut metadata, 3, NodeState::Draining), Ok(false));
         assert_eq!(
-            set(&mut metadata, 2, NodeState::Draining),
+            request_state(&mut metadata, 2, NodeState::Draining),
             Err(MetadataRejection::TooFewNodes)
         );
-        assert_eq!(set(&mut metadata, 3, NodeState::Active), Ok(true));
-        assert_eq!(set(&mut metadata, 2, NodeState::Draining), Ok(true));
+        assert_eq!(request_state(&mut metadata, 3, NodeState::Active), Ok(true));
+        assert_eq!(request_state(&mut metadata, 2, NodeState::Draining), Ok(true));
         assert_eq!(metadata.epoch, 4);
     }
 
     #[test]
     fn a_node_is_drained_and_removed_only_without_replicas() {
         let mut metadata = cluster(4, &[1, 2, 3]);
-        set(&mut metadata, 3, NodeState::Draining).unwrap();
+        request_state(&mut metadata, 3, NodeState::Draining).unwrap();
         assert_eq!(
-            set(&mut metadata, 3, NodeState::Drained),
+            request_state(&mut metadata, 3, NodeState::Drained),
             Err(MetadataRejection::NodeInUse)
         );
         assert_eq!(remove(&mut metadata, 3), Err(MetadataRejection::NodeInUse));
@@ -219,9 +222,9 @@ mod tests {
             Err(MetadataRejection::NodeInUse),
             "not drained yet"
         );
-        assert_eq!(set(&mut metadata, 3, NodeState::Drained), Ok(true));
+        assert_eq!(request_state(&mut metadata, 3, NodeState::Drained), Ok(true));
         assert_eq!(
-            set(&mut metadata, 4, NodeState::Drained),
+            request_state(&mut metadata, 4, NodeState::Drained),
             Err(MetadataRejection::NodeInUse)
         );
 
@@ -255,7 +258,7 @@ mod tests {
 
         assert_eq!(announce(&mut metadata, node(2)), Err(MetadataRejection::NodeRemoved));
         assert_eq!(
-            set(&mut metadata, 2, NodeState::Active),
+            request_state(&mut metadata, 2, NodeState::Active),
             Err(MetadataRejection::NodeNotFound)
         );
     }
@@ -263,7 +266,7 @@ mod tests {
     #[test]
     fn moving_to_another_address_keeps_the_state() {
         let mut metadata = cluster(4, &[1, 2, 3]);
-        set(&mut metadata, 4, NodeState::Draining).unwrap();
+        request_state(&mut metadata, 4, NodeState::Draining).unwrap();
 
         let moved = Node {
             address: "moved".into(),

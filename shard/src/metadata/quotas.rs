@@ -15,9 +15,9 @@ use omma_proto::v1::{Collection, Field};
 
 use super::{jobs, state, subscriptions};
 
-/// Each class name of a field (a tag, or a label on the embedding map) counts as at least this many bytes of weights.
-/// Otherwise a field with few dimensions could fill the metadata with names. This is the size of a 512-dimensional
-/// embedding.
+/// A field that classifies images has a weight matrix, and a name for each class, such as a tag. Each class counts as
+/// at least this many bytes toward the quota on weights. Otherwise a field with a tiny matrix could fill the metadata
+/// with class names. The value is the size of a 512-dimensional embedding.
 const MIN_BYTES_PER_CLASS: usize = 2 << 10;
 
 /// A collection, and everything that belongs to it.
@@ -25,24 +25,26 @@ struct CollectionResources<'a> {
     collection: &'a Collection,
     alias_count: usize,
     /// The jobs that have not ended.
-    open_jobs: Vec<&'a JobEntry>,
+    unfinished_jobs: Vec<&'a JobEntry>,
     subscriptions: &'a [SubscriptionEntry],
 }
 
 impl CollectionResources<'_> {
+    /// Returns the fields whose values a job computes after each write, instead of during the write.
     fn background_fields(&self) -> impl Iterator<Item = &Field> {
         self.collection.fields.iter().filter(|field| field.background)
     }
 
-    /// Counts the open jobs, except for those of background fields, which never end.
+    /// Counts the unfinished jobs. The jobs that compute background fields are excluded, because they never end.
     fn job_count(&self) -> usize {
         let is_background = |job: &JobEntry| {
             self.background_fields()
                 .any(|field| job.work == Some(Work::Backfill(field.id)))
         };
-        self.open_jobs.iter().filter(|job| !is_background(job)).count()
+        self.unfinished_jobs.iter().filter(|job| !is_background(job)).count()
     }
 
+    /// Returns the size of the weight matrices with which fields project embeddings, for example onto tags.
     fn projection_bytes(&self) -> usize {
         let field_bytes = |field: &Field| {
             let weight_bytes = field.weights().map_or(0, |weights| weights.size_bytes as usize);
@@ -58,10 +60,13 @@ pub(crate) struct Resource {
     pub(crate) name: &'static str,
     /// The coordinator's flag that sets the quota.
     flag: &'static str,
-    /// The amount that a flag value of 1 stands for.
+    /// Converts the flag's value into an amount: 1 for a count, or the bytes per MiB for a size.
     unit: u64,
+    /// Returns the value of the flag.
     quota: fn(&Quotas) -> u64,
+    /// Returns how much of the resource one collection uses.
     amount: fn(&CollectionResources) -> usize,
+    /// What the error message tells the user to do when the quota is exceeded.
     advice: &'static str,
 }
 
@@ -98,7 +103,13 @@ pub(crate) const RESOURCES: [Resource; 8] = [
         flag: "max-filter-jobs",
         unit: 1,
         quota: |quotas| quotas.filter_jobs,
-        amount: |resources| resources.open_jobs.iter().filter(|job| jobs::has_filter(job)).count(),
+        amount: |resources| {
+            resources
+                .unfinished_jobs
+                .iter()
+                .filter(|job| jobs::has_filter(job))
+                .count()
+        },
         advice: JOB_QUOTA_ADVICE,
     },
     Resource {
@@ -140,7 +151,7 @@ type Usage = [u64; RESOURCES.len()];
 
 /// Whose usage a limit applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Account<'a> {
+enum QuotaScope<'a> {
     Cluster,
     Tenant(&'a str),
     /// All collections that the caller's credentials list. Together, they have the same limit as one tenant. Otherwise
@@ -159,9 +170,9 @@ fn usage_by_collection(metadata: &Metadata) -> Vec<(&Collection, Usage)> {
     for alias in &metadata.aliases {
         *alias_counts.entry(&alias.collection).or_default() += 1;
     }
-    let mut open_jobs: HashMap<u64, Vec<&JobEntry>> = HashMap::new();
+    let mut unfinished_jobs: HashMap<u64, Vec<&JobEntry>> = HashMap::new();
     for job in metadata.jobs.iter().filter(|job| !jobs::has_ended(job)) {
-        open_jobs.entry(job.collection_uid).or_default().push(job);
+        unfinished_jobs.entry(job.collection_uid).or_default().push(job);
     }
 
     let mut usages = Vec::new();
@@ -169,7 +180,7 @@ fn usage_by_collection(metadata: &Metadata) -> Vec<(&Collection, Usage)> {
         let resources = CollectionResources {
             collection,
             alias_count: alias_counts.get(collection.name.as_str()).copied().unwrap_or(0),
-            open_jobs: open_jobs.remove(&collection.uid).unwrap_or_default(),
+            unfinished_jobs: unfinished_jobs.remove(&collection.uid).unwrap_or_default(),
             subscriptions: subscriptions::collection_subscriptions(metadata, collection.uid),
         };
         let usage = RESOURCES.map(|resource| (resource.amount)(&resources) as u64);
@@ -188,22 +199,25 @@ pub(crate) fn usage_by_tenant(metadata: &Metadata) -> BTreeMap<&str, Usage> {
     tenants
 }
 
-/// Returns the usage of each account whose limit applies to the caller.
-fn usage_by_account<'a>(metadata: &'a Metadata, quotas: &Quotas) -> BTreeMap<Account<'a>, Usage> {
+/// Returns the usage of each scope whose limit applies to the caller.
+fn usage_by_scope<'a>(metadata: &'a Metadata, quotas: &Quotas) -> BTreeMap<QuotaScope<'a>, Usage> {
     let caller_collections: HashSet<&str> = quotas.caller_collections.iter().map(String::as_str).collect();
-    let mut accounts: BTreeMap<Account<'a>, Usage> = BTreeMap::new();
+    let mut scope_usages: BTreeMap<QuotaScope<'a>, Usage> = BTreeMap::new();
     for (collection, usage) in usage_by_collection(metadata) {
-        add_usage(accounts.entry(Account::Cluster).or_default(), &usage);
+        add_usage(scope_usages.entry(QuotaScope::Cluster).or_default(), &usage);
         if quotas.ignore_tenant_limits || collection.tenant.is_empty() {
             continue;
         }
 
-        add_usage(accounts.entry(Account::Tenant(&collection.tenant)).or_default(), &usage);
+        add_usage(
+            scope_usages.entry(QuotaScope::Tenant(&collection.tenant)).or_default(),
+            &usage,
+        );
         if caller_collections.contains(collection.name.as_str()) {
-            add_usage(accounts.entry(Account::Credentials).or_default(), &usage);
+            add_usage(scope_usages.entry(QuotaScope::Credentials).or_default(), &usage);
         }
     }
-    accounts
+    scope_usages
 }
 
 /// Returns the outcome that `command` would have.
@@ -216,17 +230,17 @@ pub(crate) fn dry_run(
     command: MetadataCommand,
     quotas: &Quotas,
 ) -> Result<MetadataOutcome, ApiError> {
-    let mut updated = metadata.clone();
-    let outcome = state::apply(&mut updated, metadata.version, command);
+    let mut updated_metadata = metadata.clone();
+    let outcome = state::apply(&mut updated_metadata, metadata.version, command);
 
-    let before = usage_by_account(metadata, quotas);
-    let after = usage_by_account(&updated, quotas);
-    let total = after.get(&Account::Cluster).copied().unwrap_or_default();
+    let usage_before = usage_by_scope(metadata, quotas);
+    let usage_after = usage_by_scope(&updated_metadata, quotas);
+    let total = usage_after.get(&QuotaScope::Cluster).copied().unwrap_or_default();
     for (index, resource) in RESOURCES.iter().enumerate() {
-        for (account, usage) in &after {
-            let previous = before.get(account).map_or(0, |usage| usage[index]);
+        for (scope, usage) in &usage_after {
+            let previous = usage_before.get(scope).map_or(0, |usage| usage[index]);
             if usage[index] > previous {
-                resource.check(*account, usage[index], total[index] - usage[index], quotas)?;
+                resource.check(*scope, usage[index], total[index] - usage[index], quotas)?;
             }
         }
     }
@@ -234,12 +248,13 @@ pub(crate) fn dry_run(
 }
 
 impl Resource {
-    /// Checks that an account may use `amount` while the rest of the cluster uses `used_by_others`.
-    fn check(&self, account: Account, amount: u64, used_by_others: u64, quotas: &Quotas) -> Result<(), ApiError> {
+    /// Checks that `scope` may use `amount` while the rest of the cluster uses `used_by_others`.
+    fn check(&self, scope: QuotaScope, amount: u64, used_by_others: u64, quotas: &Quotas) -> Result<(), ApiError> {
         let quota = (self.quota)(quotas);
         let available = quota.saturating_mul(self.unit).saturating_sub(used_by_others);
-        // A tenant may use half of what is available. Its first item is exempt, so that the last free item can be used.
-        let limit = if account == Account::Cluster || amount == 1 {
+        // A tenant may use half of what is available. Its first item, such as its first collection, is exempt from that
+        // rule. Otherwise no tenant could take the last free item, because half of 1 rounds down to 0.
+        let limit = if scope == QuotaScope::Cluster || amount == 1 {
             available
         } else {
             available / 2
@@ -252,10 +267,10 @@ impl Resource {
         let describe_excess = |owner: &str| {
             format!("{owner} would have {amount} {name}, but may have {limit}: 50 % of what others are not using")
         };
-        let problem = match account {
-            Account::Cluster => format!("the cluster has no room for more {name}"),
-            Account::Tenant(tenant) => describe_excess(&format!("the tenant {tenant:?}")),
-            Account::Credentials => describe_excess("the collections of these credentials"),
+        let problem = match scope {
+            QuotaScope::Cluster => format!("the cluster has no room for more {name}"),
+            QuotaScope::Tenant(tenant) => describe_excess(&format!("the tenant {tenant:?}")),
+            QuotaScope::Credentials => describe_excess("the collections of these credentials"),
         };
         let message = format!("{problem} (--{} is {quota}): {}", self.flag, self.advice);
         Err(ApiError::new(Reason::QuotaExceeded, message).with_limit(self.flag, quota))

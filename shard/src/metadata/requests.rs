@@ -81,7 +81,8 @@ fn strip_large_fields(command: &mut MetadataCommand) {
     }
 }
 
-/// Evicts the oldest request of the caller that has the most, so that a busy caller does not displace the others.
+/// Evicts the oldest request of the caller with the most requests, so that a busy caller cannot displace the requests
+/// of other callers.
 fn evict_one(requests: &mut Vec<RememberedRequest>) {
     let caller = |request: &RememberedRequest| identity(request).map(|identity| identity.caller);
     let mut counts: BTreeMap<Option<u64>, usize> = BTreeMap::new();
@@ -203,9 +204,9 @@ mod tests {
         }
     }
 
-    /// The metadata is sent as one message, and its snapshot is a single chunk.
+    /// The metadata is sent as one message, and its snapshot is a single chunk, so it must stay well below both limits.
     #[test]
-    fn the_largest_metadata_that_clients_can_make_fit_into_half_a_snapshot() {
+    fn the_largest_metadata_that_clients_can_create_is_below_half_the_size_limit() {
         let mut metadata = testing::empty_cluster();
         for number in 0..MAX_COLLECTIONS.max(MAX_ALIASES) {
             let name = padded_name("c", number, MAX_COLLECTION_NAME_BYTES);

@@ -26,10 +26,11 @@ pub(crate) fn find(metadata: &Metadata, request: &RequestIdentity) -> Option<Byt
         .map(|stored| stored.response.clone())
 }
 
-/// Stores a response, and evicts older ones if necessary.
+/// Stores a response, and evicts older ones if necessary. Returns `Ok(true)`, which means that the metadata changed.
 ///
 /// # Errors
-/// `Invalid` if the response names no request or is too large. `StaleEpoch` if the request already has a response.
+/// `Invalid` if the response names no request or is too large. `StaleEpoch` if the request already has a response:
+/// despite its name, that rejection only means here that another attempt has stored its response first.
 pub(super) fn store(metadata: &mut Metadata, response: SavedResponse) -> ChangeResult {
     let request = response.request.as_ref().ok_or(MetadataRejection::Invalid)?;
     if response.encoded_len() > MAX_RESPONSE_BYTES {

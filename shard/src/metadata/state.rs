@@ -11,10 +11,13 @@ use super::{
     subscriptions,
 };
 
+/// The job ID in the outcome of a command that started no job.
+const NO_JOB: u64 = 0;
+
 /// Applies the command at log position `index`. If the metadata changes, `index` becomes its version.
 ///
-/// A retry of a remembered request is not executed again. Its outcome repeats the original one and includes the
-/// original command.
+/// The metadata remembers recent requests by their IDs, and a retry of one of them is not executed again. The retry
+/// gets the original outcome, with the command of the first attempt in `first_command`.
 pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataCommand) -> MetadataOutcome {
     let mut first_command = None;
     let result = match requests::find_original(metadata, &command) {
@@ -37,7 +40,7 @@ pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataComman
             }
             (Outcome::Done(effect.collection), effect.job_id)
         }
-        Err(rejection) => (Outcome::Rejection(rejection as i32), 0),
+        Err(rejection) => (Outcome::Rejection(rejection as i32), NO_JOB),
     };
     MetadataOutcome {
         outcome: Some(outcome),
@@ -106,6 +109,7 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> CommandResult {
     }
 }
 
+/// Builds the result of a command that returns no collection or job, and only reports whether it changed the metadata.
 fn without_collection(changed: ChangeResult) -> CommandResult {
     Ok(Effect::without_job(Collection::default(), changed?))
 }
@@ -123,6 +127,7 @@ fn form_cluster(metadata: &mut Metadata, form: FormCluster) -> ChangeResult {
     metadata.nodes = form.nodes;
     metadata.nodes.sort_by_key(|node| node.node_id);
     metadata.groups = form.groups;
+    // Register the default embedding model, which every node is started with. `encoder_space` is its vector space.
     if let Some(space) = &form.encoder_space {
         metadata.models.push(Model {
             name: form.default_model,

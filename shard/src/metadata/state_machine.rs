@@ -1,7 +1,10 @@
 //! Persists the metadata, and connects it to Raft.
 //!
-//! The metadata is small, so every change rewrites all of it. Subscriptions are the exception: they have a
-//! separate key, which is written only when they change.
+//! The metadata is small, so every change rewrites all of it. Subscriptions (stored queries) are the exception: they
+//! have a separate key, which is written only when they change.
+//!
+//! The metadata includes the *feature level*, a cluster-wide version number that is raised after a rolling upgrade. The
+//! state machine fails if this binary does not support that level.
 
 use std::sync::Arc;
 
@@ -105,7 +108,7 @@ impl StateMachine for MetadataStateMachine {
         let mut metadata = (*self.current()).clone();
         let mut outcomes = Vec::with_capacity(entries.len());
         for CommittedEntry { index, command } in entries {
-            // A command that cannot be decoded is rejected, like one of a kind that this version does not know.
+            // A command that cannot be decoded becomes an empty command, which `state::apply` rejects as invalid.
             let command = command.map(|bytes| MetadataCommand::decode(bytes).unwrap_or_default());
             let outcome = command.map(|command| state::apply(&mut metadata, index, command));
             feature_level::check(&metadata)?;
@@ -190,7 +193,7 @@ mod tests {
             let command = Some(command.encode_to_vec().into());
             machine.apply(vec![CommittedEntry { index, command }], Bytes::new())
         };
-        let is_newer = |error: StateError| match error {
+        let is_level_too_new = |error: StateError| match error {
             StateError::UnknownFeatureLevel(level) => level > feature_level::MAX_FEATURE_LEVEL,
             _ => false,
         };
@@ -205,7 +208,7 @@ mod tests {
 
         apply(2, raise_to(feature_level::MAX_FEATURE_LEVEL)).unwrap();
         let before = machine.current();
-        assert!(apply(3, raise_to(feature_level::MAX_FEATURE_LEVEL + 1)).is_err_and(is_newer));
+        assert!(apply(3, raise_to(feature_level::MAX_FEATURE_LEVEL + 1)).is_err_and(is_level_too_new));
         assert_eq!(machine.current(), before);
 
         // A newer version may also send its metadata in a snapshot, or leave it on the disk.
@@ -217,10 +220,10 @@ mod tests {
         assert!(
             machine
                 .install(Bytes::new(), Box::new(std::iter::once(Ok(snapshot))))
-                .is_err_and(is_newer)
+                .is_err_and(is_level_too_new)
         );
         assert!(MetadataStateMachine::open(store.clone()).is_ok());
         machine.save(&newer_metadata, &Bytes::new()).unwrap();
-        assert!(MetadataStateMachine::open(store).err().is_some_and(is_newer));
+        assert!(MetadataStateMachine::open(store).err().is_some_and(is_level_too_new));
     }
 }

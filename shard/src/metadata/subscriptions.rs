@@ -1,7 +1,8 @@
 //! Commands that create and delete subscriptions. A subscription is a stored query, and each new image that matches it
 //! generates an event.
 //!
-//! The subscriptions of all collections are stored in one list, sorted by collection UID and then by ID.
+//! The subscriptions of all collections are stored in one list, sorted by collection UID and then by ID. Each command
+//! returns `Ok(true)` if it changed the metadata, and `Ok(false)` if there was nothing to do.
 
 use std::ops::Range;
 
@@ -14,6 +15,8 @@ use super::effect::ChangeResult;
 
 /// The valid retention periods of a subscription's events, in seconds.
 const RETENTION_SECONDS: Range<i64> = 1..1 << 32;
+/// The field ID of a subscription that has only a filter, and therefore searches no vector field.
+const NO_FIELD: u32 = 0;
 
 /// Returns the positions of a collection's subscriptions in the list.
 fn positions(metadata: &Metadata, uid: u64) -> Range<usize> {
@@ -71,23 +74,23 @@ pub(super) fn quota_bytes(entry: &SubscriptionEntry) -> usize {
 /// # Errors
 /// Fails if the collection or the field does not exist, if the subscription is invalid, if its name is taken, or if the
 /// collection's subscriptions would exceed their limits.
-pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> ChangeResult {
-    let uid = new.collection_uid;
+pub(super) fn create(metadata: &mut Metadata, new_entry: SubscriptionEntry) -> ChangeResult {
+    let uid = new_entry.collection_uid;
     let position = metadata
         .collections
         .iter()
         .position(|entry| has_uid(entry, uid) && !entry.deleting)
         .ok_or(MetadataRejection::CollectionNotFound)?;
-    validate(&new, &metadata.collections[position])?;
+    validate(&new_entry, &metadata.collections[position])?;
 
     let existing = collection_subscriptions(metadata, uid);
     if existing
         .iter()
-        .any(|other| subscription_name(other) == subscription_name(&new))
+        .any(|other| subscription_name(other) == subscription_name(&new_entry))
     {
         return Err(MetadataRejection::SubscriptionExists);
     }
-    let total_bytes: usize = existing.iter().chain([&new]).map(quota_bytes).sum();
+    let total_bytes: usize = existing.iter().chain([&new_entry]).map(quota_bytes).sum();
     if existing.len() >= MAX_SUBSCRIPTIONS || total_bytes > MAX_SUBSCRIPTION_BYTES {
         return Err(MetadataRejection::TooManySubscriptions);
     }
@@ -95,34 +98,37 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> ChangeR
     metadata.collections[position].last_subscription_id += 1;
     let id = metadata.collections[position].last_subscription_id;
     let end = positions(metadata, uid).end;
-    metadata.subscriptions.insert(end, SubscriptionEntry { id, ..new });
+    metadata
+        .subscriptions
+        .insert(end, SubscriptionEntry { id, ..new_entry });
     Ok(true)
 }
 
 /// Checks the name, the retention and the query of a subscription. The query is either only a filter, or has an
 /// embedding with the dimension of its field.
-fn validate(new: &SubscriptionEntry, entry: &CollectionEntry) -> Result<(), MetadataRejection> {
-    let has_valid_query = if new.field_id == 0 {
-        new.embedding.is_empty() && !new.filter.is_empty()
+fn validate(new_entry: &SubscriptionEntry, entry: &CollectionEntry) -> Result<(), MetadataRejection> {
+    let has_valid_query = if new_entry.field_id == NO_FIELD {
+        new_entry.embedding.is_empty() && !new_entry.filter.is_empty()
     } else {
         let field = entry
             .collection
             .iter()
             .flat_map(|collection| &collection.fields)
-            .find(|field| field.id == new.field_id)
+            .find(|field| field.id == new_entry.field_id)
             .ok_or(MetadataRejection::FieldNotFound)?;
         field
             .vector_space
             .as_ref()
-            .is_some_and(|space| space.dimension as usize * size_of::<f32>() == new.embedding.len())
+            .is_some_and(|space| space.dimension as usize * size_of::<f32>() == new_entry.embedding.len())
     };
-    let has_valid_retention = new
+    let has_valid_retention = new_entry
         .subscription
         .as_ref()
         .and_then(|subscription| subscription.retention)
         .is_some_and(|retention| RETENTION_SECONDS.contains(&retention.seconds));
 
-    if !has_valid_query || !has_valid_retention || check_collection_name(subscription_name(new)).is_err() {
+    // Subscription names follow the same rules as collection names.
+    if !has_valid_query || !has_valid_retention || check_collection_name(subscription_name(new_entry)).is_err() {
         return Err(MetadataRejection::Invalid);
     }
     Ok(())
@@ -132,17 +138,17 @@ fn validate(new: &SubscriptionEntry, entry: &CollectionEntry) -> Result<(), Meta
 ///
 /// # Errors
 /// Fails if [`create`] does.
-pub(super) fn restore(metadata: &mut Metadata, new: SubscriptionEntry) -> ChangeResult {
-    for existing in collection_subscriptions(metadata, new.collection_uid) {
+pub(super) fn restore(metadata: &mut Metadata, new_entry: SubscriptionEntry) -> ChangeResult {
+    for existing in collection_subscriptions(metadata, new_entry.collection_uid) {
         let identical = SubscriptionEntry {
             id: existing.id,
-            ..new.clone()
+            ..new_entry.clone()
         };
         if *existing == identical {
             return Ok(false);
         }
     }
-    create(metadata, new)
+    create(metadata, new_entry)
 }
 
 /// Deletes a subscription. The leaders of the shard groups then remove its events.

@@ -7,7 +7,7 @@ use omma_proto::v1::{Collection, Field, FieldKind, FieldState, VectorSpace};
 
 use super::state;
 
-/// Returns the metadata of a formed cluster without nodes or collections.
+/// Returns the metadata of an initialized cluster without nodes or collections.
 pub(super) fn empty_cluster() -> Metadata {
     Metadata {
         cluster_id: "c".into(),
@@ -16,7 +16,7 @@ pub(super) fn empty_cluster() -> Metadata {
     }
 }
 
-/// Applies a command that has no request ID at log position `index`.
+/// Applies `command` as the Raft log entry at `index`, without a request ID.
 pub(super) fn apply_at(metadata: &mut Metadata, index: u64, command: Command) -> MetadataOutcome {
     let command = MetadataCommand {
         command: Some(command),

@@ -1,6 +1,7 @@
 //! The files of the default model, which this node was started with.
 //!
-//! They are not copied into the model store. Encoder nodes download them from their original directory.
+//! They are not copied into the model store. This node serves them from their original directory to encoder nodes,
+//! which run models for the cluster but store no images.
 
 use std::fs::File;
 use std::path::Path;

@@ -19,10 +19,11 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 pub(super) struct ModelEntry {
     /// The name and the files of the model.
     model: Model,
-    /// The expiry time of a prepared model, which is loaded on trial before a client registers it in the metadata.
+    /// When to unload a *prepared* model, which is loaded to check that it works before a client registers it in the
+    /// cluster metadata. `None` once the model is registered.
     pub(super) prepared_until: Option<Instant>,
-    /// The result of the latest attempt that has finished.
-    outcome: Arc<Mutex<Option<Result<InstalledModel, ApiError>>>>,
+    /// The result of the latest load attempt that has finished.
+    last_load_result: Arc<Mutex<Option<Result<InstalledModel, ApiError>>>>,
     /// The task of the latest attempt.
     task: Option<AbortHandle>,
     backoff: Backoff,
@@ -35,7 +36,7 @@ impl ModelEntry {
         let mut entry = Self {
             model: model.clone(),
             prepared_until,
-            outcome: Arc::default(),
+            last_load_result: Arc::default(),
             task: None,
             backoff: Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY),
             retry_at: None,
@@ -46,14 +47,14 @@ impl ModelEntry {
 
     fn spawn_load(&mut self, loader: &Arc<Loader>) {
         let name = self.model.name.clone();
-        let outcome = self.outcome.clone();
+        let last_load_result = self.last_load_result.clone();
         let install = loader.clone().install(self.model.clone());
         let task = tokio::spawn(async move {
             let result = install.await;
             if let Err(error) = &result {
                 tracing::warn!(model = name, %error, "a model is not loaded");
             }
-            *outcome.lock() = Some(result);
+            *last_load_result.lock() = Some(result);
         });
         self.task = Some(task.abort_handle());
     }
@@ -70,18 +71,19 @@ impl ModelEntry {
     /// Returns the loaded model, or the error of the latest attempt. Returns `None` until the first attempt has
     /// finished.
     pub(super) fn load_result(&self) -> Option<Result<RunnableModel, ApiError>> {
-        let outcome = self.outcome.lock();
-        match outcome.as_ref()? {
+        let last_load_result = self.last_load_result.lock();
+        match last_load_result.as_ref()? {
             Ok(installed) => Some(Ok(installed.model.clone())),
             Err(error) => Some(Err(error.clone())),
         }
     }
 
-    /// Reconciles the entry of a model that is registered with the vector space `space`. Unloads the model if it has a
-    /// different space on this node, and retries a failed load with backoff.
+    /// Reconciles the entry with the cluster metadata, where the model is registered with the vector space `space`. A
+    /// vector space identifies a model's weights and preprocessing, so a model that has a different space on this node
+    /// would compute incompatible embeddings, and is unloaded. A failed load is retried with backoff.
     pub(super) fn reconcile(&mut self, loader: &Arc<Loader>, space: &VectorSpace, now: Instant) {
         self.prepared_until = None;
-        let is_idle = self.task.as_ref().is_none_or(AbortHandle::is_finished);
+        let is_load_finished = self.task.as_ref().is_none_or(AbortHandle::is_finished);
         match self.load_result() {
             Some(Ok(model)) if model.space().id == space.id => {}
             Some(Ok(model)) => {
@@ -90,9 +92,9 @@ impl ModelEntry {
                     model.space().id,
                     space.id
                 );
-                *self.outcome.lock() = Some(Err(ApiError::new(Reason::UnusableModel, message)));
+                *self.last_load_result.lock() = Some(Err(ApiError::new(Reason::UnusableModel, message)));
             }
-            _ if is_idle => {
+            _ if is_load_finished => {
                 let retry_at = *self.retry_at.get_or_insert_with(|| now + self.backoff.next_delay());
                 if now >= retry_at {
                     self.retry_at = None;

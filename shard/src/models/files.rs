@@ -4,8 +4,9 @@
 //! - `partial/` holds the files that are still being received from a client or a peer.
 //! - `folders/RANDOM/NAME` is the directory of a loaded model, which consists of symlinks into `files`.
 //!
-//! Only `files` survives a restart. The store also holds the weights of fields, such as projection matrices. A file is
-//! *registered* if a model or a field in the cluster metadata refers to it.
+//! Only `files` survives a restart. The store also holds *weight files*: the projection matrices with which some fields
+//! of a collection derive their values from embeddings. A file is *registered* if a model or a field in the cluster
+//! metadata refers to it.
 
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
@@ -132,29 +133,33 @@ impl ModelFiles {
         self.path(digest).metadata().is_ok_and(|file| file.len() == size)
     }
 
-    /// Appends a part to its file, and returns how many bytes of the file are stored. A part that does not start at the
-    /// current end of the file is ignored, so the result tells the sender where to resume.
+    /// Appends an uploaded chunk to its file, and returns how many bytes of the file are stored. A chunk that does not
+    /// start at the current end of the file is ignored, so the result tells the sender where to resume.
     ///
     /// # Errors
-    /// Fails if the part is invalid, if there is no room, or on a disk error. If the complete file does not match its
+    /// Fails if the chunk is invalid, if there is no room, or on a disk error. If the complete file does not match its
     /// digest, it is deleted and this fails.
-    pub(crate) fn store(&self, part: &UploadModelFileRequest) -> Result<u64, ApiError> {
-        self.store_for_client(None, part)
+    pub(crate) fn store(&self, chunk: &UploadModelFileRequest) -> Result<u64, ApiError> {
+        self.store_for_client(None, chunk)
     }
 
-    /// Stores a part like [`ModelFiles::store`], and counts the file toward the limits of `client` until it is
+    /// Stores a chunk like [`ModelFiles::store`], and counts the file toward the limits of `client` until it is
     /// registered.
     ///
     /// # Errors
     /// `QUOTA_EXCEEDED` if the client has too many unregistered files, and the errors of [`ModelFiles::store`].
-    pub(crate) fn store_for_client(&self, client: Option<u64>, part: &UploadModelFileRequest) -> Result<u64, ApiError> {
-        let digest = model_files::check_upload_chunk(part)?;
-        let size = part.size_bytes;
+    pub(crate) fn store_for_client(
+        &self,
+        client: Option<u64>,
+        chunk: &UploadModelFileRequest,
+    ) -> Result<u64, ApiError> {
+        let digest = model_files::check_upload_chunk(chunk)?;
+        let size = chunk.size_bytes;
         let now = Instant::now();
 
         let mut state = self.state.lock();
         if let Some(client) = client {
-            state.charge(client, digest, now)?;
+            state.count_toward_client_limits(client, digest, now)?;
         }
         if self.contains(digest, size) {
             state.complete.insert(digest, Some(now + UNUSED_TTL));
@@ -169,7 +174,7 @@ impl ModelFiles {
         self.disk_space
             .check_room_for_model(size - received)
             .map_err(|full| ApiError::new(Reason::DiskFull, full.to_string()))?;
-        if part.offset != received || (part.data.is_empty() && size > 0) {
+        if chunk.offset != received || (chunk.data.is_empty() && size > 0) {
             return Ok(received);
         }
 
@@ -181,7 +186,7 @@ impl ModelFiles {
                 self.create_partial(size, now).map_err(disk_error)?
             }
         };
-        partial.append(&part.data, now).map_err(disk_error)?;
+        partial.append(&chunk.data, now).map_err(disk_error)?;
 
         let received = partial.received_bytes();
         if received < size {
@@ -216,7 +221,8 @@ impl ModelFiles {
             .file
             .persist(self.path(digest))
             .map_err(|failure| disk_error(failure.error))?;
-        // A registered file gets no grace period, because its model may be deleted before the next sweep.
+        // Only an unregistered file gets a grace period. If a registered file had one, and its model were deleted
+        // before the next sweep, the file would stay on the disk for the whole period.
         let keep_until = (!state.registered.contains(&digest)).then_some(now + UNUSED_TTL);
         state.complete.insert(digest, keep_until);
 
@@ -335,7 +341,7 @@ impl ModelFiles {
 
 impl State {
     /// Records `client` as the sender of a file, unless its other files have already reached a limit.
-    fn charge(&mut self, client: u64, digest: Digest, now: Instant) -> Result<(), ApiError> {
+    fn count_toward_client_limits(&mut self, client: u64, digest: Digest, now: Instant) -> Result<(), ApiError> {
         let other_files = self
             .senders
             .iter()

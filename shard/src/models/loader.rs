@@ -56,9 +56,10 @@ impl RunnableModel {
 /// A loaded model, with the resources that must live as long as it does.
 pub(super) struct InstalledModel {
     pub(super) model: RunnableModel,
-    /// The directory of symlinks to the files. It must stay, because jobs open more inference sessions later.
+    /// The directory of symlinks to the files. Background jobs open more inference sessions from it later.
     _directory: Option<TempDir>,
-    /// The model's estimated memory in bytes. It counts toward the loader's total until this is dropped.
+    /// The model's estimated memory in bytes. [`Loader::memory_reservations`] holds a weak reference to this value, so
+    /// dropping the model releases its reservation.
     memory_bytes: Arc<u64>,
 }
 
@@ -66,7 +67,7 @@ pub(super) struct InstalledModel {
 pub(crate) struct Loader {
     pub(crate) encoder: Encoder,
     pub(crate) files: Arc<ModelFiles>,
-    /// The cluster metadata. On an encoder node, it contains only nodes and models.
+    /// The cluster metadata. On an encoder node, which runs models but stores no images, it has only nodes and models.
     pub(crate) metadata: watch::Receiver<Arc<Metadata>>,
     pub(crate) dialer: Dialer,
     pub(crate) node_id: NodeId,
@@ -163,8 +164,8 @@ impl Loader {
             free: (limit_mib.saturating_mul(MIB) / 2).saturating_sub(reserved_bytes),
             cause: "half of its --memory-limit-mib",
         });
-        let tightest = budget.into_iter().chain(self.node_memory.min_headroom()).min();
-        let Some(Headroom { free, cause }) = tightest.filter(|limit| needed_bytes > limit.free) else {
+        let smallest_headroom = [budget, self.node_memory.min_headroom()].into_iter().flatten().min();
+        let Some(Headroom { free, cause }) = smallest_headroom.filter(|limit| needed_bytes > limit.free) else {
             return Ok(());
         };
 
@@ -181,7 +182,7 @@ impl Loader {
     /// Checks that `model` is built in, or that each of its files is on this node or on a reachable peer.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT` if it is not.
+    /// `INVALID_ARGUMENT` if a file is missing, or if a model without files is not built in.
     pub(super) async fn check_available(&self, model: &Model) -> Result<(), ApiError> {
         if model.files.is_empty() {
             built_in(&model.name)?;
@@ -210,7 +211,8 @@ impl Loader {
             let file = file.clone();
             async move {
                 let mut peer = Peer::new(channel.ok()?).max_decoding_message_size(MAX_MESSAGE_BYTES);
-                // Reading from the last byte also verifies the size.
+                // Read from the offset of the last byte. A copy of the right size returns exactly one byte, or no bytes
+                // if the file is empty.
                 let last_offset = file.size_bytes.saturating_sub(1);
                 let tail = read_part(&mut peer, &file, last_offset, PROBE_TIMEOUT).await.ok()?;
                 let has_expected_size = tail.len() as u64 == file.size_bytes.min(1);
@@ -232,7 +234,7 @@ impl Loader {
     async fn download(&self, file: &ModelFile) -> Result<(), ApiError> {
         let mut last_failure = "no reachable node has it; upload it again with `omma model add`".to_owned();
         let mut tried_addresses = HashSet::new();
-        // Probe again in each round, because the other probes would time out during a long download.
+        // Probe the peers anew for each attempt, because pending probes would time out during a long download.
         while let Some((address, peer)) = self
             .peers_with(file)
             .filter(|(address, _)| ready(!tried_addresses.contains(address)))
@@ -254,7 +256,7 @@ impl Loader {
     }
 
     async fn download_from(&self, mut peer: Peer, file: &ModelFile) -> Result<(), ApiError> {
-        // The first part is empty. Storing it returns the offset at which to resume.
+        // Start by storing an empty part: `store` returns how many bytes this node has, which is where to resume.
         let mut offset = 0;
         let mut data = Bytes::new();
         loop {

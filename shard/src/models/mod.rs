@@ -1,12 +1,13 @@
 //! The cluster's models on this node.
 //!
 //! A node loads every model that is *registered* in the metadata. It also loads *prepared* models, which a client is
-//! about to register, to check that they work and to find their vector space.
+//! about to register, to check that they work and to find their *vector space*: the identity of a model's weights
+//! and preprocessing. The *default model* is the one that the node was started with (`--model`).
 //!
 //! - `files` stores model files by digest.
 //! - `loader` downloads missing files from other nodes, and loads a model if enough memory is free.
 //! - `entry` holds the result for one model, and retries failures.
-//! - `weights` caches the weights of projection, tags and map fields, which are stored like model files.
+//! - `weights` caches the matrices with which some fields project embeddings. They are stored like model files.
 
 mod default_files;
 mod entry;
@@ -54,7 +55,7 @@ pub(crate) struct Models {
     /// One entry for each model except the default model.
     entries: RwLock<Vec<ModelEntry>>,
     /// Whether the node has tried to load all models that were registered when it started.
-    has_started: AtomicBool,
+    is_startup_complete: AtomicBool,
     /// The cached result of [`Models::default_files`].
     default_files: Arc<tokio::sync::Mutex<Option<Vec<ModelFile>>>>,
 }
@@ -66,7 +67,7 @@ impl Models {
             weights: WeightsCache::new(loader.clone()),
             loader,
             entries: RwLock::default(),
-            has_started: AtomicBool::new(false),
+            is_startup_complete: AtomicBool::new(false),
             default_files: Arc::default(),
         }
     }
@@ -89,8 +90,9 @@ impl Models {
         self.get_for_image_parts(space_id, ImageParts::Unspecified, &[])
     }
 
-    /// Returns the loaded model for a vector space, with the crop mode that embeds these `parts` of an image. `boxes` are
-    /// the regions that the client has specified.
+    /// Returns the loaded model for a vector space, set up to embed the given `parts` of an image: its regions, its
+    /// *views* (crops along a very wide or tall image), or only the whole image. `boxes` are the regions that the
+    /// client has specified.
     pub(crate) fn get_for_image_parts(
         &self,
         space_id: &str,
@@ -100,7 +102,8 @@ impl Models {
         let model_space_id = base_space_id(space_id);
         let crop_mode = match parts {
             ImageParts::Regions => CropMode::from_regions(boxes),
-            // The base vector space of a model uses its default preprocessing.
+            // A model has a base vector space, which uses its default preprocessing, and a variant for uncropped
+            // images. The last two arms handle that variant.
             _ if model_space_id == space_id => CropMode::ModelDefault,
             ImageParts::Views => CropMode::WholeImageAndTiles,
             ImageParts::Unspecified => CropMode::WholeImage,
@@ -121,7 +124,7 @@ impl Models {
     pub(crate) fn ocr_engine(&self, name: &str) -> Option<Arc<OcrEngine>> {
         let metadata = self.metadata();
         let model = metadata.models.iter().find(|model| model.name == name)?;
-        match self.outcome(model)? {
+        match self.load_result(model)? {
             Ok(RunnableModel::Ocr(engine)) => Some(engine),
             _ => None,
         }
@@ -131,7 +134,8 @@ impl Models {
     /// models.
     ///
     /// The order matters if a client tries to register the same weights twice. The second model is rejected, but stays
-    /// loaded for a while. It has the same vector space, but may have a different calibration or text encoder.
+    /// loaded for a while. It has the same vector space, but may have a different score calibration or text encoder, so
+    /// it must not shadow the registered model.
     fn embedding_models(&self) -> Vec<LoadedModel> {
         let entries = self.entries.read();
         let metadata = self.metadata();
@@ -198,7 +202,7 @@ impl Models {
         };
         let embedding_model = model.vector_space.as_ref().and_then(|space| self.get(&space.id));
 
-        match (self.outcome(model), embedding_model) {
+        match (self.load_result(model), embedding_model) {
             (Some(Ok(RunnableModel::Ocr(_))), _) => {
                 status.loaded = true;
                 status.device = "cpu".to_owned();
@@ -218,7 +222,8 @@ impl Models {
         status
     }
 
-    fn outcome(&self, model: &Model) -> Option<Result<RunnableModel, ApiError>> {
+    /// Returns the result of the latest attempt to load `model`, or `None` if no attempt has finished.
+    fn load_result(&self, model: &Model) -> Option<Result<RunnableModel, ApiError>> {
         self.entries
             .read()
             .iter()
@@ -226,10 +231,11 @@ impl Models {
             .load_result()
     }
 
-    /// Describes the model that a starting node is still waiting for, if any. It does not wait for a model that has
-    /// failed to load or is registered later, because other nodes can encode with that model meanwhile.
+    /// Describes the model that a starting node is still waiting for, if any. The node does not wait for a model that
+    /// has failed to load or is registered after startup, because other nodes can run that model meanwhile.
     pub(crate) fn startup_step(&self, metadata: &Metadata) -> Option<String> {
-        let is_pending = |model: &&Model| !self.has_started.load(Ordering::Relaxed) && self.outcome(model).is_none();
+        let is_pending =
+            |model: &&Model| !self.is_startup_complete.load(Ordering::Relaxed) && self.load_result(model).is_none();
         non_default_models(metadata)
             .find(is_pending)
             .map(|model| format!("loading the model {}", model.name))
@@ -285,7 +291,7 @@ impl Models {
             let now = Instant::now();
             let entry_files = self.reconcile(&metadata, now);
             if self.startup_step(&metadata).is_none() || now > startup_deadline {
-                self.has_started.store(true, Ordering::Relaxed);
+                self.is_startup_complete.store(true, Ordering::Relaxed);
             }
 
             let mut registered_files = digests(metadata.models.iter());
@@ -318,10 +324,11 @@ impl Models {
 /// Makes room for preparing `model`, by removing unregistered models that have finished loading. Fails if
 /// [`MAX_PREPARED_MODELS`] models remain.
 fn evict_prepared(entries: &mut Vec<ModelEntry>, model: &Model, metadata: &Metadata) -> Result<(), ApiError> {
-    // Such a model was rejected, or its client has gone away.
+    // If a model has finished loading but is not registered, its registration was rejected or its client has gone away.
     let is_evictable = |entry: &ModelEntry| !is_registered(entry, metadata) && entry.load_result().is_some();
 
-    // After a rejection, a client retries with another name or other files, and needs the memory of its first attempt.
+    // An entry with the same name or the same files is a rejected earlier attempt to register `model`. Unload it,
+    // because the new attempt needs its memory.
     let is_superseded = |entry: &ModelEntry| entry.model().name == model.name || entry.model().files == model.files;
     entries.retain(|entry| !(is_superseded(entry) && is_evictable(entry)));
 

@@ -1,6 +1,7 @@
-//! This node's copy of the weights of projection, tags and map fields.
+//! This node's copy of the weight matrices of fields. Some fields of a collection compute their values from an image's
+//! embedding and such a matrix: learned projections, tags, and positions on the 2D embedding map.
 //!
-//! They are stored and distributed like model files, and are cached in memory for as long as a field uses them.
+//! The matrices are stored and distributed like model files, and are cached in memory for as long as a field uses them.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -64,7 +65,8 @@ impl WeightsCache {
         Ok(weights)
     }
 
-    /// Runs forever. Loads all weights in the metadata, so that every node has a copy of each, and evicts all others.
+    /// Runs forever. Loads all weights that the cluster metadata refers to, so that every node has a copy, and evicts
+    /// the cached weights that no field uses anymore.
     pub(crate) async fn run_reconciler(&self) {
         loop {
             let in_use: Vec<Weights> = all_weights(&self.loader.current_metadata()).cloned().collect();

@@ -40,13 +40,14 @@ impl Node {
         has_other_replicas
     }
 
-    /// Waits for an error that requires the process to exit. Only a new process can reopen a failed store, and a failed
-    /// replica would still count as a member of its group.
+    /// Waits for a failure of a store or a replica that requires the process to exit. A failed store can only be
+    /// reopened by a new process. A failed replica does no more work, but would still count as a member of its group if
+    /// the process kept running.
     pub(crate) async fn wait_for_failure(&self) -> NodeError {
         let data_dir = &self.config.flags.data_dir;
         loop {
             if matches!(self.replicas.storage.store.fatal_error(), Some(StoreError::Io { .. })) {
-                // Let other nodes lead while the store is verified.
+                // `store_error` below will read the whole store to look for damage. Let other nodes lead meanwhile.
                 self.replicas.transfer_leadership().await;
             }
             if let Some(error) = store_error(&self.replicas.storage.store)
@@ -61,13 +62,16 @@ impl Node {
 
             let damaged_groups = self.replicas.storage.host.damaged_groups();
             for (group, damage) in &damaged_groups {
+                // These replicas cannot be rebuilt while the node runs. In particular, a replica that has lost its
+                // persisted Raft vote could vote twice in one term, so its node needs a new ID.
                 if *group == METADATA_GROUP || damage.vote_lost || self.is_only_copy(*group) {
                     return damaged_node_error(data_dir, damage.reason.clone()).await;
                 }
             }
 
-            // Drop the replicas before sleeping. Otherwise this task would often hold the last reference to a removed
-            // replica, and would block until its maintenance thread ends.
+            // The list of replicas is a temporary, so that it is not held during the sleep below. Otherwise this task
+            // would often drop the last reference to a removed replica, which blocks until the replica's index
+            // maintenance thread ends.
             let failure = self
                 .replicas
                 .raft_replicas()
@@ -156,9 +160,9 @@ mod tests {
             path: path.clone(),
             reason: "a flipped bit".into(),
         };
-        let direct = NodeError::Group(GroupError::Store(damaged.clone()));
+        let explicit_damage_error = NodeError::Group(GroupError::Store(damaged.clone()));
         assert!(
-            damage_found_at_start(&direct, None, None)
+            damage_found_at_start(&explicit_damage_error, None, None)
                 .unwrap()
                 .contains("a flipped bit")
         );

@@ -52,7 +52,7 @@ impl Identity {
         let path = data_dir.join("node.json");
         let node_id = match std::fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => create_node_id(data_dir)?,
-            bytes => parse(data_dir, &bytes.map_err(io_error(&path))?)?,
+            bytes => parse_node_id(data_dir, &bytes.map_err(io_error(&path))?)?,
         };
         Ok(Self { node_id, _lock: lock })
     }
@@ -66,7 +66,7 @@ impl Identity {
     }
 }
 
-fn parse(data_dir: &Path, bytes: &[u8]) -> Result<NodeId, NodeError> {
+fn parse_node_id(data_dir: &Path, bytes: &[u8]) -> Result<NodeId, NodeError> {
     let folder = data_dir.display();
     let problem = match serde_json::from_slice(bytes) {
         Ok(IdentityFile {

@@ -42,6 +42,7 @@ pub(super) fn scrape(out: &mut Scrape, jobs: &[JobEntry]) {
             );
         }
 
+        // Each part is the job's latest progress report for one partition of the images.
         let parts = jobs.filter(|job| is_runnable(job)).flat_map(|job| &job.parts);
         let sum = |count: fn(&JobPart) -> u64| parts.clone().fold(0.0, |sum, part| sum + count(part) as f64);
         let mut gauge = |name, help, value| out.gauge(name, help, &[("kind", kind)], value);

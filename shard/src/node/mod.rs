@@ -46,6 +46,7 @@ pub(crate) struct Node {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) replicas: Arc<Replicas>,
     pub(crate) recall_sampler: RecallSampler,
+    /// Which followers held different data than this node's leader replicas when their digests were last compared.
     divergence: Divergence,
     started_at: Instant,
     /// Declared last, so that the data folder stays locked until the stores are closed.
@@ -60,7 +61,7 @@ impl Node {
         let addresses = AddressBook::default();
         let data_dir = config.flags.data_dir.clone();
         let encoder_config = config.encoder.clone();
-        config.probes.set_startup_step("taking the data folder");
+        config.probes.set_startup_step("locking the data folder");
         let identity = blocking(move || Identity::open(&data_dir)).await?;
 
         // Loading the model and opening the stores each keep a core busy, so they run at the same time.
@@ -70,7 +71,8 @@ impl Node {
                 .map_err(NodeError::Encoder)
         };
         let open_stores = stores::open(&config, &addresses, &dialer, identity);
-        let ((identity, stores, metadata_replica, preloads), encoder) = tokio::try_join!(open_stores, encoder)?;
+        let ((identity, stores, metadata_replica, checkpoint_preloader), encoder) =
+            tokio::try_join!(open_stores, encoder)?;
 
         let folder = config.flags.data_dir.join("models");
         let disk_space = config.disk_space.clone();
@@ -91,7 +93,7 @@ impl Node {
         let replicas = Arc::new(Replicas::new(
             stores.storage,
             metadata_replica,
-            preloads,
+            checkpoint_preloader,
             config.images.clone(),
             accounts.clone(),
         ));
@@ -135,7 +137,7 @@ impl Node {
         blocking_with_permit(permit, work).await
     }
 
-    /// Runs all background tasks except jobs. Never returns.
+    /// Runs all background tasks except the jobs on collections, such as backfills. Never returns.
     pub(crate) async fn run_background_tasks(&self) {
         let metadata = &self.cluster.metadata;
         let accounts = &self.admission.accounts;
@@ -169,7 +171,8 @@ impl Node {
     /// Stops all replicas and closes the stores.
     pub(crate) async fn close(&self) {
         self.replicas.storage.host.shutdown().await;
-        // Raft stops first, because a sleeping recall measurement takes a while to notice the shutdown.
+        // The recall sampler, which repeats some queries as exact searches, may be asleep and take a while to stop. It
+        // is stopped after Raft, so that it does not delay Raft's shutdown.
         self.recall_sampler.stop().await;
         self.replicas.close().await;
     }

@@ -167,7 +167,8 @@ impl HealthSource for Node {
 
 /// If this node has rejoined under a new ID, reports how many of its former replicas still have to be rebuilt.
 ///
-/// The node is not ready until then, because stopping another node could cost a group its quorum or its last replica.
+/// The node reports that it is not ready until all of them are rebuilt. This keeps a rolling restart from stopping
+/// another node, which could cost a group its quorum or its last replica.
 fn replacement_progress(metadata: &Metadata, node_id: NodeId) -> Option<String> {
     let address = &metadata.nodes.iter().find(|node| node.node_id == node_id)?.address;
     let previous_ids: Vec<NodeId> = metadata
@@ -176,12 +177,12 @@ fn replacement_progress(metadata: &Metadata, node_id: NodeId) -> Option<String> 
         .filter(|node| node.node_id != node_id && node.address == *address)
         .map(|node| node.node_id)
         .collect();
-    let remaining = metadata
+    let remaining_replicas = metadata
         .groups
         .iter()
         .filter(|group| group.replicas.iter().any(|id| previous_ids.contains(id)))
         .count();
-    (remaining > 0).then(|| format!("replaces a node that lost its data: {remaining} replicas to go"))
+    (remaining_replicas > 0).then(|| format!("replaces a node that lost its data: {remaining_replicas} replicas to go"))
 }
 
 /// The health of a node that waits for disk space before it opens its stores.

@@ -18,9 +18,11 @@ use crate::error::NodeError;
 use crate::runtime::blocking;
 
 const DAMAGE_MARKER: &str = "damaged.json";
-/// The entries of the data folder to quarantine. The node ID comes last, so that after a crash the next start still
-/// knows which node the data belongs to.
+/// The entries of the data folder to quarantine. `node.json`, which holds the node ID, is moved last, so that after a
+/// crash the next start still knows which node the data belongs to.
 const DATA_ENTRIES: [&str; 3] = ["raft", "state", "node.json"];
+/// The name of a quarantine folder is this prefix, followed by the old node ID in hexadecimal.
+const QUARANTINE_PREFIX: &str = "damaged-";
 /// How long to wait for the other nodes to start and to elect leaders.
 const PEERS_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -97,7 +99,7 @@ pub(super) async fn reset_node(
 
 /// Moves the data to a new quarantine folder, and returns its path. Removes earlier quarantine folders.
 fn quarantine(data_dir: &Path, identity: &Identity) -> Result<PathBuf, NodeError> {
-    let quarantine_dir = data_dir.join(format!("damaged-{:x}", identity.node_id));
+    let quarantine_dir = data_dir.join(format!("{QUARANTINE_PREFIX}{:x}", identity.node_id));
     let entries = std::fs::read_dir(data_dir)
         .map_err(io_error(data_dir))?
         .flatten()
@@ -107,7 +109,7 @@ fn quarantine(data_dir: &Path, identity: &Identity) -> Result<PathBuf, NodeError
             && *path != quarantine_dir
             && path
                 .file_name()
-                .is_some_and(|name| name.to_string_lossy().starts_with("damaged-"))
+                .is_some_and(|name| name.to_string_lossy().starts_with(QUARANTINE_PREFIX))
     };
     for path in entries.filter(is_old_quarantine) {
         std::fs::remove_dir_all(&path).map_err(io_error(&path))?;

@@ -10,6 +10,9 @@ use crate::cluster::metadata_digest;
 use crate::group::GroupState;
 use crate::images::StateStats;
 
+/// The node ID that is reported for a group whose leader is unknown.
+const UNKNOWN_LEADER: u64 = 0;
+
 impl Node {
     /// Returns this node's part of the cluster status.
     pub(crate) fn status(&self) -> GetNodeStatusResponse {
@@ -25,11 +28,11 @@ impl Node {
             ..NodeStatus::default()
         };
 
-        let metadata = StateStats {
+        let metadata_stats = StateStats {
             digest: metadata_digest(&self.cluster.metadata.current()),
             ..StateStats::default()
         };
-        let mut replicas = vec![self.replica_state(&self.replicas.metadata.status(), metadata)];
+        let mut replicas = vec![self.replica_state(&self.replicas.metadata.status(), metadata_stats)];
         replicas.extend(
             self.replicas
                 .shards()
@@ -46,7 +49,8 @@ impl Node {
         }
     }
 
-    /// Returns the statistics of one collection in this node's replicas. The cost is independent of other collections.
+    /// Returns the statistics of one collection in this node's replicas. Unlike [`Self::status`], this does not get
+    /// slower as the number of collections grows.
     pub(crate) fn collection_status(&self, uid: u64) -> GetNodeStatusResponse {
         let mut status = GetNodeStatusResponse::default();
         for shard in self.replicas.shards() {
@@ -58,18 +62,21 @@ impl Node {
                     ..StateStats::default()
                 },
             ));
-            if let Some(stored) = shard.state.collection(uid) {
+            if let Some(stored_collection) = shard.state.collection(uid) {
                 status.collections.push(ReplicaCollectionStats {
                     group_id: state.group,
                     collection_uid: uid,
-                    image_count: stored.image_count,
-                    field_counts: stored
+                    image_count: stored_collection.image_count,
+                    field_counts: stored_collection
                         .totals
                         .iter()
                         .map(|(id, totals)| (*id, totals.image_count))
                         .collect(),
-                    digest: stored.digest.clone(),
-                    thumbnail_bytes: stored.totals.get(&THUMBNAIL).map_or(0, |totals| totals.bytes),
+                    digest: stored_collection.digest.clone(),
+                    thumbnail_bytes: stored_collection
+                        .totals
+                        .get(&THUMBNAIL)
+                        .map_or(0, |totals| totals.bytes),
                     memory_bytes: shard.state.collection_memory_bytes(uid),
                     recalls: shard.state.measured_recalls(uid).into_iter().collect(),
                 });
@@ -82,7 +89,7 @@ impl Node {
     pub(crate) fn leader_hints(&self) -> Vec<LeaderHint> {
         let hint = |state: GroupState| LeaderHint {
             group_id: state.group,
-            leader_node_id: state.leader.unwrap_or(0),
+            leader_node_id: state.leader.unwrap_or(UNKNOWN_LEADER),
             term: state.term,
         };
         self.replicas
@@ -93,7 +100,8 @@ impl Node {
     }
 
     fn replica_state(&self, state: &GroupState, stats: StateStats) -> ReplicaState {
-        // Report the log index at which the counts and the digest were read.
+        // For a shard group, report the log index at which `stats` were read, so that it matches their counts and
+        // digest. The stats of the metadata group have no log index, so use Raft's.
         let applied_index = if state.group == METADATA_GROUP {
             state.applied_index
         } else {
@@ -118,7 +126,7 @@ impl Node {
         ReplicaState {
             group_id: state.group,
             term: state.term,
-            leader_node_id: state.leader.unwrap_or(0),
+            leader_node_id: state.leader.unwrap_or(UNKNOWN_LEADER),
             status: Some(status),
             slot_move: stats.slot_move,
         }

@@ -12,7 +12,7 @@ use super::{failure, rejoin};
 use crate::cluster::reconcile::max_concurrent_starts;
 use crate::config::ShardConfig;
 use crate::error::NodeError;
-use crate::group::{AddressBook, GroupHost, Replica};
+use crate::group::{AddressBook, RaftHost, Replica};
 use crate::images::CheckpointPreloader;
 use crate::metadata::MetadataStateMachine;
 use crate::replicas::Storage;
@@ -30,6 +30,9 @@ pub(super) struct Stores {
 
 /// Opens the stores and starts the metadata replica. If the data is damaged and the cluster has other copies of it, the
 /// node starts over with a new ID.
+///
+/// Returns the node's identity, which may be new, the stores, the replica of the metadata group, and the preloader that
+/// is reading the index checkpoints in the background.
 pub(super) async fn open(
     config: &ShardConfig,
     addresses: &AddressBook,
@@ -49,7 +52,7 @@ pub(super) async fn open(
     }
 
     // Start loading the index checkpoints while the stores are being opened.
-    let preloads = CheckpointPreloader::start(
+    let checkpoint_preloader = CheckpointPreloader::start(
         &config.flags.data_dir.join("state"),
         &config.images,
         max_concurrent_starts(),
@@ -60,13 +63,13 @@ pub(super) async fn open(
         let dialer = dialer.clone();
         blocking(move || -> Result<Stores, NodeError> {
             let data_dir = &config.flags.data_dir;
-            config.probes.set_startup_step("opening the store of the state");
+            config.probes.set_startup_step("opening the state store");
             let store = Store::open(&data_dir.join("state"), config.cache_bytes)?;
             let metadata = MetadataStateMachine::open(store.clone())?;
             let inventory = Arc::new(Inventory::open(&store)?);
 
             config.probes.set_startup_step("opening the Raft log");
-            let host = GroupHost::open(
+            let host = RaftHost::open(
                 data_dir,
                 node_id,
                 config.raft.clone(),
@@ -75,6 +78,7 @@ pub(super) async fn open(
                 config.disk_space.clone(),
             )?;
 
+            // The caller loads the model concurrently. With the stores open, startup is now waiting for the model.
             config.probes.set_startup_step("loading the encoder's model");
             Ok(Stores {
                 storage: Storage { host, store, inventory },
@@ -86,7 +90,7 @@ pub(super) async fn open(
     let stores = match open(identity.node_id).await {
         Err(error) => match error.damage_reason() {
             Some(reason) => {
-                preloads.discard().await;
+                checkpoint_preloader.discard().await;
                 identity = rejoin::reset_node(config, dialer, identity, reason).await?;
                 open(identity.node_id).await?
             }
@@ -96,14 +100,14 @@ pub(super) async fn open(
     };
     addresses.set(identity.node_id, config.advertise.clone());
 
-    // This reads the log for the first time, and may find damage that opening the store did not.
+    // Starting the replica reads its log for the first time, and may find damage that opening the store did not.
     match stores
         .storage
         .host
         .start(METADATA_GROUP, Arc::new(stores.metadata.clone()))
         .await
     {
-        Ok(metadata_replica) => Ok((identity, stores, metadata_replica, preloads)),
+        Ok(metadata_replica) => Ok((identity, stores, metadata_replica, checkpoint_preloader)),
         Err(error) => Err(failure::startup_error(&config.flags.data_dir, &stores.storage, error).await),
     }
 }

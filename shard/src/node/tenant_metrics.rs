@@ -11,6 +11,7 @@ use crate::metadata::quotas::{self, RESOURCES};
 pub(super) fn scrape(out: &mut Scrape, cluster: &Cluster, accounts: &TenantAccounts) {
     let metadata = cluster.metadata.current();
     let shards = cluster.replicas.shards();
+    // The tenants that have reached a storage limit on this node.
     let violations = accounts.violations_on(cluster.node_id);
 
     for (tenant, usage) in quotas::usage_by_tenant(&metadata) {

@@ -28,8 +28,8 @@ use crate::runtime::blocking;
 
 /// How often the node fetches the cluster's list of nodes and models.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The timeout for fetching that list. It is long because a shard node reads all its model files for the first
-/// response.
+/// The timeout for fetching that list. It is long because a shard node hashes the files of its default model before
+/// it sends its first response.
 const CONFIG_TIMEOUT: Duration = Duration::from_secs(120);
 const PING_TIMEOUT: Duration = Duration::from_secs(10);
 /// The disk space that must remain free after downloading a model, in bytes.
@@ -91,6 +91,7 @@ pub async fn run_encoder_node(args: EncoderNodeArgs, probes: Probes, shutdown: S
     let device = args.device;
     let precision = args.model_precision;
     let runtime_library = args.onnxruntime;
+    // 0 selects the default batch size of the device.
     let max_batch = args.max_batch.map_or(0, usize::from);
     let config = EncoderConfig {
         device,
@@ -169,7 +170,8 @@ fn lock_data_folder(args: &EncoderNodeArgs) -> Result<(PathBuf, File), NodeError
     let folder_error =
         |reason: String| NodeError::DataFolder(format!("cannot use {}: {reason}; set --data", folder.display()));
 
-    // This node's cleanup of unused model files would delete the files of the shard node.
+    // A `raft` subfolder means that the folder belongs to a shard node. It cannot be shared, because this node's
+    // cleanup of unused model files would delete files that the shard node needs.
     if folder.join("raft").exists() {
         return Err(folder_error("it has the data of a shard node".into()));
     }
@@ -192,8 +194,9 @@ impl EncoderNode {
             let mut connection_error = None;
             for address in peers.iter().chain(metadata.nodes.iter().map(|node| &node.address)) {
                 let Err(error) = self.poll_node(address, dialer, &metadata_sender).await;
-                let cause = std::iter::successors(std::error::Error::source(&error), |error| error.source()).last();
-                let reason = cause.map_or_else(|| error.message().to_owned(), ToString::to_string);
+                let root_cause =
+                    std::iter::successors(std::error::Error::source(&error), |error| error.source()).last();
+                let reason = root_cause.map_or_else(|| error.message().to_owned(), ToString::to_string);
                 connection_error.get_or_insert(format!("the shard node {address} does not respond: {reason}"));
             }
 
@@ -223,7 +226,8 @@ impl EncoderNode {
                 .await??;
             let GetEncoderConfigResponse { mut nodes, models } = response.into_inner();
 
-            // The node of a single-node cluster may advertise 0.0.0.0, or be reachable only through a tunnel.
+            // The node of a single-node cluster may advertise 0.0.0.0, or be reachable only through a tunnel. Replace
+            // its advertised address with the address that has just worked.
             if let [node] = &mut nodes[..] {
                 address.clone_into(&mut node.address);
             }

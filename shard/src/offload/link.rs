@@ -1,5 +1,9 @@
 //! A shard node's connection to a remote encoder, which is another node that runs models for it. The shard node
 //! validates the remote encoder with a test image, sends it inference tasks, and reassigns the tasks that time out.
+//!
+//! A remote encoder is either another shard node, or an *encoder node*, which only runs models. It opens the gRPC
+//! stream, so tasks are sent as `RunTasksResponse`, and results arrive as `RunTasksRequest`. Models are identified by
+//! the ID of their vector space.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
@@ -51,7 +55,8 @@ enum ModelState {
     Testing,
     /// The test has passed. The model becomes active with the next load report.
     Verified,
-    /// The model is registered with the scheduler, once for requests and once for jobs.
+    /// The model is registered with this node's inference scheduler. The first handle is for client requests, and the
+    /// second for background jobs.
     Active([RemoteEncoderHandle; 2]),
 }
 
@@ -66,7 +71,8 @@ enum Task {
 struct Session<'a> {
     link: RemoteEncoderLink<'a>,
     id: u64,
-    /// Keyed by vector space ID. Dropped before `pending_tasks`, so that those tasks are reassigned to other nodes.
+    /// Keyed by vector space ID. Must be declared before `pending_tasks`: dropping a task reschedules it, and by then
+    /// this remote encoder must be unregistered, so that the task goes to another node.
     model_states: HashMap<String, ModelState>,
     pending_tasks: HashMap<u64, Task>,
     last_task_id: u64,
@@ -157,12 +163,19 @@ impl Session<'_> {
         let loads = [offer.request_load, offer.job_load].map(|load| load_from_message(load.unwrap_or_default()));
         let handles = match state {
             Some(ModelState::Active(handles)) if model.has_remote_encoder(&handles[0]) => handles,
-            _ => [false, true].map(|is_background| {
-                let assignment_sender = self.assignment_sender.clone();
-                let space_id = offer.vector_space_id.clone();
-                let send = move |task| drop(assignment_sender.send((task, space_id.clone())));
-                model.add_remote_encoder(is_background, loads[usize::from(is_background)], send)
-            }),
+            _ => {
+                let add_encoder = |is_background, load| {
+                    let assignment_sender = self.assignment_sender.clone();
+                    let space_id = offer.vector_space_id.clone();
+                    let send = move |task| drop(assignment_sender.send((task, space_id.clone())));
+                    model.add_remote_encoder(is_background, load, send)
+                };
+                let [request_load, job_load] = loads;
+                [
+                    add_encoder(/* is_background */ false, request_load),
+                    add_encoder(/* is_background */ true, job_load),
+                ]
+            }
         };
 
         for (handle, load) in handles.iter().zip(loads) {
@@ -188,6 +201,7 @@ impl Session<'_> {
             elapsed_micros,
             queue_length,
         } = result;
+        // An empty embedding means that the task failed on the remote encoder.
         let embedding = (!embedding.is_empty()).then(|| vector::from_bytes(&embedding).unwrap_or_default());
         match (self.pending_tasks.remove(&task_id), embedding) {
             (Some(Task::Image(task)), Some(embedding)) => {
@@ -232,6 +246,7 @@ impl Session<'_> {
     fn reassign_overdue_tasks(&mut self) {
         for task in self.pending_tasks.values_mut() {
             *task = match std::mem::replace(task, Task::Overdue) {
+                // `check_timeout` returns the task if it is still on time, and otherwise reschedules its image.
                 Task::Image(task) => task.check_timeout().map_or(Task::Overdue, Task::Image),
                 other => other,
             };

@@ -3,6 +3,9 @@
 //! A shard node always decodes its images itself. Every other shard node and every [`encoder_node`] acts as its remote
 //! encoder: it runs a [`worker`] that opens a stream to the shard node ([`link`]), and reports its load. The shard node
 //! sends each decoded image to the node that will finish first, and reassigns tasks that time out.
+//!
+//! Because the remote encoder is the gRPC client, a task is sent to it as a `RunTasksResponse`. Each task carries its
+//! `Flow`, the tenant and priority under which it waits in the fair queue.
 
 pub(crate) mod encoder_node;
 pub(crate) mod link;
@@ -14,7 +17,7 @@ use omma_common::deadline::Deadline;
 use omma_encoder::{Flow, InferenceRequest, Load, Speed};
 use omma_proto::internal::v1::{EncoderLoad, RunTasksResponse};
 
-/// The maximum time between two reports of a remote encoder.
+/// The maximum time between two load reports of a remote encoder.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 fn micros(time: Duration) -> u32 {

@@ -1,4 +1,7 @@
 //! Makes this node a remote encoder: offers its models to every other shard node, and runs their inference tasks.
+//!
+//! This node is either a shard node itself, or an *encoder node*, which only runs models. It opens the gRPC streams, so
+//! tasks arrive as `RunTasksResponse`, and results are sent as `RunTasksRequest`.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -46,6 +49,10 @@ pub(crate) struct EncoderWorker<'a> {
 }
 
 impl EncoderWorker<'_> {
+    fn is_encoder_node(&self) -> bool {
+        self.name.is_some()
+    }
+
     /// Maintains a stream to every other shard node in the cluster, for as long as this node runs.
     pub(crate) async fn run(&self) {
         let mut changes = self.models.watch_metadata();
@@ -94,15 +101,16 @@ impl EncoderWorker<'_> {
                 .await
                 .err()
                 .unwrap_or_else(|| Status::unavailable("the shard node closed the stream"));
+            // The stream worked for a while, so treat this error as the start of a new outage.
             if started_at.elapsed() > MAX_RECONNECT_DELAY {
                 backoff = Backoff::new(MIN_RECONNECT_DELAY, MAX_RECONNECT_DELAY);
                 last_error_code = None;
             }
 
-            // Only encoder nodes log this. Shard nodes already report offline peers in other ways.
+            // Only encoder nodes log the error. Shard nodes already report offline peers in other ways.
             let is_new_error = last_error_code != Some(error.code());
             last_error_code = Some(error.code());
-            if is_new_error && self.name.is_some() {
+            if is_new_error && self.is_encoder_node() {
                 tracing::warn!(
                     address,
                     problem = error.message(),
@@ -132,7 +140,7 @@ impl EncoderWorker<'_> {
         let response =
             Deadline::after(PING_TIMEOUT).run("opening the stream", client.run_tasks(ReceiverStream::new(receiver)));
         let mut tasks = response.await??.into_inner();
-        if self.name.is_some() {
+        if self.is_encoder_node() {
             tracing::info!(address, "encoding for this shard node");
         }
 
@@ -151,6 +159,7 @@ impl EncoderWorker<'_> {
                 Some(result) = running_tasks.next() => Message::Result(result),
                 _ = ticks.tick() => {
                     let report = self.report();
+                    // Reports also serve as heartbeats. Skip an unchanged report only if the next tick is soon enough.
                     if report == last_report && last_report_at.elapsed() + LOAD_CHECK_INTERVAL < HEARTBEAT_INTERVAL {
                         continue;
                     }

@@ -16,7 +16,7 @@ const TABLE: &str = "held";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DiskState {
     InUse = 1,
-    /// The removal must be completed before the group can be opened again.
+    /// The replica's data is being deleted. The deletion must finish before the group can be opened again.
     Removing = 2,
 }
 

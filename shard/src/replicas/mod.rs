@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use self::inventory::{DiskState, Inventory};
 use crate::accounts::{TenantAccounts, write_cost};
 use crate::error::NodeError;
-use crate::group::{GroupError, GroupHost, Replica, Role};
+use crate::group::{GroupError, RaftHost, Replica, Role};
 use crate::images::{CheckpointPreloader, ImageState, ImagesConfig};
 use crate::limiters::WriteLimiters;
 use crate::runtime::blocking;
@@ -28,12 +28,15 @@ use crate::store::Store;
 
 /// How long to wait for running searches to release a stopped replica. After that, the caller retries later.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often to check whether a stopped replica has been released.
+const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// This node's replica of a shard group: its Raft instance and its state machine.
 #[derive(Clone)]
 pub(crate) struct LocalReplica {
     pub(crate) replica: Replica,
     pub(crate) state: ImageState,
+    /// The resource usage of each tenant, against which writes are checked.
     accounts: Arc<TenantAccounts>,
     limiters: Arc<WriteLimiters>,
 }
@@ -41,8 +44,9 @@ pub(crate) struct LocalReplica {
 /// The storage that all replicas on a node share.
 pub(crate) struct Storage {
     /// Owns the write-ahead log, and runs the Raft instances.
-    pub(crate) host: Arc<GroupHost>,
+    pub(crate) host: Arc<RaftHost>,
     pub(crate) store: Store,
+    /// The durable list of the shard groups that have data on this node.
     pub(crate) inventory: Arc<Inventory>,
 }
 
@@ -52,12 +56,12 @@ pub(crate) struct Replicas {
     pub(crate) metadata: Replica,
     pub(crate) storage: Storage,
     /// Index checkpoints that are being loaded ahead of the start of their replicas.
-    preloads: CheckpointPreloader,
+    checkpoint_preloader: CheckpointPreloader,
     config: ImagesConfig,
     accounts: Arc<TenantAccounts>,
     /// The running replicas of shard groups.
     shards: RwLock<HashMap<GroupId, LocalReplica>>,
-    /// The states of stopped replicas, which searches or maintenance threads may still be using.
+    /// The state machines of stopped replicas, which searches or maintenance threads may still be using.
     stopped_states: Mutex<BTreeMap<GroupId, Weak<dyn Any + Send + Sync>>>,
 }
 
@@ -65,14 +69,14 @@ impl Replicas {
     pub(crate) fn new(
         storage: Storage,
         metadata: Replica,
-        preloads: CheckpointPreloader,
+        checkpoint_preloader: CheckpointPreloader,
         config: ImagesConfig,
         accounts: Arc<TenantAccounts>,
     ) -> Self {
         Self {
             metadata,
             storage,
-            preloads,
+            checkpoint_preloader,
             config,
             accounts,
             shards: RwLock::default(),
@@ -128,7 +132,7 @@ impl Replicas {
 
         let store = self.storage.store.clone();
         let config = self.config.clone();
-        let preload = self.preloads.take(group).await;
+        let preload = self.checkpoint_preloader.take(group).await;
         let state = blocking(move || ImageState::open_preloaded(store, group, &config, preload)).await?;
         let replica = self.storage.host.start(group, Arc::new(state.clone())).await?;
 
@@ -168,7 +172,7 @@ impl Replicas {
             return Ok(false);
         }
 
-        drop(self.preloads.take(group).await);
+        drop(self.checkpoint_preloader.take(group).await);
         let store = self.storage.store.clone();
         blocking(move || ImageState::remove(&store, group)).await?;
         self.update_inventory(group, None).await?;
@@ -202,7 +206,7 @@ impl Replicas {
             if Instant::now() > deadline {
                 return false;
             }
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            tokio::time::sleep(RELEASE_POLL_INTERVAL).await;
         }
 
         self.stopped_states.lock().remove(&group);

@@ -1,4 +1,7 @@
 //! Proposes commands to a shard group, within the write budget and the storage limits of their tenant.
+//!
+//! The *write budget* limits the total estimated cost of the commands that one tenant has in flight in a group. A group
+//! applies commands sequentially, so without this limit one tenant could delay all other tenants.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -63,13 +66,13 @@ pub(crate) fn build_upsert(header: &GroupRequestHeader, records: Vec<UpsertRecor
     }
 }
 
-/// Returns whether a record stores client data, as opposed to only changing an image's duplicate state.
+/// Returns whether a record stores client data, as opposed to only recording the result of duplicate detection.
 fn has_client_data(record: &UpsertRecord) -> bool {
     record.update.is_some() || record.values.keys().any(|field| *field != DUPLICATES)
 }
 
 impl LocalReplica {
-    /// Checks that the tenant of a collection may store more on every member of the group.
+    /// Checks that the tenant of a collection is within its storage limits on every node that is a member of the group.
     pub(crate) fn check_tenant_limits(&self, uid: u64) -> Result<(), ApiError> {
         self.accounts.check_storage_limits(uid, |node| {
             let state = self.replica.status();
@@ -85,7 +88,8 @@ impl LocalReplica {
         Ok(())
     }
 
-    /// Waits until the collection's attribute index has applied the changes that were deferred during a slow read.
+    /// Waits until the collection's attribute index has caught up. While a slow read holds the index's lock, updates to
+    /// the index are queued in memory, and further writes would make that queue grow.
     async fn wait_for_attribute_index(&self, uid: u64) -> Result<(), StateError> {
         while self.state.has_blocked_index_updates(uid) {
             let state = self.state.clone();
@@ -155,6 +159,8 @@ impl LocalReplica {
         result.ok_or_else(|| rejection_error(ImageRejection::VersionConflict, uid))
     }
 
+    /// Waits for room in the tenant's write budget, and proposes `command`. Returns its outcome and its log index, or
+    /// `None` after a version conflict.
     async fn submit(
         &self,
         command: ImageCommand,
@@ -164,15 +170,21 @@ impl LocalReplica {
         let uid = command.collection_uid;
         let bytes = command.encode_to_vec();
 
-        // The mean alone would underestimate the cost if a collection has many small images and a few large ones.
+        // The cost depends on the size of the stored images that the command changes, which is not known here. Their
+        // mean size would be too low in a collection with many small images and a few large ones, so assume at least
+        // the highest indexing cost of any stored value, which is also measured in bytes.
         let (mean_attribute_bytes, mean_image_bytes) = self.state.mean_attribute_and_image_bytes(uid);
-        let largest = self.state.max_indexing_cost(uid);
+        let max_indexing_cost = self.state.max_indexing_cost(uid);
         let mut cost = write_cost::estimate(
             command.command.as_ref(),
             bytes.len(),
-            (mean_attribute_bytes.max(largest), mean_image_bytes.max(largest)),
+            (
+                mean_attribute_bytes.max(max_indexing_cost),
+                mean_image_bytes.max(max_indexing_cost),
+            ),
         );
-        // A retry is expensive, because applying it reads all stored outcomes with the same request ID.
+        // A retry is expensive, because applying it reads all stored outcomes with the same request ID. Charge it at
+        // least half of the budget.
         if self
             .state
             .has_seen_request(command.request_scope, uid, &command.request_id)?

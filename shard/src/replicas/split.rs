@@ -2,6 +2,8 @@
 //!
 //! A group applies commands sequentially. Even a small request can require it to read, index and rewrite megabytes of
 //! stored attributes, which would block all other tenants if it were a single command.
+//!
+//! The *cost* of attributes estimates the work of indexing them, in bytes: their size, plus a fixed amount per token.
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
@@ -14,7 +16,7 @@ use crate::group::state_machine::StateError;
 use crate::images::schema_of;
 use crate::runtime::blocking;
 
-/// The approximate limit for the attributes that one command changes. Their cost is measured in bytes.
+/// The approximate limit on the total cost of the old and new attributes of the images in one command.
 const MAX_BYTES_PER_COMMAND: usize = 2 << 20;
 
 /// Splits `sizes` into consecutive chunks, and returns their lengths. Each chunk sums to at most
@@ -70,8 +72,13 @@ impl LocalReplica {
         uid: u64,
         images: Vec<(String, usize)>,
     ) -> Result<Vec<usize>, StateError> {
-        let largest = self.state.max_indexing_cost(uid);
-        if images.iter().map(|(_, new_cost)| largest + new_cost).sum::<usize>() <= MAX_BYTES_PER_COMMAND {
+        let max_indexing_cost = self.state.max_indexing_cost(uid);
+        if images
+            .iter()
+            .map(|(_, new_cost)| max_indexing_cost + new_cost)
+            .sum::<usize>()
+            <= MAX_BYTES_PER_COMMAND
+        {
             return Ok(vec![images.len()]);
         }
 
@@ -111,7 +118,8 @@ impl LocalReplica {
         deadline: Deadline,
     ) -> Result<(ImageOutcome, u64), ApiError> {
         let mut outcome = ImageOutcome::default();
-        let mut index = 0;
+        let mut last_log_index = 0;
+        // A deletion writes no new values, so their cost is 0.
         let images: Vec<_> = delete.ids.iter().map(|id| (id.clone(), 0)).collect();
         for length in self.plan_command_sizes(request.collection_uid, images).await? {
             let part = DeleteRecords {
@@ -126,9 +134,9 @@ impl LocalReplica {
             };
             let (part_outcome, part_index) = self.propose_single(command, deadline).await?;
             merge_outcome(&mut outcome, part_outcome);
-            index = part_index;
+            last_log_index = part_index;
         }
-        Ok((outcome, index))
+        Ok((outcome, last_log_index))
     }
 }
 

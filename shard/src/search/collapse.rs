@@ -1,7 +1,8 @@
 //! Field collapsing: limits the number of hits for each value of an attribute.
 //!
-//! The search runs in rounds. A value that has reached its limit is *full*. Later rounds exclude the images with full
-//! values, so that a frequent value cannot crowd out the others.
+//! The search is repeated until it has enough hits. Each repetition, or *round*, retrieves the best remaining
+//! candidates. An attribute value that has reached its limit of hits is *full*. Later rounds exclude the images with
+//! full values, so that one frequent value cannot take up all candidates.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -25,8 +26,9 @@ const MAX_FULL_VALUE_BYTES: usize = 256 << 10;
 const COLLAPSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Search<'_> {
-    /// Returns the best hits, with at most `max_hits` for each value of `attribute` across all pages. Hits with
-    /// multiple values do not count toward the limit (see [`Collapser::try_admit_in_shard`]).
+    /// Returns the best hits, with at most `max_hits` for each value of `attribute` across all pages. A hit whose
+    /// attribute has several values does not count toward `max_hits` here, because the coordinator may still drop it
+    /// when it merges the hits of all shard groups (see [`Collapser::try_admit_in_shard`]).
     pub(super) fn collapsed_hits(
         &self,
         Collapse { attribute, max_hits }: &Collapse,
@@ -35,59 +37,62 @@ impl Search<'_> {
         let mut scope = Cow::Borrowed(&self.filters.scope);
         let mut hits = Vec::new();
         let limit = self.query.limit as usize;
-        let mut depth = self.limit;
+        let mut candidate_limit = self.limit;
         let started_at = Instant::now();
 
         while started_at.elapsed() < COLLAPSE_TIMEOUT {
-            let candidates = self.top_candidates(&scope, depth)?;
+            let candidates = self.top_candidates(&scope, candidate_limit)?;
             let previous_hit_count = hits.len();
             let candidate_docs: Vec<_> = candidates.iter().map(|candidate| candidate.doc).collect();
 
             let mut full_values = HashMap::new();
-            let mut full_bytes = 0;
+            let mut full_value_bytes = 0;
             for candidate in candidates {
                 let value = self.snapshot.attributes(candidate.doc)?.remove(attribute);
-                let collapsed_by = value_fingerprints(value.as_ref());
+                let collapse_fingerprints = value_fingerprints(value.as_ref());
                 let is_admitted =
-                    !self.previous_hits.contains(&candidate.id) && collapser.try_admit_in_shard(&collapsed_by);
-                if full_bytes < MAX_FULL_VALUE_BYTES {
+                    !self.previous_hits.contains(&candidate.id) && collapser.try_admit_in_shard(&collapse_fingerprints);
+                if full_value_bytes < MAX_FULL_VALUE_BYTES {
                     for full_value in collapser.values_at_limit(value.as_ref()) {
                         if let Entry::Vacant(entry) = full_values.entry(value_key(&full_value)) {
-                            full_bytes += entry.key().len();
+                            full_value_bytes += entry.key().len();
                             entry.insert(full_value);
                         }
                     }
                 }
                 if is_admitted {
                     hits.push(Candidate {
-                        collapsed_by,
+                        collapse_fingerprints,
                         ..candidate
                     });
                 }
             }
 
-            if candidate_docs.len() < depth || hits.len() >= limit {
+            if candidate_docs.len() < candidate_limit || hits.len() >= limit {
                 sort(&mut hits);
                 hits.truncate(limit);
                 return Ok(hits);
             }
 
+            // Exclude this round's candidates and the images with full values from the next round. Doing so requires
+            // an owned scope with an allow list, which is created after the first round.
             if let Cow::Borrowed(_) = scope {
-                scope = Cow::Owned(self.filters.explicit_scope());
+                scope = Cow::Owned(self.filters.scope_with_allow_list());
             }
             if let Some(allowed) = &mut scope.to_mut().allowed {
                 allowed.remove_keys(candidate_docs.into_iter());
-                let allowed_before = allowed.len();
-                // This reads the current index instead of the snapshot. An image whose attribute has changed to a full
-                // value since the snapshot is excluded, just as it would be in a slightly later search.
+                let previous_allowed_count = allowed.len();
+                // The filter is evaluated on the current index instead of the snapshot. That is harmless: an image that
+                // got a full value after the snapshot is excluded, just as it would be in a slightly later search.
                 let has_full_value = is_in(attribute, full_values.into_values());
                 if let Some(selection) = self.snapshot.select_from_latest_index(&has_full_value)? {
                     allowed.remove_all(&selection);
                 }
 
-                let is_stuck = hits.len() == previous_hit_count && allowed_before - allowed.len() < depth;
-                depth = if is_stuck {
-                    (2 * depth).min(MAX_CANDIDATES).max(depth)
+                let excluded_count = previous_allowed_count - allowed.len();
+                let made_little_progress = hits.len() == previous_hit_count && excluded_count < candidate_limit;
+                candidate_limit = if made_little_progress {
+                    (2 * candidate_limit).min(MAX_CANDIDATES).max(candidate_limit)
                 } else {
                     self.limit
                 };

@@ -1,5 +1,8 @@
 //! Executes one shard group's part of a search plan on a snapshot: evaluates the filters, runs the retrievers, and
 //! returns the images with the highest fused scores. `coordinator/src/search` executes the rest of the plan.
+//!
+//! A *retriever* finds and scores images, for example by vector similarity or by keywords. The *fused* score of an
+//! image combines the scores of all retrievers.
 
 mod collapse;
 mod retrieve;
@@ -47,8 +50,10 @@ pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -
     })?;
     for (index, id) in query.excluded_ids.iter().enumerate() {
         let doc = snapshot.find_doc_id(id)?;
+        // `doc` is `None` if the image is not in this shard group, in which case there is nothing to exclude.
         filters.scope.excluded_docs.extend(doc);
-        // The first excluded image is the query image. Search as if it had never been indexed.
+        // With `treat_as_unseen`, the first excluded ID names the stored image that serves as the query. The search
+        // then behaves as if that image had never been indexed.
         if query.treat_as_unseen && index == 0 {
             filters.scope.unseen_doc = doc;
         }
@@ -62,22 +67,25 @@ pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -
             search.next_page(candidates, query.limit)
         }
     };
+    // A query can also ask for the best images of individual retrievers, regardless of their fused scores.
     let extra_candidates = search.per_retriever_hits(&mut candidates)?;
 
-    let mut bytes = 0;
+    let mut response_bytes = 0;
     let mut build_hit = |candidate: Candidate| -> Result<_, StateError> {
         let Candidate {
             doc,
             id,
             fused,
             scores,
-            collapsed_by,
+            collapse_fingerprints,
         } = candidate;
+        // If the keyword retriever matched this image, score the image again to find out which keywords matched.
         let keyword_match =
             match plan::find_keyword_retriever(query).filter(|(index, _)| filters.score(*index, doc).is_some()) {
                 Some((_, words)) => score::score_image(words, &id, &snapshot.attributes(doc)?),
                 None => None,
             };
+        // The individual scores, keyed by the retriever's position, are reported only if there are several retrievers.
         let retriever_scores = (0..)
             .zip(scores)
             .filter(|_| query.retrievers.len() > 1)
@@ -88,13 +96,13 @@ pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -
             r#box: fused.region,
             scores: retriever_scores.collect(),
             values: snapshot.values(doc, options.fields)?,
-            collapse_fingerprints: collapsed_by,
+            collapse_fingerprints,
             matches: keyword_match.map(|(_, matches)| matches).unwrap_or_default(),
         };
 
-        // Check the size after each hit, because a query can have a thousand large ones.
-        bytes += hit.values.values().map(Bytes::len).sum::<usize>();
-        if bytes > MAX_MESSAGE_BYTES {
+        // Check the response size after each hit, to fail before up to a thousand large hits have been loaded.
+        response_bytes += hit.values.values().map(Bytes::len).sum::<usize>();
+        if response_bytes > MAX_MESSAGE_BYTES {
             Err(StateError::ResponseTooLarge)
         } else {
             Ok(hit)

@@ -1,8 +1,10 @@
-//! Runs the retrievers of a query, and fuses their scores.
+//! Runs the retrievers of a query, and fuses their scores. A *retriever* finds and scores images by vector similarity,
+//! by keywords or by a filter. It is identified by its position in the query.
 //!
-//! The fused score is a weighted sum of *signals*. A signal takes its score from one or more retrievers, for example
-//! from whole images and from their regions. Every signal contributes its top candidates, and every candidate is then
-//! scored by all signals. A hit must therefore rank high for at least one signal.
+//! The fused score is a weighted sum of *signals*. A signal takes its score from one or more retrievers, its *inputs*:
+//! for example, one that searches the embeddings of whole images, and one that searches those of image regions. Every
+//! signal contributes its top candidates, and every candidate is then scored by all signals. A hit must therefore rank
+//! high for at least one signal.
 //!
 //! A *boost* is a soft filter: it lowers the scores of the images that do not match it.
 //!
@@ -38,7 +40,7 @@ pub(super) struct Candidate {
     pub(super) scores: Vec<Option<Score>>,
     pub(super) fused: Score,
     /// The fingerprints of the attribute values by which the hit is collapsed.
-    pub(super) collapsed_by: Bytes,
+    pub(super) collapse_fingerprints: Bytes,
 }
 
 /// The execution of one query on one snapshot.
@@ -116,12 +118,8 @@ impl<'a> Search<'a> {
         let retriever = bonus.retriever as usize;
         // The score that a new candidate must reach to enter the top `limit`.
         let threshold = |candidates: &[Candidate]| {
-            candidates
-                .get(limit.max(1) - 1)
-                .map(|last| last.fused.value)
-                .into_iter()
-                .chain(min_score)
-                .reduce(f32::max)
+            let last_hit_score = candidates.get(limit.max(1) - 1).map(|last| last.fused.value);
+            [last_hit_score, min_score].into_iter().flatten().reduce(f32::max)
         };
 
         let mut tiers = self.filters.tiers(scope, retriever).peekable();
@@ -130,7 +128,9 @@ impl<'a> Search<'a> {
             None => Vec::new(),
         };
 
-        // If the top tier fills the page, other images need a high vector score to compete, which prunes the search.
+        // Next, search all images by their signals. An image outside the top tier gets at most the bonus of the second
+        // tier, so its signals must make up the rest of the threshold. That minimum prunes the search, but is only used
+        // if it exceeds the baseline, the typical score of an unrelated image.
         let next_keyword_score = tiers.peek().map_or(0.0, |(score, _)| *score);
         let baseline: f32 = self
             .fusion
@@ -142,13 +142,14 @@ impl<'a> Search<'a> {
             .map(|score| score - bonus.weight * next_keyword_score - SCORE_EPSILON)
             .filter(|score| *score > baseline);
         let vector_hits = self.search_signals(scope, limit, min_signal_score)?;
+        // `visual_score` is the fused score without the keyword bonus. Given no scores, it uses the baselines.
         let max_signal_score = vector_hits
             .iter()
             .map(|candidate| fusion::visual_score(&self.fusion, &candidate.scores).value)
             .fold(fusion::visual_score(&self.fusion, &[]).value, f32::max);
         merge(&mut candidates, vector_hits);
 
-        // Stop at the first tier in which even the best vector score would not be enough.
+        // Search the remaining tiers, until even the best signal score plus a tier's bonus cannot reach the threshold.
         for (keyword_score, tier) in tiers {
             let upper_bound = fusion::add_keyword_bonus(&self.fusion, max_signal_score, keyword_score);
             if threshold(&candidates).is_some_and(|score| score > upper_bound) {
@@ -172,7 +173,8 @@ impl<'a> Search<'a> {
     ) -> Result<Vec<Candidate>, StateError> {
         let mut candidates = self.search_signals(tier, limit, None)?;
         if candidates.len() < limit {
-            // The tier's other images have no embedding, but a keyword search must still find them.
+            // The vector search ran out of images, so any other images in the tier have no embedding. They match the
+            // keywords, and must still be returned.
             let is_new = |doc| candidates.iter().all(|candidate| candidate.doc != doc);
             let mut keyword_hits = self.first_by_id(retriever, keyword_score, tier, limit, is_new)?;
             for candidate in &mut keyword_hits {
@@ -193,64 +195,74 @@ impl<'a> Search<'a> {
     ) -> Result<Vec<Candidate>, StateError> {
         let signals = &self.fusion.signals;
         let boost = self.fusion.boost.map(|boost| boost as usize);
-        // `min_score` bounds a signal only if it is the only one. Otherwise, another signal could compensate for it.
+        // `min_score` implies a minimum for a signal only if the query has a single signal. With several signals, a
+        // high score in one could compensate for a low score in another.
         let min_signal_score = |signal: &Signal| {
             min_score
                 .filter(|_| signals.len() == 1)
                 .map(|score| score / signal.weight)
         };
-        let depth = if signals.len() > 1 {
+        let candidate_limit = if signals.len() > 1 {
             2 * limit + EXTRA_CANDIDATES
         } else {
             limit
         };
 
-        // Also search the boosted images separately, so that many equally similar images cannot crowd them out.
+        // Also search the images that match the boost's filter on their own. Otherwise, equally similar images that do
+        // not match it could take up all candidates.
         let boosted_scope = boost
             .and_then(|boost| self.filters.tiers(scope, boost).next())
             .map(|(_, boosted_scope)| boosted_scope);
-        let mut by_doc = BTreeMap::new();
+        let mut candidates_by_doc = BTreeMap::new();
         for scope in std::iter::once(scope).chain(&boosted_scope) {
             for signal in signals {
-                self.collect_signal(signal, scope, depth, min_signal_score(signal), &mut by_doc)?;
+                self.collect_signal(
+                    signal,
+                    scope,
+                    candidate_limit,
+                    min_signal_score(signal),
+                    &mut candidates_by_doc,
+                )?;
             }
         }
 
+        // So far, a candidate only has scores from the retrievers that found it. It still needs the scores for the
+        // boost, for the keyword bonus and, if there are several signals, for the inputs of all signals.
         let inputs = signals
             .iter()
             .flat_map(|signal| &signal.inputs)
             .map(|input| input.retriever as usize);
         let bonus = self.fusion.bonus.map(|bonus| bonus.retriever as usize);
-        let missing_retrievers: Vec<_> = inputs.filter(|_| signals.len() > 1).chain(boost).chain(bonus).collect();
-        let mut candidates = by_doc
+        let retrievers_to_score: Vec<_> = inputs.filter(|_| signals.len() > 1).chain(boost).chain(bonus).collect();
+        let mut candidates = candidates_by_doc
             .into_values()
-            .map(|candidate| self.score_and_fuse(candidate, &missing_retrievers))
+            .map(|candidate| self.score_and_fuse(candidate, &retrievers_to_score))
             .collect::<Result<Vec<_>, _>>()?;
         sort(&mut candidates);
         Ok(candidates)
     }
 
-    /// Adds the top `depth` images of one signal to `by_doc`, omitting those below `min_score`.
+    /// Adds the top `candidate_limit` images of one signal to `candidates_by_doc`, omitting those below `min_score`.
     fn collect_signal(
         &self,
         signal: &Signal,
         scope: &SearchScope,
-        depth: usize,
+        candidate_limit: usize,
         mut min_score: Option<f32>,
-        by_doc: &mut BTreeMap<DocId, Candidate>,
+        candidates_by_doc: &mut BTreeMap<DocId, Candidate>,
     ) -> Result<(), StateError> {
         for input in &signal.inputs {
             let min_input_score = min_score.map_or(f32::MIN, |score| fusion::to_retriever_score(signal, input, score));
-            let candidates = self.retrieve(input.retriever as usize, scope, depth, min_input_score)?;
+            let candidates = self.retrieve(input.retriever as usize, scope, candidate_limit, min_input_score)?;
 
             // Later inputs only need to find images that beat the last of these candidates.
             if min_score.is_none()
-                && let Some(last) = candidates.get(depth.max(1) - 1)
+                && let Some(last) = candidates.get(candidate_limit.max(1) - 1)
             {
                 min_score = Some(fusion::to_signal_score(signal, input, last.fused.value));
             }
             for candidate in candidates {
-                insert_candidate(by_doc, candidate);
+                insert_candidate(candidates_by_doc, candidate);
             }
         }
         Ok(())
@@ -259,26 +271,26 @@ impl<'a> Search<'a> {
     /// Returns the top images of each retriever that sets `extra_hits`, ranked by that retriever alone. An image that
     /// is already in `hits` is not returned again, but gets the retriever's score.
     pub(super) fn per_retriever_hits(&self, hits: &mut [Candidate]) -> Result<Vec<Candidate>, StateError> {
-        let mut by_doc = BTreeMap::new();
+        let mut candidates_by_doc = BTreeMap::new();
         for (index, retriever) in self.query.retrievers.iter().enumerate() {
             if retriever.extra_hits == 0 {
                 continue;
             }
-            let depth = retriever.extra_hits as usize + self.previous_hits.count();
-            let candidates = self.retrieve(index, &self.filters.scope, depth, f32::MIN)?;
+            let candidate_limit = retriever.extra_hits as usize + self.previous_hits.count();
+            let candidates = self.retrieve(index, &self.filters.scope, candidate_limit, f32::MIN)?;
             for candidate in self.next_page(candidates, retriever.extra_hits) {
-                insert_candidate(&mut by_doc, candidate);
+                insert_candidate(&mut candidates_by_doc, candidate);
             }
         }
 
         for hit in hits {
-            if let Some(candidate) = by_doc.remove(&hit.doc) {
+            if let Some(candidate) = candidates_by_doc.remove(&hit.doc) {
                 merge_scores(hit, candidate);
             }
         }
 
         let retrievers: Vec<usize> = (0..self.query.retrievers.len()).collect();
-        by_doc
+        candidates_by_doc
             .into_values()
             .map(|candidate| self.score_and_fuse(candidate, &retrievers))
             .collect()
@@ -350,7 +362,7 @@ impl<'a> Search<'a> {
             id,
             scores,
             fused: score,
-            collapsed_by: Bytes::new(),
+            collapse_fingerprints: Bytes::new(),
         }
     }
 
@@ -376,11 +388,11 @@ impl<'a> Search<'a> {
 }
 
 /// Inserts a candidate, or merges its scores into the existing candidate for the same image.
-fn insert_candidate(by_doc: &mut BTreeMap<DocId, Candidate>, candidate: Candidate) {
-    match by_doc.get_mut(&candidate.doc) {
+fn insert_candidate(candidates_by_doc: &mut BTreeMap<DocId, Candidate>, candidate: Candidate) {
+    match candidates_by_doc.get_mut(&candidate.doc) {
         Some(existing) => merge_scores(existing, candidate),
         None => {
-            by_doc.insert(candidate.doc, candidate);
+            candidates_by_doc.insert(candidate.doc, candidate);
         }
     }
 }

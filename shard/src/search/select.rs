@@ -1,4 +1,7 @@
 //! Evaluates all filters of a query against the attribute index, consistently with the query's snapshot.
+//!
+//! This includes the two kinds of *retrievers* (the scoring clauses of a query) that need only that index. A keyword
+//! retriever scores text matches, and a condition retriever gives the score 1 to the documents that match a filter.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +13,16 @@ use omma_proto::v1::Filter;
 
 use crate::images::{DocId, Expiry, FilterEvaluator, SearchScope};
 
-/// Up to this many excluded images are simply skipped during retrieval. More are excluded with an allow list.
-const MAX_SKIPPED: usize = 64;
+/// If a query without a filter excludes at most this many images, they are put on a deny list (`excluded_docs`). If it
+/// excludes more, the search gets an allow list of all other images.
+const MAX_DENY_LIST_LEN: usize = 64;
 
 /// The documents that the filters of a query select.
 pub(super) struct FilterResults {
     /// The documents that are eligible as hits.
     pub(super) scope: SearchScope,
-    /// All documents, including skipped ones. Set only if the query collapses its hits and `scope` has no allow list.
+    /// All documents, including those on the deny list. Field collapsing needs an allow list that it can narrow, so
+    /// this is set only if the query collapses its hits and `scope` has no allow list.
     all_docs: Option<Selection>,
     /// The results of each condition or keyword retriever, by its position in the query. The results are grouped into
     /// *tiers* of documents with the same score, best tier first.
@@ -25,27 +30,30 @@ pub(super) struct FilterResults {
 }
 
 impl FilterResults {
-    pub(super) fn evaluate(context: FilterEvaluator, query: &GroupQuery, expiry: Option<&Expiry>) -> Self {
-        let tiers = |(position, retriever): (usize, &Retriever)| match &retriever.kind {
-            Some(Kind::Condition(filter)) => Some((position, vec![(1.0, context.index.select(filter))])),
-            Some(Kind::Words(words)) => Some((position, context.index.keyword_score_tiers(words))),
+    pub(super) fn evaluate(evaluator: FilterEvaluator, query: &GroupQuery, expiry: Option<&Expiry>) -> Self {
+        let evaluate_tiers = |(position, retriever): (usize, &Retriever)| match &retriever.kind {
+            Some(Kind::Condition(filter)) => Some((position, vec![(1.0, evaluator.index.select(filter))])),
+            Some(Kind::Words(words)) => Some((position, evaluator.index.keyword_score_tiers(words))),
             _ => None,
         };
-        let tiers = query.retrievers.iter().enumerate().filter_map(tiers).collect();
+        let tiers = query.retrievers.iter().enumerate().filter_map(evaluate_tiers).collect();
 
         let exclusions: Vec<_> = query
             .excluded
             .iter()
-            .filter_map(|filter| context.index.select_non_empty(filter))
-            .chain(context.select_expired(expiry))
+            .filter_map(|filter| evaluator.index.select_non_empty(filter))
+            .chain(evaluator.select_expired(expiry))
             .collect();
-        let select_all = || context.index.select(&Filter::default());
+        let select_all = || evaluator.index.select(&Filter::default());
         let mut scope = SearchScope {
-            allowed: query.filter.as_ref().map(|filter| context.select_unrestricted(filter)),
+            allowed: query
+                .filter
+                .as_ref()
+                .map(|filter| evaluator.select_unrestricted(filter)),
             max_ties: query.max_ties,
             ..SearchScope::default()
         };
-        if scope.allowed.is_none() && exclusions.iter().map(Selection::len).sum::<usize>() <= MAX_SKIPPED {
+        if scope.allowed.is_none() && exclusions.iter().map(Selection::len).sum::<usize>() <= MAX_DENY_LIST_LEN {
             scope.excluded_docs.extend(exclusions.iter().flat_map(Selection::keys));
         } else {
             let allowed = scope.allowed.get_or_insert_with(select_all);
@@ -60,7 +68,7 @@ impl FilterResults {
 
     /// Returns the scope with an explicit allow list, which the caller can narrow. Only valid for a query that uses
     /// field collapsing.
-    pub(super) fn explicit_scope(&self) -> SearchScope {
+    pub(super) fn scope_with_allow_list(&self) -> SearchScope {
         SearchScope {
             allowed: self.scope.allowed.clone().or_else(|| self.all_docs.clone()),
             excluded_docs: self.scope.excluded_docs.clone(),

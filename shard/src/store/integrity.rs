@@ -83,7 +83,7 @@ fn check_manifests(path: &Path) -> io::Result<()> {
 fn check_journals(path: &Path) -> io::Result<()> {
     // Sequence numbers increase only within a table, because fjall may reuse those of a dropped table.
     let mut last_sequence_by_table = HashMap::new();
-    // A journal that could not be read to its end. That is damage if any batch follows.
+    // A journal that could not be read to its end. It counts as damaged if a later journal has a batch.
     let mut incomplete_journal: Option<&Path> = None;
 
     let journal_paths = list_journals(path)?;
@@ -179,8 +179,8 @@ fn journal_number(file: &Path) -> Option<u64> {
 
 /// Returns whether a batch follows, as opposed to the zeros at the end of a journal. Does not advance the reader.
 ///
-/// It peeks at both the tag (1 byte) and the item count (4 bytes), because a single flipped bit cannot turn both into
-/// zeros.
+/// Checks both the tag (1 byte) and the item count (4 bytes). A single flipped bit could zero the tag alone, and a
+/// damaged batch would then be mistaken for the end of the journal.
 fn has_next_batch(journal: &mut BufReader<File>) -> io::Result<bool> {
     let mut peeked = Vec::new();
     journal.by_ref().take(5).read_to_end(&mut peeked)?;

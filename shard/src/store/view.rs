@@ -35,7 +35,7 @@ pub(super) struct FrozenTable {
     scan: Box<ScanFn>,
     /// fjall's snapshot, until it is released. Unlike a scan, a lookup through it uses the Bloom filters.
     snapshot: RwLock<Option<Snapshot>>,
-    /// ID and size in bytes of each SSTable when the view was pinned. Empty if it is not pinned.
+    /// ID and size in bytes of each SSTable at the time of [`TableView::into_pinned`]. Empty until that call.
     pinned_sstables: Mutex<Vec<(TableId, u64)>>,
 }
 
@@ -57,7 +57,8 @@ impl SnapshotTracker {
     /// Accounts for a write of `bytes`, and releases the snapshots that now retain more than one memtable of later
     /// writes.
     ///
-    /// Returns the affected views. These may be the last references, so drop them only after unlocking the tracker.
+    /// Returns the affected views. The caller should unlock the tracker before it drops them, because dropping the last
+    /// reference to a view also frees the memtables and SSTables that the view kept alive.
     pub(super) fn record_write(&mut self, bytes: usize) -> Vec<Arc<FrozenTable>> {
         self.written_bytes += bytes as u64;
 

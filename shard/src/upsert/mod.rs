@@ -34,7 +34,10 @@ use crate::runtime::blocking_with_permit;
 /// The time limit for evaluating the records of one command. Other writes to the collection may be waiting.
 const MAX_EVALUATION_TIME: Duration = Duration::from_secs(5);
 
-/// A write that can generate subscription events.
+/// The version that stands for a field without a stored value.
+const MISSING_VALUE_VERSION: u64 = 0;
+
+/// A request to write images or to update their attributes, with one record for each image.
 #[derive(Clone)]
 pub(crate) struct Upsert<'a> {
     pub(crate) header: &'a GroupRequestHeader,
@@ -63,32 +66,33 @@ impl Upserter {
     }
 
     /// Proposes an upsert, and returns its outcome and its last log index. If the records would generate too many
-    /// events, only a prefix of them is written, and the outcome has fewer effects than there are records.
+    /// events, only the first records are written. The outcome's `effects` has one entry for each processed record, so
+    /// the caller can tell where the write stopped.
     pub(crate) async fn propose(
         &self,
         shard: &LocalReplica,
         mut upsert: Upsert<'_>,
         deadline: Deadline,
     ) -> Result<(ImageOutcome, u64), ApiError> {
-        let mut remaining = std::mem::take(&mut upsert.command.records);
+        let mut remaining_records = std::mem::take(&mut upsert.command.records);
         let mut outcome = ImageOutcome::default();
-        let mut index = 0;
+        let mut last_log_index = 0;
 
-        let costs = split::record_costs(&upsert.command, &remaining);
+        let costs = split::record_costs(&upsert.command, &remaining_records);
         for length in shard.plan_command_sizes(upsert.header.collection_uid, costs).await? {
             let mut part = upsert.clone();
-            part.command.records = remaining.drain(..length).collect();
-            part.command.is_partial |= !remaining.is_empty();
+            part.command.records = remaining_records.drain(..length).collect();
+            part.command.is_partial |= !remaining_records.is_empty();
 
             let (part_outcome, part_index) = self.propose_part(shard, part, deadline).await?;
             let is_truncated = part_outcome.effects.len() < length;
             split::merge_outcome(&mut outcome, part_outcome);
-            index = part_index;
+            last_log_index = part_index;
             if is_truncated {
                 break;
             }
         }
-        Ok((outcome, index))
+        Ok((outcome, last_log_index))
     }
 
     /// Evaluates and proposes one command, and retries after conflicts.
@@ -123,6 +127,8 @@ impl Upserter {
                 .get(uid, last_subscription_id, deadline)
                 .await?
                 .write_lock(header.group_id);
+            // The first attempt shares the lock, and a retry holds it exclusively. The two guards have different types,
+            // so they are returned as a pair of options.
             let acquire_lock = async {
                 if had_conflict {
                     (Some(lock.write().await), None)
@@ -176,6 +182,7 @@ impl Upserter {
     }
 }
 
+/// The inputs for checking the conditions and matching the subscriptions of one command on a blocking thread.
 struct Evaluation {
     subscriptions: Arc<Subscriptions>,
     header: GroupRequestHeader,
@@ -196,6 +203,7 @@ impl Evaluation {
             cutoff: micros_to_timestamp(upsert.write_micros),
         };
         let all_fields: Vec<_> = schema.fields.keys().copied().collect();
+        // An attribute update only has to read the filterable fields, plus the embeddings if there are subscriptions.
         let embedding_fields = schema
             .fields
             .iter()
@@ -212,24 +220,26 @@ impl Evaluation {
             } else {
                 &all_fields
             };
-            let previous = snapshot.find_document(&record.id, fields.iter().copied())?;
+            let stored_image = snapshot.find_document(&record.id, fields.iter().copied())?;
             let version = |field| {
-                previous
+                stored_image
                     .as_ref()
-                    .and_then(|previous| previous.versions.get(field))
+                    .and_then(|stored_image| stored_image.versions.get(field))
                     .copied()
-                    .unwrap_or(0)
+                    .unwrap_or(MISSING_VALUE_VERSION)
             };
+            // The evaluation depends on the stored values that the record does not overwrite. List their versions, so
+            // that the command is rejected if one of them changes before it is applied.
             let inherited_fields = fields.iter().filter(|field| !record.values.contains_key(field));
             record.expected_versions = inherited_fields.map(|field| (*field, version(field))).collect();
 
             let record_condition = record.update.as_mut().and_then(|update| update.condition.take());
             if let Some(condition) = record_condition.as_ref().or(self.condition.as_deref()) {
-                // Treat a missing image like an image without attributes, because the version check cannot tell them
-                // apart.
-                let attributes = previous
+                // Treat a missing image like an image without attributes, because both have the same
+                // `expected_versions`. A change from one to the other would not be detected as a conflict.
+                let attributes = stored_image
                     .as_ref()
-                    .map(|previous| values::filterable_attributes(&schema, &previous.values))
+                    .map(|stored_image| values::filterable_attributes(&schema, &stored_image.values))
                     .unwrap_or_default();
                 record.fails_condition = !matches(condition, &record.id, &attributes);
             }
@@ -237,14 +247,14 @@ impl Evaluation {
                 continue;
             }
 
-            let predecessor = previous
+            let image_before_write = stored_image
                 .as_ref()
-                .filter(|previous| !expiry.is_expired(&previous.values))
-                .map(Document::as_predecessor);
+                .filter(|stored_image| !expiry.is_expired(&stored_image.values))
+                .map(Document::as_image_before_write);
             let new_image = match &record.update {
-                Some(update) => predecessor
-                    .and_then(|previous| apply_update(previous, update, upsert.limits.unwrap_or_default()).ok()),
-                None => image_after_write(&schema, predecessor, record).map(|new_image| new_image.values),
+                Some(update) => image_before_write
+                    .and_then(|image| apply_update(image, update, upsert.limits.unwrap_or_default()).ok()),
+                None => image_after_write(&schema, image_before_write, record).map(|new_image| new_image.values),
             };
             record.matches = new_image
                 .map(|new_image| {

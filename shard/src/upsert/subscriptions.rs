@@ -48,8 +48,9 @@ impl Subscriptions {
         self.entries.is_empty()
     }
 
-    /// Returns the lock for the collection's upserts in `group`. Upserts normally share it, but a retry after a
-    /// conflict holds it exclusively. The lock only reduces conflicts, so it can safely be replaced at any time.
+    /// Returns the lock for the collection's upserts in `group`. Upserts use optimistic concurrency control, and
+    /// normally share the lock. A retry after a version conflict holds it exclusively, to avoid another conflict.
+    /// Correctness does not depend on the lock, so it is harmless that a change of the subscriptions creates a new one.
     pub(super) fn write_lock(&self, group: GroupId) -> Arc<RwLock<()>> {
         self.write_locks.lock().entry(group).or_default().clone()
     }
@@ -83,13 +84,15 @@ impl Subscriptions {
 
             let subscription = entry.subscription.as_ref()?;
             let field = schema.get(entry.field_id)?;
-            // As in a search, a text query is compared only with whole images, not with their regions.
+            // Score the whole image, and its regions (parts of the image that have their own embeddings). As in a
+            // search, a text query is compared only with the whole image.
             let fields = [
                 Some(field),
                 field.regions_field().filter(|_| subscription.text.is_empty()),
             ];
             let scores = fields.map(|field| best_embedding_score(query, embeddings.get(&field?.id)?));
-            // Combine the two scores as a search would. The inputs refer to positions in `scores`.
+            // Combine the two scores with a `Signal`, as a search does. Its inputs 0 and 1 are positions in `scores`,
+            // and its baseline is the typical score of an unrelated image.
             let signal = Signal {
                 weight: 1.0,
                 baseline: entry.baseline,
@@ -138,10 +141,11 @@ impl SubscriptionCache {
     /// Returns the subscriptions of a collection. First waits until the local metadata includes subscription `min_id`.
     pub(crate) async fn get(&self, uid: u64, min_id: u64, deadline: Deadline) -> Result<Arc<Subscriptions>, ApiError> {
         let mut changes = self.metadata.watch();
-        let is_known = |metadata: &Arc<Metadata>| last_subscription_id(metadata, uid).is_none_or(|last| last >= min_id);
+        let includes_min_id =
+            |metadata: &Arc<Metadata>| last_subscription_id(metadata, uid).is_none_or(|last| last >= min_id);
         deadline
             .run("waiting for a new subscription", async {
-                drop(changes.wait_for(is_known).await)
+                drop(changes.wait_for(includes_min_id).await)
             })
             .await?;
 

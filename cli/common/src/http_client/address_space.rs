@@ -45,12 +45,14 @@ impl AddressSpace {
     fn from_ipv6(address: Ipv6Addr) -> Self {
         let [.., a, b, c, d] = address.octets();
         match address.segments() {
-            // IPv4 within IPv6: compatible, mapped, and NAT64. This also covers `::` and `::1`.
+            // IPv4-compatible, IPv4-mapped and NAT64 addresses contain an IPv4 address in their last four bytes. The
+            // pattern also matches `::` and `::1`, which become 0.0.0.0 and 0.0.0.1 and so count as local.
             [0, 0, 0, 0, 0, 0 | 0xffff, ..] | [0x64, 0xff9b, 0, 0, 0, 0, ..] => {
                 Self::from_ipv4(Ipv4Addr::new(a, b, c, d))
             }
             // Amazon's metadata services, and link-local addresses.
             [0xfd00, 0xec2, ..] | [0xfe80..=0xfebf, ..] => Self::Local,
+            // Unique local, site-local and multicast addresses.
             [0xfc00..=0xffff, ..] => Self::Private,
             _ => Self::Public,
         }

@@ -149,16 +149,17 @@ impl HttpClient {
     /// # Errors
     /// Fails if the scheme is unsupported, plaintext is not allowed, or the proxy or TLS settings are invalid.
     pub fn client_for(&self, url: &Url) -> Result<&Client, RequestError> {
-        self.client_within(url, AddressSpace::Local)
+        self.restricted_client(url, AddressSpace::Local)
     }
 
     /// Returns the client for a request that may not reach a more private address space than `min_space`.
-    fn client_within(&self, url: &Url, min_space: AddressSpace) -> Result<&Client, RequestError> {
+    fn restricted_client(&self, url: &Url, min_space: AddressSpace) -> Result<&Client, RequestError> {
         let address = format!("{}:{}", host(url), url.port_or_known_default().unwrap_or_default());
         match url.scheme() {
             "https" => {}
             "http" => {
-                // The error message is replaced, so the arguments that only appear in it stay empty.
+                // `check` uses its first and last arguments only to build an error message. They can be empty here,
+                // because that error is replaced with `RequestError::Plaintext`.
                 let result = self.settings.plaintext.check("", &address, "");
                 result.map_err(|_| RequestError::Plaintext(address))?;
             }
@@ -176,7 +177,9 @@ impl HttpClient {
 
         let proxy = self.settings.proxies.for_url(url)?;
         let needs_tls = url.scheme() == "https" || proxy.is_some_and(|proxy| proxy.scheme() == "https");
-        if let Some(error) = self.tls_error.as_ref().filter(|_| needs_tls) {
+        if let Some(error) = self.tls_error.as_ref()
+            && needs_tls
+        {
             return Err(error.clone());
         }
         // With a proxy, the client only connects to the proxy, which is allowed to have a local or private address.
@@ -196,6 +199,7 @@ impl HttpClient {
     /// there are too many.
     pub async fn get(&self, mut url: Url, headers: &HeaderMap) -> Result<Response, RequestError> {
         let cookies = Jar::default();
+        // The most private address space that the next request may reach. The first request may go anywhere.
         let mut min_space = AddressSpace::Local;
         for _ in 0..=MAX_REDIRECTS {
             let mut headers = headers.clone();
@@ -204,13 +208,17 @@ impl HttpClient {
             }
             let response = self.send(&url, headers, min_space).await?;
 
-            let location = response
-                .headers()
-                .get(LOCATION)
-                .filter(|_| response.status().is_redirection());
-            let Some(location) = location else { return Ok(response) };
+            if !response.status().is_redirection() {
+                return Ok(response);
+            }
+            let Some(location) = response.headers().get(LOCATION) else {
+                return Ok(response);
+            };
 
             cookies.set_cookies(&mut response.headers().get_all(SET_COOKIE).iter(), &url);
+            // The redirecting server's address space limits where it may redirect to. With a proxy, the connection's
+            // remote address is the proxy's, so only an IP literal in the URL reveals the server's address. A server
+            // with an unknown address is treated as public, which is the most restrictive choice.
             let space = match self.settings.proxies.for_url(&url)? {
                 Some(_) => AddressSpace::from_url_literal(&url),
                 None => response
@@ -225,7 +233,10 @@ impl HttpClient {
     }
 
     async fn send(&self, url: &Url, headers: HeaderMap, min_space: AddressSpace) -> Result<Response, RequestError> {
-        let request = self.client_within(url, min_space)?.get(url.clone()).headers(headers);
+        let request = self
+            .restricted_client(url, min_space)?
+            .get(url.clone())
+            .headers(headers);
         if let Some(failures) = self.failures.lock().get(&url.origin())
             && failures.count >= MAX_CONNECT_FAILURES
         {

@@ -19,8 +19,9 @@ pub struct Proxies {
 
 /// An entry of `no_proxy`.
 struct NoProxyEntry {
-    /// Matches the entry's hosts. It is configured with a dummy proxy and this entry as its only exception, so a host
-    /// matches if it is *not* intercepted.
+    /// Tests whether a host matches this entry. hyper's `Matcher` can only answer whether a URL should be proxied, so
+    /// it is configured to send everything to a dummy proxy, except for this entry. A host therefore matches the entry
+    /// if `Matcher::intercept` returns no proxy for it.
     ///
     /// `None` stands for `*` and matches all hosts. The matcher's own `*` would miss IP addresses.
     matcher: Option<Matcher>,
@@ -30,11 +31,14 @@ struct NoProxyEntry {
 impl NoProxyEntry {
     fn new(entry: &str) -> Self {
         // Split off the port. In an IPv6 address without brackets, the last colon does not start a port.
-        let split = entry
-            .rsplit_once(':')
-            .filter(|(host, _)| !host.contains(':') || host.ends_with(']'));
-        let split = split.and_then(|(host, port)| Some((host, Some(port.parse().ok()?))));
-        let (host, port) = split.unwrap_or((entry, None));
+        let (host, port) = if let Some((host, port)) = entry.rsplit_once(':')
+            && (!host.contains(':') || host.ends_with(']'))
+            && let Ok(port) = port.parse::<u16>()
+        {
+            (host, Some(port))
+        } else {
+            (entry, None)
+        };
         let name = host.trim_start_matches("*.").trim_matches(['[', ']']);
         Self {
             matcher: (host != "*").then(|| Matcher::builder().all("http://any").no(name).build()),
@@ -56,11 +60,12 @@ impl Proxies {
     /// Reads the configuration through `get_env`, which returns the value of an environment variable. As in curl,
     /// lowercase names take precedence and empty values count as unset.
     pub fn new(get_env: impl Fn(&str) -> Option<String>) -> Self {
+        // Returns the variable's value, and the spelling of its name that was found, for use in error messages.
         let read_variable = |name: &str| {
             let lookup = |name: String| Some((get_env(&name).filter(|value| !value.trim().is_empty())?, name));
             lookup(name.to_owned()).or_else(|| lookup(name.to_uppercase()))
         };
-        let proxy = |name| read_variable(name).map(|(value, name)| parse(&name, value.trim()));
+        let proxy = |name| read_variable(name).map(|(value, name)| parse_proxy_url(&name, value.trim()));
         let (no_proxy, _) = read_variable("no_proxy").unwrap_or_default();
         let no_proxy = no_proxy
             .split(',')
@@ -114,7 +119,7 @@ impl std::fmt::Debug for Proxies {
 
 /// Parses the `value` of the proxy variable `name`. The error omits the value, because any part of an invalid URL could
 /// be the password.
-fn parse(name: &str, value: &str) -> Result<Url, RequestError> {
+fn parse_proxy_url(name: &str, value: &str) -> Result<Url, RequestError> {
     let url = Url::parse(&if value.contains("://") {
         value.to_owned()
     } else {
@@ -122,8 +127,8 @@ fn parse(name: &str, value: &str) -> Result<Url, RequestError> {
     });
     let is_valid = |url: &Url| {
         // An `@` in the path means that an unescaped password was mistaken for a path.
-        let is_server = !url[Position::BeforePath..].contains('@') && url.as_str().parse::<Uri>().is_ok();
-        is_server && ["http", "https"].contains(&url.scheme())
+        let is_well_formed = !url[Position::BeforePath..].contains('@') && url.as_str().parse::<Uri>().is_ok();
+        is_well_formed && ["http", "https"].contains(&url.scheme())
     };
     url.ok().filter(is_valid).ok_or_else(|| {
         let form = "http://HOST:PORT or https://HOST:PORT, with a percent-encoded USER:PASSWORD@ if it needs one";

@@ -6,37 +6,47 @@ use url::{Position, Url};
 use super::address_space::AddressSpace;
 use super::{RequestError, permanent_error};
 
-/// Resolves the `location` header of a redirect. `from` is the URL that was requested, and `space` is the address space
-/// (local, private or public) of its server.
+/// Resolves the `location` header of a redirect. `space` is the address space (local, private or public) of the server
+/// that responded to `request_url`.
 ///
-/// Returns the target URL and the most private address space that the next request may reach. The local space is
-/// reachable only when a server redirects to itself.
+/// Returns the target URL and the most private address space that the next request may reach. Spaces are ordered
+/// `Local < Private < Public`, and a server may redirect to its own space or a more public one. In addition, a local
+/// (loopback or link-local) server may not redirect to any local server other than itself.
 ///
 /// # Errors
 /// Fails if the location is not a valid URL, or if it downgrades from HTTPS to HTTP.
-pub(super) fn follow(from: &Url, space: AddressSpace, location: &[u8]) -> Result<(Url, AddressSpace), RequestError> {
+pub(super) fn follow(
+    request_url: &Url,
+    space: AddressSpace,
+    location: &[u8],
+) -> Result<(Url, AddressSpace), RequestError> {
     // Some servers send non-ASCII bytes unescaped. Percent-encode them, as browsers do.
-    let to = from.join(&percent_encode(location, CONTROLS).to_string());
-    let to = to.map_err(|error| permanent_error(format!("the server redirected to an invalid URL: {error}")))?;
-    if from.scheme() == "https" && to.scheme() == "http" {
+    let target_url = request_url
+        .join(&percent_encode(location, CONTROLS).to_string())
+        .map_err(|error| permanent_error(format!("the server redirected to an invalid URL: {error}")))?;
+    if request_url.scheme() == "https" && target_url.scheme() == "http" {
         return Err(permanent_error(
             "the server redirected from https to http, which is not followed",
         ));
     }
 
-    let is_same_server = (from.host(), from.port()) == (to.host(), to.port());
+    let is_same_server = (request_url.host(), request_url.port()) == (target_url.host(), target_url.port());
     let min_space = if is_same_server {
         space
     } else {
         space.max(AddressSpace::Private)
     };
-    Ok((to, min_space))
+    Ok((target_url, min_space))
 }
 
 /// Returns the error for a redirect to a blocked address. It omits the URL's credentials and query.
-pub(super) fn blocked_error(to: &Url) -> RequestError {
+pub(super) fn blocked_error(target_url: &Url) -> RequestError {
     let advice = "use that URL directly if you trust it";
-    let target = format!("{}://{}", to.scheme(), &to[Position::BeforeHost..Position::AfterPath]);
+    let target = format!(
+        "{}://{}",
+        target_url.scheme(),
+        &target_url[Position::BeforeHost..Position::AfterPath]
+    );
     permanent_error(format!(
         "the server redirected to {target}, which is on this machine or a private network; {advice}"
     ))
@@ -49,7 +59,7 @@ mod tests {
 
     #[test]
     fn redirects_cannot_reach_more_private_addresses_or_downgrade_tls() {
-        for (from, space, location, expected) in [
+        for (request_url, space, location, expected) in [
             ("https://a/b?c=1", Public, "/x?y=2", Some(("https://a/x?y=2", Public))),
             ("https://a/", Public, "//cdn/z", Some(("https://cdn/z", Public))),
             (
@@ -71,11 +81,13 @@ mod tests {
             ("https://a/", Public, "http://a/", None),
             ("https://a/", Public, "https://[/", None),
         ] {
-            let followed = follow(&Url::parse(from).unwrap(), space, location.as_bytes()).ok();
+            let redirect = follow(&Url::parse(request_url).unwrap(), space, location.as_bytes()).ok();
             assert_eq!(
-                followed.as_ref().map(|(to, min_space)| (to.as_str(), *min_space)),
+                redirect
+                    .as_ref()
+                    .map(|(target_url, min_space)| (target_url.as_str(), *min_space)),
                 expected,
-                "{from} {location}"
+                "{request_url} {location}"
             );
         }
     }

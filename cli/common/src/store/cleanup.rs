@@ -23,12 +23,12 @@ impl Store {
         if let StoreLocation::Folder(root) = &self.location {
             return run_blocking(&action, root, list_folders).await;
         }
-        let listed = self
+        let listing = self
             .objects
             .list_with_delimiter(None)
             .await
             .map_err(|e| self.explain_error(&action, &e))?;
-        Ok(listed.common_prefixes.into_iter().map(String::from).collect())
+        Ok(listing.common_prefixes.into_iter().map(String::from).collect())
     }
 
     /// Lists all files recursively. Symbolic links are neither listed nor followed.
@@ -66,8 +66,8 @@ async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
 ) -> Result<T, StoreError> {
     let root = PathBuf::from(root);
-    let joined = tokio::task::spawn_blocking(move || work(&root)).await;
-    joined
+    let join_result = tokio::task::spawn_blocking(move || work(&root)).await;
+    join_result
         .unwrap_or_else(|error| Err(error.into()))
         .map_err(|error| StoreError::action_failed(action, error))
 }
@@ -91,8 +91,10 @@ fn list_files(root: &Path) -> io::Result<Vec<ObjectInfo>> {
     let mut files = Vec::new();
     for entry in WalkDir::new(root) {
         let entry = entry?;
-        let name = entry.path().strip_prefix(root).ok().and_then(Path::to_str);
-        let Some(name) = name.filter(|_| entry.file_type().is_file()) else {
+        if !entry.file_type().is_file() {
+            continue;
+        }
+        let Some(name) = entry.path().strip_prefix(root).ok().and_then(Path::to_str) else {
             continue;
         };
 
@@ -113,14 +115,15 @@ fn list_files(root: &Path) -> io::Result<Vec<ObjectInfo>> {
 }
 
 fn delete_file(root: &Path, file: &Path) -> io::Result<()> {
-    // Sync the folder after each deletion, so that a power failure cannot reorder the deletions.
+    // Callers delete a backup's manifest first, so that a partly deleted backup never looks complete. Fsync the folder
+    // after each deletion, so that this order also holds after a power failure.
     match std::fs::remove_file(file).and_then(|()| File::open(file.parent().unwrap_or(root))?.sync_all()) {
         Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
         _ => {}
     }
 
     for folder in file.ancestors().skip(1).take_while(|folder| folder.starts_with(root)) {
-        // This fails unless the folder is empty.
+        // `remove_dir` only removes empty folders, so the loop stops at the first folder that still has content.
         if std::fs::remove_dir(folder).is_err() {
             break;
         }

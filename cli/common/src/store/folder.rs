@@ -18,8 +18,8 @@ pub(super) fn open(folder: &Path, mode: AccessMode) -> Result<Arc<dyn ObjectStor
         create_durably(folder)?;
         remove_temporary_files(folder)?;
     }
-    let opened = LocalFileSystem::new_with_prefix(folder).map_err(|e| Error::other(root_cause(&e)))?;
-    Ok(Arc::new(opened.with_fsync(true)))
+    let file_system = LocalFileSystem::new_with_prefix(folder).map_err(|e| Error::other(root_cause(&e)))?;
+    Ok(Arc::new(file_system.with_fsync(true)))
 }
 
 /// Creates the folder and its parents. They are durable when this returns.
@@ -40,7 +40,7 @@ fn create_durably(folder: &Path) -> Result<()> {
     File::open(parent)?.sync_all()
 }
 
-/// Deletes the temporary files of interrupted writes.
+/// Deletes the temporary files of interrupted writes. They are named after a backup file, followed by `#` and a number.
 fn remove_temporary_files(folder: &Path) -> Result<()> {
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;

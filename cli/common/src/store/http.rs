@@ -37,7 +37,7 @@ impl LimitedConnector {
 
 impl HttpConnector for LimitedConnector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<client::HttpClient> {
-        let duration = |key| {
+        let duration_option = |key| {
             options
                 .get_config_value(&key)
                 .and_then(|text| humantime::parse_duration(&text).ok())
@@ -45,13 +45,13 @@ impl HttpConnector for LimitedConnector {
         let allow_http = options
             .get_config_value(&ClientConfigKey::AllowHttp)
             .is_some_and(|value| value == "true");
-        let timeout = duration(ClientConfigKey::Timeout).unwrap_or(DEFAULT_TIMEOUT);
+        let timeout = duration_option(ClientConfigKey::Timeout).unwrap_or(DEFAULT_TIMEOUT);
 
         let client = HttpClient::new(Settings {
             plaintext: PlaintextPolicy::from_flag(allow_http),
-            connect_timeout: duration(ClientConfigKey::ConnectTimeout).unwrap_or(DEFAULT_TIMEOUT),
+            connect_timeout: duration_option(ClientConfigKey::ConnectTimeout).unwrap_or(DEFAULT_TIMEOUT),
             read_timeout: timeout,
-            // Sizes and ranges must refer to the bytes as they are stored.
+            // Object sizes and byte ranges refer to the stored bytes, so a decompressed body would not match them.
             decompress: false,
             ..self.settings.clone()
         });
@@ -97,6 +97,7 @@ impl HttpService for LimitedClient {
             let body = body
                 .map_err(|e| HttpError::new_boxed(HttpErrorKind::Interrupted, e))?
                 .to_bytes();
+            // `list-type=2` identifies a ListObjectsV2 request. Only its responses need the workarounds below.
             let is_listing = url.query().is_some_and(|query| query.contains("list-type=2"));
             if !is_listing {
                 return Ok(HttpResponse::from_parts(parts, body.into()));
@@ -107,6 +108,7 @@ impl HttpService for LimitedClient {
                 let reason = "its list is incomplete, and the server does not say how to continue it";
                 return Err(HttpError::new_boxed(HttpErrorKind::Unknown, reason.into()));
             }
+            // `object_store` rejects a whole listing if it contains a key such as `a//b`, so escape those keys.
             Ok(HttpResponse::from_parts(
                 parts,
                 unsupported_keys::escape_page(&page).into(),

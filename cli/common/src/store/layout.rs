@@ -1,7 +1,8 @@
 //! Names of the files and folders of backups, on a disk and in a bucket.
 //!
-//! The images of each shard group are split into numbered *part* files. With `--keep`, successive backups form a
-//! *series*, with one timestamped folder for each backup. The three layouts are:
+//! The images of each shard group (a Raft group that holds one partition of the data) are split into numbered *part*
+//! files. With `--keep`, successive backups form a *series*, with one timestamped folder for each backup. The three
+//! layouts are:
 //!
 //! ```text
 //! one collection        all collections            a series (--keep)
@@ -17,9 +18,10 @@ use omma_common::ids::check_collection_name;
 
 use super::location::StoreLocation;
 
-/// The manifest of a whole backup. It is written last and deleted first.
+/// The manifest of a whole backup. It is written last and deleted first, so it only exists in a complete backup.
 pub const MANIFEST: &str = "manifest.json";
-/// Identifies the source of a backup in a series. It is written first and deleted last.
+/// The file that records from which cluster and collection a backup in a series was taken. It is written first and
+/// deleted last, so that even an incomplete backup can be recognized as part of its series.
 pub const ORIGIN: &str = "origin.json";
 /// The folder that has one subfolder per collection, in a backup of all collections.
 pub const COLLECTIONS: &str = "collections/";
@@ -36,7 +38,10 @@ pub fn group_manifest(group: u32) -> String {
 pub fn new_part_name(location: &StoreLocation, group: u32, number: usize) -> String {
     match location {
         StoreLocation::Folder(_) => format!("group-{group}-{number:05}.part"),
-        StoreLocation::Bucket { .. } => format!("group-{group}-{number:05}-{}.part", RandomState::new().hash_one(())),
+        StoreLocation::Bucket { .. } => {
+            let random_suffix = RandomState::new().hash_one(());
+            format!("group-{group}-{number:05}-{random_suffix}.part")
+        }
     }
 }
 
@@ -58,6 +63,7 @@ pub fn timestamped_folder(time: SystemTime) -> String {
 
 /// Returns whether `name` has the format of [`timestamped_folder`].
 pub fn is_timestamped_folder(name: &str) -> bool {
+    // Replace every digit with 0, and compare the result with a template.
     name.replace(|c: char| c.is_ascii_digit(), "0") == "0000-00-00T000000.000000Z"
 }
 
@@ -79,6 +85,7 @@ pub fn is_temporary(name: &str) -> bool {
 fn is_backup_file(name: &str) -> bool {
     match name.strip_prefix("group-").and_then(|rest| rest.split_once('.')) {
         Some((group, "json")) => is_number(group),
+        // `numbers` is GROUP-PART on a disk, and GROUP-PART-RANDOM in a bucket.
         Some((numbers, "part")) => numbers.contains('-') && numbers.splitn(3, '-').all(is_number),
         _ => [MANIFEST, ORIGIN].contains(&name),
     }

@@ -37,9 +37,9 @@ const PARTS_IN_FLIGHT: usize = 1;
 pub enum AccessMode {
     /// `omma backup`: creates the folder if it is missing.
     Writing,
-    /// `omma restore`.
+    /// `omma restore`: reads an existing backup.
     Reading,
-    /// `omma index`.
+    /// `omma index`: reads image files instead of a backup.
     Indexing,
 }
 
@@ -52,7 +52,7 @@ pub struct Store {
     /// Details for error messages, or `None` for a folder.
     bucket: Option<BucketDetails>,
     /// Set when a read finds the server unavailable. Later reads then fail immediately with this error.
-    unavailable: OnceLock<StoreError>,
+    outage_error: OnceLock<StoreError>,
 }
 
 /// An entry of a listing.
@@ -81,7 +81,7 @@ impl Store {
     /// # Errors
     /// Fails if the folder or bucket is missing or inaccessible, or if the S3 settings are invalid.
     pub async fn open(location: StoreLocation, mode: AccessMode) -> Result<Self, StoreError> {
-        let unavailable = OnceLock::new();
+        let outage_error = OnceLock::new();
         match &location {
             StoreLocation::Folder(path) => {
                 let backend = folder::open(path, mode);
@@ -90,16 +90,17 @@ impl Store {
                     objects,
                     location,
                     bucket: None,
-                    unavailable,
+                    outage_error,
                 })
             }
             StoreLocation::Bucket { name, prefix } => {
                 let backend = s3::open(name, prefix, std::env::vars())?;
+                // Check access through `probe_store`, which retries only briefly, and then switch to the normal store.
                 let mut store = Self {
                     objects: backend.probe_store,
                     location,
                     bucket: Some(backend.details),
-                    unavailable,
+                    outage_error,
                 };
                 store.check_access(mode).await?;
                 store.objects = backend.objects;
@@ -135,7 +136,8 @@ impl Store {
             AccessMode::Writing | AccessMode::Reading => self.describe_read(MANIFEST),
         };
 
-        // Use GET instead of HEAD, because the response to HEAD has no body that explains an error.
+        // Test access by requesting the first byte of the backup manifest, which need not exist. Use GET instead of
+        // HEAD, because the response to HEAD has no body that explains an error.
         let Err(error) = self.objects.get_range(&object_path(MANIFEST), 0..1).await else {
             return Ok(());
         };
@@ -148,8 +150,8 @@ impl Store {
             _ => return Err(store_error),
         }
 
-        // Some servers report a missing bucket as a missing object, except in response to a list request. If the
-        // credentials do not permit listing, the next request will reveal the problem.
+        // The manifest was not found, but some servers respond the same way if the whole bucket is missing. A list
+        // request tells the two cases apart. Its other errors, such as a lack of permission to list, are ignored here.
         let Some(Err(error)) = self.objects.list(None).next().await else {
             return Ok(());
         };
@@ -166,7 +168,7 @@ impl Store {
     /// # Errors
     /// Fails if a request fails or the server truncates the listing.
     pub async fn list(&self) -> Result<Vec<ObjectInfo>, StoreError> {
-        let object = |meta: ObjectMeta| {
+        let to_object_info = |meta: ObjectMeta| {
             let mtime_nanos = meta
                 .last_modified
                 .timestamp_nanos_opt()
@@ -177,7 +179,7 @@ impl Store {
                 mtime_nanos: mtime_nanos.unwrap_or_default(),
             }
         };
-        let result = self.objects.list(None).map_ok(object).try_collect().await;
+        let result = self.objects.list(None).map_ok(to_object_info).try_collect().await;
         result.map_err(|e| self.explain_error(&format!("list {}", self.location), &e))
     }
 
@@ -217,13 +219,14 @@ impl Store {
             .step_by(CHUNK_BYTES as usize)
             .map(move |offset| offset..bytes.min(offset + CHUNK_BYTES));
         let read = move |range: Range<u64>| async move {
-            // Fail fast: each request is retried for a while, and there may be thousands of them.
-            if let Some(error) = self.unavailable.get() {
+            // Fail at once if an earlier read found the server unavailable. Otherwise, each of possibly thousands of
+            // reads would go through its own retries.
+            if let Some(error) = self.outage_error.get() {
                 return Err(error.clone());
             }
-            let expected = range.end - range.start;
+            let expected_bytes = range.end - range.start;
             match self.objects.get_range(&object_path(name), range).await {
-                Ok(chunk) if chunk.len() as u64 == expected => Ok(chunk),
+                Ok(chunk) if chunk.len() as u64 == expected_bytes => Ok(chunk),
                 Ok(_) => Err(StoreError::action_failed(
                     &self.describe_read(name),
                     "it is shorter than before",
@@ -231,7 +234,7 @@ impl Store {
                 Err(error) => {
                     let error = self.explain_error(&self.describe_read(name), &error);
                     if error.is_unavailable() {
-                        let _ = self.unavailable.set(error.clone());
+                        let _ = self.outage_error.set(error.clone());
                     }
                     Err(error)
                 }
@@ -269,7 +272,7 @@ impl Store {
     /// # Errors
     /// Fails if the file can neither be written nor read back.
     pub async fn create_if_absent(&self, name: &str, bytes: Vec<u8>) -> Result<bool, StoreError> {
-        // Check first, because some servers ignore the condition of a conditional write.
+        // Check explicitly whether the file exists, because some servers ignore `PutMode::Create` and overwrite it.
         if self.size(name).await?.is_none() {
             match self
                 .objects
@@ -280,7 +283,8 @@ impl Store {
                 // An earlier attempt of this same request may have created the file, so compare the content below.
                 Err(Error::AlreadyExists { .. }) => {}
                 Err(_) if self.size(name).await?.is_some() => {}
-                // Some servers do not support conditional writes, nor do file systems without hard links.
+                // Some servers do not support conditional writes, nor do file systems without hard links. The file
+                // still does not exist, so fall back to an unconditional write.
                 Err(_) => return self.write(name, bytes).await.map(|()| true),
             }
         }
@@ -331,6 +335,7 @@ fn object_path(name: &str) -> Path {
 #[derive(Debug)]
 pub struct Upload {
     writer: WriteMultipart,
+    /// Describes the upload in error messages, for example "write s3://bucket/file".
     action: String,
     bucket: Option<BucketDetails>,
 }
@@ -360,7 +365,8 @@ impl Upload {
 
     /// Aborts the upload. An existing file is left unchanged.
     pub async fn abort(self) {
-        // If this fails, the parts stay as after an interruption, until the bucket's lifecycle rules delete them.
+        // Errors are ignored. The uploaded parts then remain until the bucket's lifecycle rules delete them, as they
+        // do when the process is killed.
         let _ = self.writer.abort().await;
     }
 }

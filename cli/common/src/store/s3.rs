@@ -16,8 +16,8 @@ use super::store_error::{BucketDetails, StoreError};
 use crate::causes::root_cause;
 use crate::http_client::{Settings, without_password};
 
-/// Timeout for one request and its response. Four concurrent requests of 5 MiB each finish in time if the bandwidth is
-/// at least 350 KB/s.
+/// Timeout for one request and its response. Transfers use up to four concurrent requests of 5 MiB each, so this
+/// timeout is long enough for any bandwidth above 350 KB/s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of retries after transient errors, and the time limit for all of them together.
@@ -30,6 +30,7 @@ const PROBE_RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) struct OpenBucket {
     /// The store for the initial access check, which has fewer retries.
     pub(super) probe_store: Arc<dyn ObjectStore>,
+    /// The store for all other requests.
     pub(super) objects: Arc<dyn ObjectStore>,
     pub(super) details: BucketDetails,
 }
@@ -110,7 +111,7 @@ pub(super) fn open(
             max_backoff: Duration::from_secs(10),
             ..BackoffConfig::default()
         };
-        let built = builder
+        let build_result = builder
             .clone()
             .with_retry(RetryConfig {
                 backoff,
@@ -118,7 +119,7 @@ pub(super) fn open(
                 retry_timeout,
             })
             .build();
-        let store = built.map_err(|error| StoreError::invalid_settings(root_cause(&error)))?;
+        let store = build_result.map_err(|error| StoreError::invalid_settings(root_cause(&error)))?;
         Ok::<Arc<dyn ObjectStore>, StoreError>(Arc::new(PrefixStore::new(store, prefix.clone())))
     };
     Ok(OpenBucket {
@@ -159,12 +160,12 @@ mod tests {
             (endpoint.as_str(), region.as_str()),
             ("https://s3.eu-west-1.amazonaws.com", "eu-west-1")
         );
-        let both = [
+        let both_endpoints = [
             ("AWS_ENDPOINT_URL", "http://a:1"),
             ("AWS_ENDPOINT_URL_S3", "http://b:2"),
             ("HOME", "/"),
         ];
-        assert_eq!(endpoint_and_region(&both).0, "http://b:2");
+        assert_eq!(endpoint_and_region(&both_endpoints).0, "http://b:2");
         let missing_secret = open(&[("AWS_ACCESS_KEY_ID", "a")]).err().unwrap().to_string();
         assert!(missing_secret.contains("SecretAccessKey"), "{missing_secret}");
         assert!(open(&[("AWS_ACCESS_KEY_ID", "a"), ("AWS_SECRET_ACCESS_KEY", "b")]).is_ok());

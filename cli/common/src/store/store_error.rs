@@ -96,6 +96,8 @@ pub(super) fn explain_error(action: &str, details: Option<&BucketDetails>, error
     } = details;
 
     let message = error.to_string();
+    // `object_store` only asks the metadata service if the environment has no credentials. An error that mentions the
+    // service therefore means that no credentials were found anywhere.
     if METADATA_ADDRESSES.iter().any(|address| message.contains(address)) {
         return StoreError::rejected(format!(
             "there are no credentials for {endpoint}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or run this \
@@ -149,11 +151,11 @@ fn explain_response(action: &str, details: &BucketDetails, message: &str) -> Sto
                 || matches!(status, Some(300..=399))
                 || message.contains("redirect without LOCATION") =>
         {
-            let expected = xml_element(message, "Region")
+            let assignment_suffix = xml_element(message, "Region")
                 .map(|region| format!("={region}"))
                 .unwrap_or_default();
             StoreError::rejected(format!(
-                "the bucket {bucket:?} is not in the region {region}: set AWS_REGION{expected}"
+                "the bucket {bucket:?} is not in the region {region}: set AWS_REGION{assignment_suffix}"
             ))
         }
         (_, Some(407)) => StoreError::rejected(format!(
@@ -260,7 +262,7 @@ mod tests {
 
     #[test]
     fn connection_errors_have_hints() {
-        let http = |source| {
+        let explain_http_error = |source| {
             let source = HttpError::new_boxed(object_store::client::HttpErrorKind::Connect, source);
             explain_error(
                 "read x",
@@ -271,10 +273,13 @@ mod tests {
                 },
             )
         };
-        let refused = http("refused".into());
+        let refused = explain_http_error("refused".into());
         assert!(refused.is_unavailable() && refused.to_string().contains("http://here cannot be reached: refused"));
-        let plain = http(RequestError::Plaintext("1.2.3.4:9000".into()).into());
-        assert!(plain.to_string().contains("AWS_ALLOW_HTTP=true"), "{plain}");
+        let plaintext_error = explain_http_error(RequestError::Plaintext("1.2.3.4:9000".into()).into());
+        assert!(
+            plaintext_error.to_string().contains("AWS_ALLOW_HTTP=true"),
+            "{plaintext_error}"
+        );
         assert!(
             explain_message("PUT http://169.254.169.254/latest/api/token")
                 .to_string()

@@ -17,6 +17,7 @@ pub(super) fn is_unsupported_segment(segment: &str) -> bool {
 
 /// Escapes the keys and prefixes in one XML page of a listing.
 pub(super) fn escape_page(page: &str) -> String {
+    // The page is split at each `<`, so `element` has the form `Tag>text`.
     let escape_element = |element: &str| match element.split_once('>') {
         Some((tag @ ("Key" | "Prefix"), text)) if !text.is_empty() => {
             // A character reference that XML forbids, such as `&#0;`, is left as it is.
@@ -29,7 +30,7 @@ pub(super) fn escape_page(page: &str) -> String {
 }
 
 fn escape(key: &str) -> String {
-    // Prefixes and folder markers end with a slash.
+    // Prefixes and folder markers end with a slash. Set it aside, or it would be escaped as an empty last segment.
     let (key, trailing_slash) = key.strip_suffix('/').map_or((key, ""), |key| (key, "/"));
     let escape_segment = |segment: &str| {
         if is_unsupported_segment(segment) || segment.starts_with(ESCAPE_PREFIX) {

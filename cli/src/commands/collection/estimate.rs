@@ -8,7 +8,12 @@ use crate::text::format_count;
 const SLOW_BACKFILL_SECONDS: f64 = 3600.0;
 
 /// Returns a message with the estimated duration, or `None` if it is below a second or the throughput is unknown.
-pub(super) fn describe_backfill_time(status: &GetClusterStatusResponse, model: &str, images: u64) -> Option<String> {
+pub(super) fn describe_backfill_time(
+    status: &GetClusterStatusResponse,
+    model: &str,
+    image_count: u64,
+) -> Option<String> {
+    // The model runs on the shard nodes and on any encoder nodes, which are inference workers that store no data.
     let shard_models = status.nodes.iter().flat_map(|node| &node.models);
     let encoder_models = status.encoder_nodes.iter().flat_map(|node| &node.models);
     let instances: Vec<_> = shard_models
@@ -16,7 +21,7 @@ pub(super) fn describe_backfill_time(status: &GetClusterStatusResponse, model: &
         .filter(|instance| instance.name == model && instance.loaded)
         .collect();
     let throughput: f64 = instances.iter().map(|instance| instance.images_per_second).sum();
-    let seconds = images as f64 / throughput;
+    let seconds = image_count as f64 / throughput;
     if !seconds.is_finite() || seconds < 1.0 {
         return None;
     }
@@ -30,7 +35,7 @@ pub(super) fn describe_backfill_time(status: &GetClusterStatusResponse, model: &
     } else {
         " To speed this up, add a GPU with `omma encoder`."
     };
-    let images = format_count(images, "image", "images");
+    let images = format_count(image_count, "image", "images");
     let time = format_rounded(seconds);
 
     Some(format!(

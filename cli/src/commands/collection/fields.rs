@@ -1,7 +1,13 @@
 //! Adds and drops a collection's models and other fields.
 //!
 //! A field stores one kind of value for each image, such as a model's embedding, OCR text or tags. A computed field's
-//! source names the algorithm that generates its values.
+//! source names the algorithm that generates its values, for example:
+//!
+//! - `tags` assigns words from a given list to each image.
+//! - `map` places the images on a 2D map with named clusters.
+//! - `outlier` and `mislabeled` find unusual images, and images whose label is probably wrong.
+//!
+//! A vector space identifies a model together with its preprocessing. Only embeddings of the same space are comparable.
 
 use clap::Args;
 use omma_client::Omma;
@@ -103,6 +109,7 @@ pub(crate) struct DropArgs {
     name: String,
 }
 
+/// Validates a field name. Field names follow the same rules as collection names.
 fn parse_field_name(text: &str) -> Result<String, String> {
     check_collection_name(text)
         .map(|()| text.to_owned())
@@ -210,7 +217,9 @@ fn check_can_add_model(collection: &Collection, args: &AddModelArgs) -> Result<(
         .user_fields()
         .filter(|field| field.has_embeddings())
         .count();
-    if vector_field_count >= MAX_VECTOR_FIELDS && collection.fields.iter().all(|field| field.model != model) {
+    // Adding a model that the collection already uses may just resume its backfill, which needs no new field.
+    let is_new_model = collection.fields.iter().all(|field| field.model != model);
+    if vector_field_count >= MAX_VECTOR_FIELDS && is_new_model {
         return Err(format!(
             "{name} has {MAX_VECTOR_FIELDS} fields with embeddings, and cannot have more: drop one first"
         ));
@@ -230,6 +239,7 @@ pub(super) async fn add_field(context: &Context, omma: &Omma, args: AddFieldArgs
         ..
     } = args;
 
+    // Without --dimension, the cluster computes the field's values. With it, clients supply precomputed embeddings.
     let Some(dimension) = dimension else {
         let field = Field {
             source: source.unwrap_or_else(|| name.clone()),

@@ -1,6 +1,8 @@
 //! `omma collection`: creates, shows, changes and deletes collections.
 //!
 //! A collection has fields, each of which stores one kind of value for every image, such as a model's embedding.
+//! A regions field stores embeddings of rectangular parts of each image. A vector space ID names the model that
+//! produced an embedding, so that embeddings of different models are never compared.
 
 mod estimate;
 mod fields;
@@ -194,6 +196,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
             let regions = changes.regions;
             let no_wait = changes.no_wait;
             let changes = CollectionChanges {
+                // `None` leaves a setting unchanged. An empty attribute name disables expiration.
                 expiry_attribute: changes.expiry_attribute.or(changes.no_expiry.then(String::new)),
                 image_url: changes.image_url,
                 keep_gps: changes.keep_gps,

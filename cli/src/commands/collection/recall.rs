@@ -37,7 +37,7 @@ pub(crate) struct RecallArgs {
 
 pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Result<(), CliError> {
     let max_queries = usize::from(args.queries);
-    let target = omma.get_collection(&args.name).await?.target_recall;
+    let target_recall = omma.get_collection(&args.name).await?.target_recall;
     let queries: Vec<Query> = match &args.texts {
         Some(path) => {
             let text = std::fs::read_to_string(path)
@@ -55,6 +55,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
             .collect(),
     };
 
+    // Each model's embeddings are stored in a field of their own. An empty list selects the default field.
     let mut fields = Vec::new();
     if let Some(name) = args.model {
         fields.push(WeightedField {
@@ -69,9 +70,12 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
     for query in queries {
         let query = Query {
             fields: fields.clone(),
+            // Search as if the query image were not indexed (leave-one-out). Otherwise its own HNSW links would lead
+            // straight to its neighbors, which would overestimate recall.
             treat_as_unseen: true,
             ..query
         };
+        // Run the query twice: as an approximate search with the default accuracy, and as an exact search.
         let query_pair = [None, Some(EXACT_ACCURACY)].map(|accuracy| Query {
             accuracy,
             ..query.clone()
@@ -79,9 +83,14 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
         let responses = omma
             .batch_search(&args.name, query_pair.into(), &SearchOptions::default())
             .await?;
-        // A query can fail because its image was deleted after sampling, or has no value for the field.
+        // A query can fail because its image was deleted after sampling, or has no embedding for the model. Such
+        // queries are skipped, and the error is only reported if no query yields a recall.
         match responses.into_iter().collect::<Result<Vec<_>, _>>().as_deref() {
-            Ok([approximate, exact]) => recalls.extend(recall(&approximate.hits, &exact.hits)),
+            Ok([approximate, exact]) => {
+                if let Some(query_recall) = recall(&approximate.hits, &exact.hits) {
+                    recalls.push(query_recall);
+                }
+            }
             result => last_error = result.err().map(ToString::to_string),
         }
         bar.inc(1);
@@ -95,7 +104,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
     }
 
     let sample_size = recalls.len() as f64;
-    let target = target.unwrap_or(DEFAULT_TARGET_RECALL);
+    let target_recall = target_recall.unwrap_or(DEFAULT_TARGET_RECALL);
     let mean = recalls.iter().sum::<f64>() / sample_size;
     let sum_of_squares: f64 = recalls.iter().map(|recall| (recall - mean).powi(2)).sum();
     let standard_error = sum_of_squares.sqrt() / sample_size;
@@ -108,13 +117,13 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
                 "standard_error": standard_error,
                 "k": k,
                 "queries": recalls.len(),
-                "target_recall": target,
+                "target_recall": target_recall,
             })
         },
         || {
             format!(
                 "The recall@{k} of {searches} is {mean:.3}, with a standard error of {standard_error:.3}. \
-                 The target is {target}."
+                 The target is {target_recall}."
             )
         },
     )
@@ -127,23 +136,23 @@ async fn sample_ids(omma: &Omma, collection: &str, max_queries: usize) -> Result
         ..ListOptions::default()
     };
     let mut token = String::new();
-    let mut ids = Vec::new();
+    let mut hashed_ids = Vec::new();
     let hasher = std::hash::RandomState::new();
     for _ in 0..MAX_PAGES {
         let page = omma.list_images(collection, &options, &token).await?;
-        ids.extend(
+        hashed_ids.extend(
             page.images
                 .into_iter()
                 .map(|image| (std::hash::BuildHasher::hash_one(&hasher, &image.id), image.id)),
         );
-        ids.sort_unstable();
-        ids.truncate(max_queries);
+        hashed_ids.sort_unstable();
+        hashed_ids.truncate(max_queries);
         token = page.next_page_token;
         if token.is_empty() {
             break;
         }
     }
-    Ok(ids.into_iter().map(|(_, id)| id).collect())
+    Ok(hashed_ids.into_iter().map(|(_, id)| id).collect())
 }
 
 /// Returns the fraction of the `exact` hits that the approximate search found, or `None` if `exact` is empty. Hits with

@@ -36,15 +36,15 @@ impl RegionsMode {
     }
 }
 
-/// Adds a regions field for the default model, or drops all regions fields if `setting` is `Off`.
+/// Adds a regions field for the default model, or drops all regions fields if `mode` is `Off`.
 pub(super) async fn set_mode(
     context: &Context,
     omma: &Omma,
     mut collection: Collection,
-    setting: RegionsMode,
+    mode: RegionsMode,
     no_wait: bool,
 ) -> Result<(), CliError> {
-    if setting == RegionsMode::Off {
+    if mode == RegionsMode::Off {
         for field in Schema::from(&collection.clone())
             .user_fields()
             .filter(|field| field.is_regions())
@@ -56,14 +56,16 @@ pub(super) async fn set_mode(
             .print_result(|| json!(collection), || describe_collection(&collection));
     }
 
+    // Find the default model's regions field, if any. The default field may be derived from another field, as a learned
+    // projection is. `base_field` then returns the underlying field, which holds the model's own embeddings.
     let existing_field = Schema::from(&collection)
         .default_field()
         .and_then(|default| default.base_field().regions_field());
-    if existing_field.is_some_and(|existing_field| existing_field.background != setting.to_field().background) {
+    if existing_field.is_some_and(|existing_field| existing_field.background != mode.to_field().background) {
         let name = &collection.name;
         return Err(CliError::Failed(format!(
             "{name} already has regions with a different setting: turn them off first"
         )));
     }
-    add_computed_field(context, omma, &collection.name, setting.to_field(), no_wait).await
+    add_computed_field(context, omma, &collection.name, mode.to_field(), no_wait).await
 }

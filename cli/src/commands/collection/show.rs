@@ -8,7 +8,7 @@ use omma_common::schema::{FieldView, Schema};
 
 use crate::exit::CliError;
 use crate::json;
-use crate::table::Table;
+use crate::table::{Column, Table};
 use crate::text::{format_count, format_thousands};
 
 /// Whether a table of fields starts with a column for the collection's name.
@@ -89,14 +89,14 @@ pub(in crate::commands) fn field_table(collections: &[Collection]) -> String {
 fn render_fields(collections: &[Collection], collection_column: CollectionColumn) -> String {
     let has_counts = collections.iter().any(|collection| collection.image_count.is_some());
     let columns = [
-        "collection",
-        "field",
-        "model",
-        "state",
-        ">dimension",
-        "vector space",
-        ">images",
-        ">memory",
+        Column::left("collection"),
+        Column::left("field"),
+        Column::left("model"),
+        Column::left("state"),
+        Column::right("dimension"),
+        Column::left("vector space"),
+        Column::right("images"),
+        Column::right("memory"),
     ];
 
     let first_column = match collection_column {
@@ -116,13 +116,7 @@ fn render_fields(collections: &[Collection], collection_column: CollectionColumn
             let cells = [
                 std::mem::take(&mut name),
                 field.name.clone(),
-                match field.computed_from() {
-                    Some(input) if field.is_vector() => format!("(learned from {})", input.name),
-                    Some(input) => format!("({} of {})", field.source, input.name),
-                    None if field.has_model() => field.model.clone(),
-                    None if field.is_computed() => format!("({})", field.source),
-                    None => "(supplied)".into(),
-                },
+                describe_producer(field),
                 describe_state(field, collection),
                 if field.has_embeddings() {
                     space.dimension.to_string()
@@ -142,7 +136,26 @@ fn render_fields(collections: &[Collection], collection_column: CollectionColumn
     table.render()
 }
 
-/// Formats a field's state and options, such as "ready, default".
+/// Describes what produces a field's values, for the "model" column. Anything other than a model is in parentheses.
+/// `field.source` is the name of the algorithm that computes the field, such as `tags`.
+fn describe_producer(field: FieldView) -> String {
+    match field.computed_from() {
+        // A learned projection of another field's embeddings.
+        Some(input) if field.is_vector() => format!("(learned from {})", input.name),
+        Some(input) => format!("({} of {})", field.source, input.name),
+        None if field.has_model() => field.model.clone(),
+        None if field.is_computed() => format!("({})", field.source),
+        // Clients supply the values.
+        None => "(supplied)".into(),
+    }
+}
+
+/// Formats a field's state and options, such as "ready, default". The options are:
+///
+/// - `regions`: the field holds embeddings of parts of each image.
+/// - `prefilter`: OCR only runs on images whose thumbnail shows text.
+/// - `background`: the values are computed by a background job instead of during writes.
+/// - `default`: searches use this field unless they name another one.
 fn describe_state(field: FieldView, collection: &Collection) -> String {
     let background = if field.background { ", background" } else { "" };
     let default = if field.name == collection.default_field {
@@ -163,6 +176,7 @@ pub(super) async fn count_expired(omma: &Omma, collection: &Collection) -> Resul
     if collection.expiry_attribute.is_empty() {
         return Ok(0);
     }
+    // The collection's `image_count` includes expired images, whereas `count_images` excludes them.
     let max_facet_values = 0;
     let live_count = omma
         .count_images(&collection.name, None, vec![], max_facet_values)

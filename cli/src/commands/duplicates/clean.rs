@@ -2,6 +2,9 @@
 //!
 //! The command removes the files of redundant duplicates. Each redundant image is paired with its kept copy, the
 //! duplicate that stays on disk. Sidecar files, such as XMP metadata, move together with their image file.
+//!
+//! By default, the command selects the images whose verdict (the server's suggestion) is "redundant". With `--hidden`,
+//! it selects the duplicates that the user has decided to hide from search results instead.
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -23,7 +26,7 @@ use crate::exit::CliError;
 use crate::job_progress::follow_job;
 use crate::output::print_note;
 use crate::progress;
-use crate::table::Table;
+use crate::table::{Column, Table};
 use crate::text::{format_count, format_size};
 
 /// The maximum number of files to list before the confirmation prompt.
@@ -54,7 +57,7 @@ pub(super) struct CleanArgs {
     #[arg(long)]
     undo: bool,
     #[command(flatten)]
-    scope: CollectionArg,
+    collection_arg: CollectionArg,
 }
 
 impl CleanArgs {
@@ -80,7 +83,7 @@ impl CleanArgs {
 }
 
 pub(super) async fn run(context: &Context, omma: &Omma, args: CleanArgs) -> Result<(), CliError> {
-    let collection = omma.get_collection(&args.scope.collection).await?;
+    let collection = omma.get_collection(&args.collection_arg.collection).await?;
     if args.undo {
         return undo(context, omma, &collection).await;
     }
@@ -137,7 +140,8 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: CleanArgs) -> Resu
 
 /// Returns the images whose files should be removed, each paired with its kept copy, in order of ID.
 async fn list_pairs(omma: &Omma, collection: &str, args: &CleanArgs) -> Result<Vec<DuplicatePair>, CliError> {
-    // `Unspecified` selects all kinds of duplicates except similar shots.
+    // `Unspecified` selects all kinds of duplicates except similar shots, which are different photos of the same scene.
+    // Users can hide similar shots, too, so --hidden must also list those groups.
     let mut kinds = vec![DuplicateKind::Unspecified];
     if args.hidden {
         kinds.push(DuplicateKind::SimilarShot);
@@ -172,11 +176,13 @@ fn pair_with_kept_copy(
     } else {
         is_redundant
     };
-    // A multi-page file is represented by its first page.
+    // Each page of a multi-page file is stored as an image. Use only the first page, so that the file is listed once.
     if !is_selected || FileAttributesView(&image.file_attributes).is_later_page() {
         return None;
     }
 
+    // `preferred_id` is the copy that the server recommends keeping. `kept_copy_id` is the copy that searches return in
+    // place of a hidden image.
     let kept_id = if is_redundant {
         &image.preferred_id
     } else {
@@ -187,6 +193,7 @@ fn pair_with_kept_copy(
         kept_id: kept_id.clone(),
         // `FirstId` means that the copies are equally good, and the tie was broken by ID.
         is_interchangeable: !args.hidden && image.reason() == KeepReason::FirstId,
+        // If the user has hidden an image that the server does not consider redundant, pass on the server's reason.
         review_reason: (!is_redundant).then(|| display::explain_verdict(image)),
         group: Arc::clone(group),
     })
@@ -211,7 +218,7 @@ fn describe_plan(files: &[PlannedFile], skipped: &[SkippedFile], args: &CleanArg
 
     let current_folder = std::env::current_dir().unwrap_or_default();
     let shorten = |path: &Path| path.strip_prefix(&current_folder).unwrap_or(path).display().to_string();
-    let mut table = Table::new(&["move", ">size", "keep"]);
+    let mut table = Table::new(&[Column::left("move"), Column::right("size"), Column::left("keep")]);
     for file in files.iter().take(limit) {
         let mut name = shorten(&file.path);
         if !file.sidecars.is_empty() {
@@ -312,6 +319,7 @@ async fn undo(context: &Context, omma: &Omma, collection: &Collection) -> Result
         print_note(format!("{}: {}", failure.id, failure.reason));
     }
 
+    // The journal is the file that records a run's moves. It remains if some files could not be restored.
     if let Some(journal) = &outcome.journal {
         print_note(format!(
             "Fix this and undo again. To give up on these files, delete {}",

@@ -1,4 +1,6 @@
 //! Finds the copies of one image, or the images of one collection that have copies in another.
+//!
+//! A copy is an identical, edited or cropped version of an image. Its relation describes how the two images differ.
 
 use omma_client::Omma;
 use omma_client::proto::weighted_target::Target;
@@ -12,14 +14,15 @@ use crate::commands::Context;
 use crate::exit::CliError;
 use crate::output::print_note;
 use crate::progress;
-use crate::table::Table;
+use crate::table::{Column, Table};
 use crate::text::{format_count, format_thousands};
 
 /// Explains why a search for copies can be incomplete.
 const INCOMPLETE_CAUSES: &str = "Both images of a pair need a thumbnail and an embedding in the same vector space. \
     Without thumbnails, only identical files are found.";
 
-/// Implements `omma search --copies`. `targets` holds the query's targets and their weights.
+/// Implements `omma search --copies`. `targets` holds the query's inputs (such as image files, IDs or texts), each
+/// with its weight. Negative examples have negative weights.
 pub(in crate::commands) async fn search_duplicates(
     context: &Context,
     collection: &str,
@@ -44,7 +47,7 @@ pub(in crate::commands) async fn search_duplicates(
     }
 
     let copies = &response.duplicates;
-    let mut table = Table::new(&["id", ">score", "relation"]);
+    let mut table = Table::new(&[Column::left("id"), Column::right("score"), Column::left("relation")]);
     for copy in copies {
         table.add_row([copy.id.clone(), format!("{:.4}", copy.score), describe_relation(copy)]);
     }
@@ -67,8 +70,9 @@ fn describe_relation(copy: &Duplicate) -> String {
 
 /// Implements `omma duplicates --in`: lists the images that have copies in the `reference` collection.
 pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, reference: &str) -> Result<(), CliError> {
-    let collection = &args.scope.collection;
+    let collection = &args.collection_arg.collection;
     let bar = progress::bar(omma.get_collection(collection).await?.image_count(), "Scanning");
+    // Without --kind, list all true copies, but not different photos of the same scene.
     let matches_kind = |copy: &Duplicate| {
         copy.relation.as_ref().is_some_and(|relation| {
             if args.kind.is_some() {
@@ -80,10 +84,10 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
     };
 
     let mut images = Vec::<DuplicatesOfImage>::new();
-    let mut next_page_token = Some(String::new());
+    let mut page_token = String::new();
     let mut checked_count = 0;
     let mut incomplete_count = 0;
-    while let Some(page_token) = next_page_token {
+    loop {
         let mut page = omma.compare_collections(collection, reference, page_token).await?;
         for image in &mut page.images {
             image.duplicates.retain(matches_kind);
@@ -92,7 +96,10 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
         checked_count += u64::from(page.checked_count);
         incomplete_count += u64::from(page.skipped_count);
         bar.set_position(checked_count);
-        next_page_token = Some(page.next_page_token).filter(|token| !token.is_empty());
+        if page.next_page_token.is_empty() {
+            break;
+        }
+        page_token = page.next_page_token;
     }
 
     bar.finish_and_clear();
@@ -113,6 +120,7 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
             .flat_map(|image| image.duplicates.iter().map(|copy| (image.id.clone(), copy)))
     };
     if args.csv {
+        // If one image is a crop of the other, `box` locates the crop, and `is_whole` says which image is uncropped.
         let row = |(id, copy): (String, &Duplicate)| {
             let [kind, is_whole, region, differences] = relation_csv_cells(copy.relation.as_ref());
             [id, copy.id.clone(), kind, is_whole, region, differences]
@@ -124,7 +132,7 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
     }
 
     let render_text = || {
-        let mut table = Table::new(&["id", "copy", "relation"]);
+        let mut table = Table::new(&[Column::left("id"), Column::left("copy"), Column::left("relation")]);
         for (id, copy) in pairs() {
             table.add_row([id, copy.id.clone(), describe_relation(copy)]);
         }

@@ -23,7 +23,7 @@ pub(super) struct IdArgs {
     #[arg(required = true, num_args = 1..=MAX_IDS)]
     ids: Vec<String>,
     #[command(flatten)]
-    scope: CollectionArg,
+    collection_arg: CollectionArg,
 }
 
 #[derive(Debug, Args)]
@@ -40,12 +40,12 @@ pub(super) struct SelectionArgs {
     #[arg(long, group = "image_selection")]
     all: bool,
     #[command(flatten)]
-    scope: CollectionArg,
+    collection_arg: CollectionArg,
 }
 
-fn new_request(scope: &CollectionArg) -> DecideDuplicatesRequest {
+fn new_request(collection_arg: &CollectionArg) -> DecideDuplicatesRequest {
     DecideDuplicatesRequest {
-        collection: scope.collection.clone(),
+        collection: collection_arg.collection.clone(),
         ..Default::default()
     }
 }
@@ -58,29 +58,42 @@ fn print_outcome(context: &Context, image_count: usize, template: &str) -> Resul
         .print_result(|| json!({ "image_count": image_count }), render_text)
 }
 
-pub(super) async fn keep(context: &Context, omma: &Omma, IdArgs { ids, scope }: IdArgs) -> Result<(), CliError> {
+pub(super) async fn keep(
+    context: &Context,
+    omma: &Omma,
+    IdArgs { ids, collection_arg }: IdArgs,
+) -> Result<(), CliError> {
     omma.decide_duplicates(DecideDuplicatesRequest {
         keep: ids.clone(),
-        ..new_request(&scope)
+        ..new_request(&collection_arg)
     })
     .await?;
     print_outcome(context, ids.len(), "Keeping {}.")
 }
 
-pub(super) async fn separate(context: &Context, omma: &Omma, IdArgs { ids, scope }: IdArgs) -> Result<(), CliError> {
+/// Marks the images as not duplicates of each other.
+pub(super) async fn separate(
+    context: &Context,
+    omma: &Omma,
+    IdArgs { ids, collection_arg }: IdArgs,
+) -> Result<(), CliError> {
     let not_duplicates = vec![ImageIds { ids: ids.clone() }];
     omma.decide_duplicates(DecideDuplicatesRequest {
         not_duplicates,
-        ..new_request(&scope)
+        ..new_request(&collection_arg)
     })
     .await?;
     print_outcome(context, ids.len(), "Marked {} as not duplicates of each other.")
 }
 
-pub(super) async fn reset(context: &Context, omma: &Omma, IdArgs { ids, scope }: IdArgs) -> Result<(), CliError> {
+pub(super) async fn reset(
+    context: &Context,
+    omma: &Omma,
+    IdArgs { ids, collection_arg }: IdArgs,
+) -> Result<(), CliError> {
     omma.decide_duplicates(DecideDuplicatesRequest {
         reset: ids.clone(),
-        ..new_request(&scope)
+        ..new_request(&collection_arg)
     })
     .await?;
     print_outcome(
@@ -109,11 +122,11 @@ pub(super) async fn set_visibility(
         mut ids,
         kind,
         all,
-        scope,
+        collection_arg,
     } = selection;
     if all && !should_hide {
-        // Every hidden image has `KEPT_COPY_ATTRIBUTE`. Listing the duplicate groups instead would miss some hidden
-        // images, such as those whose kept copy has been deleted.
+        // Find all hidden images by filtering for the attribute that refers to their kept copy. Listing the duplicate
+        // groups instead would miss some hidden images, such as those whose kept copy has been deleted.
         let options = ListOptions {
             filter: Some(filter::exists(KEPT_COPY_ATTRIBUTE)),
             page_size: MAX_IDS as u32,
@@ -123,9 +136,10 @@ pub(super) async fn set_visibility(
             ids.push(image.id);
             true // Continue with the next image.
         };
-        omma.for_each_image(&scope.collection, &options, collect_id).await?;
+        omma.for_each_image(&collection_arg.collection, &options, collect_id)
+            .await?;
     } else if all || kind.is_some() {
-        for group in groups::list_groups(omma, &scope.collection, to_proto_kind(kind)).await? {
+        for group in groups::list_groups(omma, &collection_arg.collection, to_proto_kind(kind)).await? {
             ids.extend(
                 group
                     .images
@@ -147,7 +161,7 @@ pub(super) async fn set_visibility(
         omma.decide_duplicates(DecideDuplicatesRequest {
             hide,
             unhide,
-            ..new_request(&scope)
+            ..new_request(&collection_arg)
         })
         .await?;
     }
@@ -162,8 +176,9 @@ pub(super) async fn set_visibility(
 
 /// Returns whether `--all` or `--kind` selects `image` for hiding or unhiding.
 fn is_selected(image: &DuplicateImage, group: &DuplicateGroup, kind: Option<Kind>, should_hide: bool) -> bool {
-    // An image's `relation` describes how it differs from the group's representative image, so the representative
-    // itself has none. For the representative, use the relation of a copy that the user has chosen to keep.
+    // --kind is matched against the image's `relation`, which says how it differs from the group's representative (the
+    // member with which all other members were compared). The representative has no relation of its own. If the user
+    // has chosen to keep another copy, that copy's relation describes the same pair of images, so it is used instead.
     let mut kept_relations = group
         .images
         .iter()
@@ -175,13 +190,23 @@ fn is_selected(image: &DuplicateImage, group: &DuplicateGroup, kind: Option<Kind
         .or_else(|| kept_relations.find(|relation| is_copy(relation.kind())));
     let matches_kind = kind.is_none() || relation.is_some_and(|relation| relation.kind() == to_proto_kind(kind));
 
-    matches_kind
-        && match image.decision() {
-            Decision::Hidden => !should_hide,
-            Decision::Kept => false,
-            Decision::Unspecified if kind.is_some() => {
-                should_hide && (image.verdict() != Verdict::Keep || kind == Some(Kind::SimilarShot))
-            }
-            Decision::Unspecified => should_hide && image.verdict() == Verdict::Redundant,
-        }
+    if !matches_kind {
+        return false;
+    }
+    if !should_hide {
+        return image.decision() == Decision::Hidden;
+    }
+
+    // Do not hide an image that the user has already hidden, or has chosen to keep.
+    if image.decision() != Decision::Unspecified {
+        return false;
+    }
+    match kind {
+        // --all hides only redundant copies.
+        None => image.verdict() == Verdict::Redundant,
+        // Similar shots are different photos of the same scene, not copies, so their verdict does not matter.
+        Some(Kind::SimilarShot) => true,
+        // Any other --kind hides both redundant copies and copies that need review.
+        Some(_) => image.verdict() != Verdict::Keep,
+    }
 }

@@ -19,7 +19,8 @@ pub(super) fn format_relation(relation: &Relation) -> String {
         .r#box
         .map(|region| (region.width * region.height * 100.0).round());
     let kind = match (relation.kind(), area_percent) {
-        // One image is a crop of the other. `is_whole` is set if this image is the uncropped one.
+        // One image is a crop of the other. `is_whole` is set if this image is the uncropped one. In both messages,
+        // "it" is the other image, and the percentage is the crop's share of the uncropped image.
         (DuplicateKind::PartOf, Some(area_percent)) if relation.is_whole => {
             format!("contains it, on {area_percent} % of its area")
         }
@@ -35,7 +36,8 @@ pub(super) fn format_relation(relation: &Relation) -> String {
     }
 }
 
-/// Explains why an image is redundant or needs review.
+/// Explains why an image is redundant or needs review. The text is printed next to the image's ID, so "it" refers to
+/// `image`. Returns an empty string if there is nothing to explain.
 pub(super) fn explain_verdict(image: &DuplicateImage) -> String {
     // `reason` says why the kept copy is preferred. For example, `NotCropped` means that `image` is the cropped one.
     let explanation = match (image.review_reason(), image.reason()) {
@@ -59,6 +61,7 @@ pub(super) fn explain_verdict(image: &DuplicateImage) -> String {
         (_, KeepReason::Unspecified | KeepReason::NotCropped | KeepReason::NotEdited) => "",
         (_, KeepReason::Decided) => "another copy was chosen",
         (_, KeepReason::MorePixels) => "the kept copy has more pixels",
+        // The copies are equally good, and the tie was broken by ID.
         (_, KeepReason::FirstId) => "the kept copy is equivalent",
         (_, KeepReason::NotUpscaled) => "it is upscaled",
         (_, KeepReason::NotDamaged) => "it is damaged",
@@ -68,7 +71,8 @@ pub(super) fn explain_verdict(image: &DuplicateImage) -> String {
     explanation.to_owned()
 }
 
-/// Returns the values of the CSV columns `kind`, `is_whole`, `box` and `differences`.
+/// Returns the values of the CSV columns `kind`, `is_whole`, `box` and `differences`. `is_whole` and `box` are empty
+/// unless one image is a crop of the other.
 pub(super) fn relation_csv_cells(relation: Option<&Relation>) -> [String; 4] {
     let Some(relation) = relation else {
         return Default::default();

@@ -1,7 +1,8 @@
 //! Lists groups of duplicates.
 //!
 //! Each image in a group has a verdict, which is the server's suggestion: keep, redundant or review. It may also have a
-//! decision, which is the user's choice and overrides the verdict.
+//! decision, which is the user's choice and overrides the verdict: keep the image, or hide it from search results.
+//! An image's relation says what kind of duplicate it is (such as identical or cropped), and how it differs.
 
 use omma_client::Omma;
 use omma_client::proto::{
@@ -16,9 +17,14 @@ use super::{ListArgs, print_csv, to_proto_kind};
 use crate::commands::Context;
 use crate::exit::CliError;
 use crate::json;
-use crate::table::Table;
+use crate::table::{Column, Table};
 use crate::text::{format_count, format_size, format_thousands};
 
+/// The header of the CSV output. The less obvious columns are:
+///
+/// - `preferred_id` and `reason`: the copy that the server recommends keeping instead of this image, and why.
+/// - `is_whole` and `box`: for crops, whether this image is the uncropped one, and where the crop lies.
+/// - `extras`: the data, such as attributes, that this image has and the preferred copy lacks.
 const CSV_COLUMNS: [&str; 16] = [
     "group",
     "id",
@@ -51,7 +57,7 @@ struct Listing {
     groups: Vec<DuplicateGroup>,
     counts: Vec<DuplicateKindCount>,
     has_more: bool,
-    redundant_files: u64,
+    redundant_file_count: u64,
     redundant_bytes: u64,
     review_count: u64,
 }
@@ -94,6 +100,7 @@ pub(super) async fn for_each_group(
         for group in page.groups {
             visit(group);
         }
+        // Only the first page has counts, and they cover all groups.
         counts.extend(page.counts);
         if page.next_page_token.is_empty() {
             return Ok(counts);
@@ -109,11 +116,12 @@ impl Listing {
             let file = FileAttributesView(&image.file_attributes);
             // Count a multi-page file only once, and skip files that are no longer on disk.
             if image.verdict() == Verdict::Redundant && !file.is_later_page() && !file.flag(MISSING_FLAG) {
-                self.redundant_files += 1;
+                self.redundant_file_count += 1;
                 self.redundant_bytes = self
                     .redundant_bytes
                     .saturating_add(file.integer("bytes").map_or(0, i64::unsigned_abs));
             }
+            // `keep` is false if the user has already hidden the image, in which case it needs no more review.
             if image.verdict() == Verdict::Review && image.keep {
                 self.review_count += 1;
             }
@@ -131,16 +139,20 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs) -> Res
     let mut listing = Listing::default();
     let limit = args.limit(context);
     let kind = to_proto_kind(args.kind);
-    listing.counts = for_each_group(omma, &args.scope.collection, kind, FramesAndPages::Exclude, |group| {
-        listing.add(group, limit)
-    })
+    listing.counts = for_each_group(
+        omma,
+        &args.collection_arg.collection,
+        kind,
+        FramesAndPages::Exclude,
+        |group| listing.add(group, limit),
+    )
     .await?;
 
     let Listing {
         groups,
         counts,
         has_more,
-        redundant_files,
+        redundant_file_count,
         redundant_bytes,
         ..
     } = &listing;
@@ -158,7 +170,7 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs) -> Res
             "groups": groups,
             "counts": counts,
             "more": has_more,
-            "redundant_files": redundant_files,
+            "redundant_files": redundant_file_count,
             "redundant_bytes": redundant_bytes,
         })
     };
@@ -211,7 +223,14 @@ fn csv_row(group: &DuplicateGroup, image: &DuplicateImage) -> [String; 16] {
 }
 
 pub(crate) fn group_table(groups: &[DuplicateGroup]) -> String {
-    let mut table = Table::new(&["", "id", ">pixels", "relation", "reason"]);
+    // The untitled first column shows the decision or verdict.
+    let mut table = Table::new(&[
+        Column::left(""),
+        Column::left("id"),
+        Column::right("pixels"),
+        Column::left("relation"),
+        Column::left("reason"),
+    ]);
     for (index, group) in groups.iter().enumerate() {
         if index > 0 {
             // An empty row separates the groups.
@@ -252,11 +271,11 @@ fn render_text(listing: &Listing) -> String {
     }
 
     lines.push(format!("Duplicates by kind: {totals}."));
-    if listing.redundant_files > 0 {
+    if listing.redundant_file_count > 0 {
         lines.push(format!(
             "{} redundant ({}). Run `omma duplicates clean` to move them to the trash, or \
              `omma duplicates hide --all` to hide them from searches.",
-            format_count(listing.redundant_files, "copy is", "copies are"),
+            format_count(listing.redundant_file_count, "copy is", "copies are"),
             format_size(listing.redundant_bytes)
         ));
     }

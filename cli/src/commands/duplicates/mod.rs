@@ -55,7 +55,7 @@ enum DuplicatesCommand {
 #[derive(Debug, Args)]
 struct ListArgs {
     #[command(flatten)]
-    scope: CollectionArg,
+    collection_arg: CollectionArg,
     /// Only list groups that contain an image of this kind. Defaults to all kinds except similar-shot.
     #[arg(long)]
     kind: Option<Kind>,
@@ -82,7 +82,7 @@ enum Kind {
     SimilarShot,
 }
 
-/// Converts `--kind` to the API's enum, in which `Unspecified` selects all kinds of copies.
+/// Converts `--kind` to the API's enum, in which `Unspecified` selects all kinds except `SimilarShot`.
 fn to_proto_kind(kind: Option<Kind>) -> DuplicateKind {
     match kind {
         None => DuplicateKind::Unspecified,
@@ -109,7 +109,7 @@ pub(crate) async fn run(context: &Context, args: DuplicatesArgs) -> Result<(), C
     match (args.command, args.reference) {
         (None, Some(reference)) => copies::list(context, omma, &args.list, &reference).await,
         (None, None) => {
-            let job = omma.find_duplicates(&args.list.scope.collection).await?;
+            let job = omma.find_duplicates(&args.list.collection_arg.collection).await?;
             let job = follow_job(omma, job.job_id).await?;
             print_note(describe_job_result(omma, &job).await?);
             groups::list(context, omma, &args.list).await
@@ -150,9 +150,14 @@ fn escape_formulas(cell: String) -> String {
         part.trim_start_matches(|c: char| c.is_whitespace() || c == '"')
             .starts_with(['=', '+', '-', '@'])
     };
-    cell.split_inclusive([';', '\t', '\r', '\n'])
-        .flat_map(|part| [if is_formula(part) { "'" } else { "" }, part])
-        .collect()
+    let mut escaped_cell = String::new();
+    for part in cell.split_inclusive([';', '\t', '\r', '\n']) {
+        if is_formula(part) {
+            escaped_cell.push('\'');
+        }
+        escaped_cell.push_str(part);
+    }
+    escaped_cell
 }
 
 #[cfg(test)]

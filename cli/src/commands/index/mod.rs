@@ -30,6 +30,7 @@ impl Observer for Output {
     fn event(&self, event: Event<'_>) -> Result<(), Box<dyn Error + Send + Sync>> {
         match event {
             Event::CollectionCreated(name) => self.print_status(format!("Created the collection {name}."))?,
+            // An attribute has values of different types, such as numbers and strings. `difference` describes them.
             Event::MixedTypes { difference, example } => {
                 self.note(&format!(
                     "{difference}, such as {}: a filter matches only one of the types",
@@ -40,17 +41,17 @@ impl Observer for Output {
             Event::Watching => self.print_status("Watching the folder. Press Ctrl-C to stop.")?,
             Event::WatchStopped {
                 elapsed,
-                created_count: created,
-                replaced_count: replaced,
-                deleted_count: deleted,
-                failure_count: failed,
+                created_count,
+                replaced_count,
+                deleted_count,
+                failure_count,
             } => {
                 let elapsed = format_duration(elapsed);
-                let added = format_count(created, "image was", "images were");
-                let replaced = format_thousands(replaced);
-                let deleted = format_thousands(deleted);
-                let failures = if failed > 0 {
-                    format!(", {failed} failed")
+                let added = format_count(created_count, "image was", "images were");
+                let replaced = format_thousands(replaced_count);
+                let deleted = format_thousands(deleted_count);
+                let failures = if failure_count > 0 {
+                    format!(", {failure_count} failed")
                 } else {
                     String::new()
                 };
@@ -66,8 +67,8 @@ impl Observer for Output {
         print_note(format!("omma: {text}"));
     }
 
-    fn progress(&self, files: u64) -> ProgressBar {
-        progress::bar(files, "index")
+    fn progress(&self, file_count: u64) -> ProgressBar {
+        progress::bar(file_count, "index")
     }
 
     fn confirm(&self, question: &str) -> bool {

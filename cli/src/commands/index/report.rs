@@ -1,5 +1,7 @@
 //! The report that `omma index` prints when it finishes.
 //!
+//! [`PassResults`] holds the outcome of one pass over the source, such as a folder or a bucket.
+//!
 //! A container is a file that yields several images, called its parts: the frames of a video, the members of an
 //! archive, or the pages of a multi-page file. Most lines of the report give a count and one example ID.
 
@@ -139,6 +141,7 @@ impl Report {
         }
 
         self.lines.extend(results.skipped.summary_lines());
+        // Problems in the --attributes file: values of the wrong type, and file names that match no image.
         self.add("skipped:", &results.invalid_values, "attribute", "");
         self.add(
             "failed: attributes for",
@@ -157,6 +160,7 @@ impl Report {
             "",
         );
         self.add("replaced:", &results.replaced, "image", "");
+        // Replacing an image's file drops the values that the server cannot recompute, such as a client's embedding.
         for (field, images) in &results.dropped_fields {
             self.add(
                 &format!("lost the field {field} because the file changed:"),
@@ -214,7 +218,10 @@ impl Report {
             self.add(&label, &count_with_example(ids.iter()), "image", hint);
         }
 
-        if let Some(deleted_count @ 1..) = results.deleted_count {
+        // `deleted_count` is `None` if the command ran without --prune. Only then does the report suggest that flag.
+        if let Some(deleted_count) = results.deleted_count
+            && deleted_count > 0
+        {
             let images = format_count(deleted_count, "image", "images");
             self.lines
                 .push(format!("deleted, because their files are missing or skipped: {images}"));
@@ -317,17 +324,19 @@ fn summary(collection: &str, results: &PassResults) -> String {
                 format_thousands(present_count)
             )
         }
-        // The count is a lower bound, because earlier runs may have stored more.
+        // The run ended before it had checked all files, and earlier runs may have stored some of the remaining ones.
+        // `present_count` is therefore only a lower bound.
         _ if results.fatal_error.is_some() => {
             format!(
                 "Stopped: {} of {images} are known to be in {collection}",
                 format_thousands(present_count)
             )
         }
+        // Files that were modified a moment ago may still be being written, so they are left for a later pass.
         (0, 0) if results.skipped.count(SkipReason::JustChanged) > 0 => {
             return format!("Nothing was added to {collection} yet.");
         }
-        (0, 0) if results.deleted_count > Some(0) => return format!("Nothing was added to {collection}."),
+        (0, 0) if results.deleted_count.unwrap_or(0) > 0 => return format!("Nothing was added to {collection}."),
         (0, 0) => return format!("There are no images to add to {collection}."),
         (1, 1) => format!("The image is in {collection}"),
         (0, 1) => format!("The image is not in {collection}"),

@@ -12,10 +12,11 @@ pub(super) enum AttributeType {
     Float,
     Bool,
     Timestamp,
+    /// A list of strings.
     Strings,
 }
 
-const TYPES: [(&str, AttributeType); 6] = [
+const TYPE_NAMES: [(&str, AttributeType); 6] = [
     ("string", AttributeType::String),
     ("integer", AttributeType::Integer),
     ("float", AttributeType::Float),
@@ -26,11 +27,11 @@ const TYPES: [(&str, AttributeType); 6] = [
 
 impl AttributeType {
     pub(super) fn from_name(name: &str) -> Option<Self> {
-        TYPES.iter().find(|(word, _)| *word == name).map(|(_, kind)| *kind)
+        TYPE_NAMES.iter().find(|(word, _)| *word == name).map(|(_, kind)| *kind)
     }
 
     pub(super) fn name(self) -> &'static str {
-        TYPES
+        TYPE_NAMES
             .iter()
             .find(|(_, kind)| *kind == self)
             .map_or("", |(word, _)| word)
@@ -69,7 +70,7 @@ pub(super) enum CellFormat {
     List,
     /// Any text.
     String,
-    /// cat; dog
+    /// A list of strings that are separated by semicolons: cat; dog
     Strings,
 }
 
@@ -88,6 +89,10 @@ impl CellFormat {
 
 /// Separates the strings of a list within a cell.
 const LIST_SEPARATOR: char = ';';
+const NO_BREAK_SPACE: char = '\u{a0}';
+const NARROW_NO_BREAK_SPACE: char = '\u{202f}';
+/// A plus sign that is followed by at least this many digits is probably a phone number.
+const MIN_PHONE_NUMBER_DIGITS: usize = 7;
 
 /// Parses a cell. Returns `None` if it is not in `format`.
 pub(super) fn parse_cell(cell: &str, format: CellFormat) -> Option<AttributeValue> {
@@ -99,12 +104,15 @@ pub(super) fn parse_cell(cell: &str, format: CellFormat) -> Option<AttributeValu
             let (whole, fraction) = cell.rsplit_once(',').unwrap_or((cell, "0"));
             parse_float(&format!(
                 "{}.{fraction}",
-                strip_grouping(whole, &['.', ' ', '\u{a0}', '\u{202f}', '\''])?
+                strip_thousands_separators(whole, &['.', ' ', NO_BREAK_SPACE, NARROW_NO_BREAK_SPACE, '\''])?
             ))
         }
         CellFormat::ThousandsSeparated => {
             let (whole, fraction) = cell.split_once('.').unwrap_or((cell, "0"));
-            parse_float(&format!("{}.{fraction}", strip_grouping(whole, &[',', '\'', '’'])?))
+            parse_float(&format!(
+                "{}.{fraction}",
+                strip_thousands_separators(whole, &[',', '\'', '’'])?
+            ))
         }
         CellFormat::Bool if cell.eq_ignore_ascii_case("true") => Some(boolean(true)),
         CellFormat::Bool if cell.eq_ignore_ascii_case("false") => Some(boolean(false)),
@@ -143,7 +151,7 @@ fn parse_float(text: &str) -> Option<AttributeValue> {
 }
 
 /// Removes the thousands separators from an integer. Returns `None` if they are misplaced.
-fn strip_grouping(text: &str, separators: &[char]) -> Option<String> {
+fn strip_thousands_separators(text: &str, separators: &[char]) -> Option<String> {
     let digits = text.trim_start_matches(['-', '+']);
     let groups: Vec<&str> = digits.split(separators).collect();
     let all_digits = groups
@@ -151,24 +159,26 @@ fn strip_grouping(text: &str, separators: &[char]) -> Option<String> {
         .all(|group| !group.is_empty() && group.bytes().all(|b| b.is_ascii_digit()));
     let has_valid_groups =
         groups.len() == 1 || (groups[0].len() <= 3 && groups[1..].iter().all(|group| group.len() == 3));
-    (all_digits && has_valid_groups).then(|| format!("{}{}", &text[..text.len() - digits.len()], groups.concat()))
+    let sign = &text[..text.len() - digits.len()];
+    (all_digits && has_valid_groups).then(|| format!("{sign}{}", groups.concat()))
 }
 
 /// Returns whether a cell is a placeholder for a missing value.
 pub(super) fn is_placeholder(cell: &str) -> bool {
+    // The entries are lowercase. "#NV" and "k. A." are German for "n/a", and "\N" is NULL in database dumps.
     const PLACEHOLDERS: [&str; 16] = [
         "", "-", "--", "–", "—", "?", "n/a", "na", "#n/a", "#nv", "k.a.", "k. a.", "nan", "null", "<na>", "\\n",
     ];
     // Spreadsheet errors in any language, such as #DIV/0!, #NAME? and #WERT!.
     let is_error = cell.starts_with('#') && cell.ends_with(['!', '?']);
     // Cameras and databases write zeros if they do not know the time.
-    let is_zero = cell.starts_with("0000:00:00") || cell.starts_with("0000-00-00");
-    is_error || is_zero || PLACEHOLDERS.contains(&cell.to_lowercase().as_str())
+    let is_zero_date = cell.starts_with("0000:00:00") || cell.starts_with("0000-00-00");
+    is_error || is_zero_date || PLACEHOLDERS.contains(&cell.to_lowercase().as_str())
 }
 
 /// Returns the reason if a numeric cell looks like an identifier, such as a SKU, barcode or phone number. Parsing it as
 /// a number would lose information.
-pub(super) fn explain_identifier(cell: &str) -> Option<&'static str> {
+pub(super) fn explain_if_identifier(cell: &str) -> Option<&'static str> {
     let digits = cell.trim_start_matches(['-', '+']);
     let all_digits = digits.bytes().all(|b| b.is_ascii_digit());
     let has_exponent = digits.split_once(['e', 'E']).is_some_and(|(mantissa, exponent)| {
@@ -176,23 +186,26 @@ pub(super) fn explain_identifier(cell: &str) -> Option<&'static str> {
             .iter()
             .all(|part| part.bytes().all(|b| b.is_ascii_digit()))
     });
+    let is_phone_number = cell.starts_with('+') && all_digits && digits.len() >= MIN_PHONE_NUMBER_DIGITS;
     match digits.as_bytes() {
         [b'0', b'0'..=b'9', ..] => Some("begins with a zero"),
-        // A plus sign and at least seven digits are probably a phone number.
-        [_, _, _, _, _, _, _, ..] if all_digits && cell.starts_with('+') => Some("begins with a plus"),
+        _ if is_phone_number => Some("begins with a plus"),
         _ if all_digits && cell.parse::<i64>().is_err() => Some("has too many digits for a 64-bit integer"),
+        // A code such as "12E4" would otherwise be read as scientific notation.
         _ if has_exponent => Some("has a letter in it"),
         _ => None,
     }
 }
 
-/// Two-digit years from this one on are in the 1900s, and earlier ones are in the 2000s.
+/// Two-digit years below this value are in the 2000s. All other two-digit years are in the 1900s.
 const CENTURY_PIVOT: &str = "70";
 
 /// A date, with or without a time.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct DateTimeParts<'a> {
+    /// The year, month and day, in the order in which they are written.
     date: [&'a str; 3],
+    /// The character between the parts of the date.
     separator: char,
     /// "12:30" or "12:30:00.5"; may be empty.
     time: &'a str,
@@ -247,11 +260,12 @@ impl<'a> DateTimeParts<'a> {
 
     /// Converts the parts to RFC 3339, taking the order of year, month and day from `format`.
     fn to_rfc3339(&self, format: CellFormat) -> Option<String> {
-        let [a, b, c] = self.date;
-        let (year, month, day) = match (format, self.separator) {
-            (CellFormat::YearFirst, separator) if a.len() == 4 || separator == '/' => (a, b, c),
-            (CellFormat::DayFirst, '.' | '/' | '-') => (c, b, a),
-            (CellFormat::MonthFirst, '/' | '-') => (c, a, b),
+        let (year, month, day) = match (format, self.separator, self.date) {
+            (CellFormat::YearFirst, separator, [year, month, day]) if year.len() == 4 || separator == '/' => {
+                (year, month, day)
+            }
+            (CellFormat::DayFirst, '.' | '/' | '-', [day, month, year]) => (year, month, day),
+            (CellFormat::MonthFirst, '/' | '-', [month, day, year]) => (year, month, day),
             _ => return None,
         };
 
@@ -269,7 +283,8 @@ impl<'a> DateTimeParts<'a> {
             None => hour.to_owned(),
         };
 
-        // With hyphens or colons, the position of a two-digit year is ambiguous.
+        // Add the century to a two-digit year, but only in a date with dots or slashes. In a date such as 24-05-01, the
+        // year could be at either end, so it is left as it is, and fails the length check below.
         let year = match (year.len(), self.separator) {
             (2, '.' | '/') => format!("{}{year}", if year < CENTURY_PIVOT { 20 } else { 19 }),
             _ => year.to_owned(),
@@ -340,10 +355,10 @@ mod tests {
     #[test]
     fn detects_identifiers_and_placeholders() {
         for code in ["00417", "-01", "+4915112345678", "123456789012345678901", "12E4"] {
-            assert!(explain_identifier(code).is_some(), "{code}");
+            assert!(explain_if_identifier(code).is_some(), "{code}");
         }
         for number in ["0", "0.5", "-0.5", "417", "+5", "1.2e5", "1e+20", "9223372036854775807"] {
-            assert_eq!(explain_identifier(number), None, "{number}");
+            assert_eq!(explain_if_identifier(number), None, "{number}");
         }
         assert!(
             [

@@ -1,4 +1,4 @@
-//! Reads a single column of a table as text.
+//! Reads a single column of a CSV or TSV file as text. Each row describes one image.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -36,11 +36,11 @@ fn parse_column(
     let names = column_name.map_or_else(|| default_names.to_vec(), |name| vec![name]);
     let position = |name: &&str| headers.iter().position(|header| header.eq_ignore_ascii_case(name));
     let column = names.iter().find_map(position).ok_or_else(|| {
-        let available: Vec<_> = headers.iter().take(MAX_LISTED_COLUMNS).collect();
+        let available_names: Vec<_> = headers.iter().take(MAX_LISTED_COLUMNS).collect();
         format!(
             "there is no column {}, only: {}",
             names.join(" or "),
-            available.join(", ")
+            available_names.join(", ")
         )
     })?;
 
@@ -51,11 +51,10 @@ fn parse_column(
         if id.is_empty() || cell.is_empty() {
             continue;
         }
-        if let Some(other) = values
-            .insert(id.to_owned(), cell.to_owned())
-            .filter(|other| other != cell)
+        if let Some(earlier_value) = values.insert(id.to_owned(), cell.to_owned())
+            && earlier_value != cell
         {
-            return Err(format!("{id:?} occurs twice, as {other:?} and {cell:?}"));
+            return Err(format!("{id:?} occurs twice, as {earlier_value:?} and {cell:?}"));
         }
     }
     Ok(values)

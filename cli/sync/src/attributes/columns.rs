@@ -1,12 +1,13 @@
 //! Infers the type of a column from its cells.
 //!
-//! Cells are passed as pairs of a line number and a text. Explanations for the user complete a sentence such as "sku is
-//! string, …".
+//! Cells are passed as pairs of a line number and a text. The `explain_*` and `describe_*` functions return a clause
+//! that tells the user why a type was chosen, such as `as "00417" begins with a zero`. The caller prints the clause
+//! after the column's name and type.
 
 use clap::ValueEnum;
 use omma_client::proto::AttributeValue;
 
-use super::cells::{AttributeType, CellFormat, DateTimeParts, explain_identifier, parse_cell};
+use super::cells::{AttributeType, CellFormat, DateTimeParts, explain_if_identifier, parse_cell};
 use super::units::{find_unit, without_unit};
 
 /// The format of a column, with an explanation for the user if the choice is not obvious.
@@ -19,7 +20,7 @@ pub(super) struct ColumnParser {
 }
 
 impl ColumnParser {
-    /// Returns the format of a column that is read as strings, regardless of its cells.
+    /// Returns a parser that reads every cell as a string, even if it looks like a number or a time.
     pub(super) fn forced_string(reason: String) -> Self {
         Self {
             format: CellFormat::String,
@@ -37,21 +38,29 @@ impl ColumnParser {
 
 /// Infers the format of a column from its non-empty `cells`.
 ///
-/// A comma in a number is first tried as a decimal comma. In a comma-separated file, it is first tried as a thousands
-/// separator.
-pub(super) fn infer_format(cells: &[(u64, &str)], separator: u8) -> ColumnParser {
+/// A comma in a number can mark decimals or thousands. If the file's columns are separated by commas, the file probably
+/// follows the English convention, so thousands are tried first. In all other files, decimals are tried first.
+pub(super) fn infer_format(cells: &[(u64, &str)], column_separator: u8) -> ColumnParser {
     let mut formats = CellFormat::value_variants().to_vec();
-    if separator == b',' {
-        // Try `ThousandsSeparated` before `DecimalComma`.
-        formats.swap(2, 3);
+    if column_separator == b',' {
+        // Try `ThousandsSeparated` before `DecimalComma`. Each variant's discriminant is its index in `formats`.
+        formats.swap(
+            CellFormat::DecimalComma as usize,
+            CellFormat::ThousandsSeparated as usize,
+        );
     }
 
+    // A unit is only removed if every cell has the same one.
     let unit = first_unit(cells).filter(|unit| cells.iter().all(|(_, cell)| without_unit(cell, unit).is_some()));
-    let numbers = strip_units(cells, unit);
-    let parses_all = |format: &CellFormat| numbers.iter().all(|(_, cell)| parse_cell(cell, *format).is_some());
+    let cells_without_unit = strip_units(cells, unit);
+    let parses_all = |format: &CellFormat| {
+        cells_without_unit
+            .iter()
+            .all(|(_, cell)| parse_cell(cell, *format).is_some())
+    };
     let format = formats.iter().copied().find(parses_all).unwrap_or(CellFormat::String);
-    if let Some(reason) =
-        explain_string_fallback(&numbers, format).or_else(|| explain_ambiguous_separator(&numbers, format, separator))
+    if let Some(reason) = explain_string_fallback(&cells_without_unit, format)
+        .or_else(|| explain_ambiguous_separator(&cells_without_unit, format, column_separator))
     {
         return ColumnParser::forced_string(reason);
     }
@@ -60,26 +69,26 @@ pub(super) fn infer_format(cells: &[(u64, &str)], separator: u8) -> ColumnParser
         CellFormat::String => {
             explain_outlier(&strip_units(cells, first_unit(cells)), &formats).or_else(|| explain_unknown_format(cells))
         }
-        _ => describe_format(&numbers, format, unit),
+        _ => describe_format(&cells_without_unit, format, unit),
     };
     ColumnParser { format, unit, reason }
 }
 
-/// Returns the format of the declared type `kind` that parses the most cells.
-pub(super) fn best_format_for_type(cells: &[(u64, &str)], kind: AttributeType) -> ColumnParser {
-    let unit = match kind {
+/// Returns the format of `declared_type` that parses the most cells.
+pub(super) fn best_format_for_type(cells: &[(u64, &str)], declared_type: AttributeType) -> ColumnParser {
+    let unit = match declared_type {
         AttributeType::Integer | AttributeType::Float => first_unit(cells),
         _ => None,
     };
-    let numbers = strip_units(cells, unit);
+    let cells_without_unit = strip_units(cells, unit);
     let count_valid = |format: &CellFormat| {
-        numbers
+        cells_without_unit
             .iter()
             .filter(|(_, cell)| parse_cell(cell, *format).is_some())
             .count()
     };
-    // Reverse the order, so that the first format wins a tie.
-    let format = kind
+    // `max_by_key` returns the last maximum. Reverse the formats, so that the first and most common one wins a tie.
+    let format = declared_type
         .formats()
         .into_iter()
         .rev()
@@ -88,7 +97,7 @@ pub(super) fn best_format_for_type(cells: &[(u64, &str)], kind: AttributeType) -
     ColumnParser {
         format,
         unit,
-        reason: describe_format(&numbers, format, unit),
+        reason: describe_format(&cells_without_unit, format, unit),
     }
 }
 
@@ -104,7 +113,7 @@ fn strip_units<'a>(cells: &[(u64, &'a str)], unit: Option<&str>) -> Vec<(u64, &'
 
 /// Describes any non-obvious choices in how numbers and times are parsed.
 fn describe_format(cells: &[(u64, &str)], format: CellFormat, unit: Option<&str>) -> Option<String> {
-    let any_time = |predicate: fn(&DateTimeParts<'_>) -> bool| {
+    let any_timestamp_matches = |predicate: fn(&DateTimeParts<'_>) -> bool| {
         format.value_type() == AttributeType::Timestamp
             && cells
                 .iter()
@@ -114,8 +123,8 @@ fn describe_format(cells: &[(u64, &str)], format: CellFormat, unit: Option<&str>
         unit.map(|unit| format!("in {unit}")),
         (format == CellFormat::DecimalComma).then(|| "with a decimal comma".to_owned()),
         (format == CellFormat::ThousandsSeparated).then(|| "with separated thousands".to_owned()),
-        any_time(|time| time.has_short_year()).then(|| "with years from 1970 to 2069".to_owned()),
-        any_time(|time| time.lacks_zone()).then(|| "in UTC, as there is no time zone".to_owned()),
+        any_timestamp_matches(|time| time.has_short_year()).then(|| "with years from 1970 to 2069".to_owned()),
+        any_timestamp_matches(|time| time.lacks_zone()).then(|| "in UTC, as there is no time zone".to_owned()),
     ];
     let parts: Vec<String> = parts.into_iter().flatten().collect();
     (!parts.is_empty()).then(|| parts.join(", "))
@@ -126,13 +135,14 @@ fn explain_string_fallback(cells: &[(u64, &str)], format: CellFormat) -> Option<
     match format.value_type() {
         AttributeType::Integer | AttributeType::Float => cells
             .iter()
-            .find_map(|(_, cell)| Some(format!("as {cell:?} {}", explain_identifier(cell)?))),
+            .find_map(|(_, cell)| Some(format!("as {cell:?} {}", explain_if_identifier(cell)?))),
         AttributeType::Timestamp => {
-            let others = [CellFormat::YearFirst, CellFormat::DayFirst, CellFormat::MonthFirst]
+            // The dates are ambiguous if another format also parses all cells, but gives a different date for one.
+            let mut other_valid_formats = [CellFormat::YearFirst, CellFormat::DayFirst, CellFormat::MonthFirst]
                 .into_iter()
-                .filter(|r| *r != format);
-            let mut others = others.filter(|other| cells.iter().all(|(_, cell)| parse_cell(cell, *other).is_some()));
-            let cell = others.find_map(|other| {
+                .filter(|other| *other != format)
+                .filter(|other| cells.iter().all(|(_, cell)| parse_cell(cell, *other).is_some()));
+            let cell = other_valid_formats.find_map(|other| {
                 cells
                     .iter()
                     .find(|(_, cell)| parse_cell(cell, other) != parse_cell(cell, format))
@@ -145,7 +155,7 @@ fn explain_string_fallback(cells: &[(u64, &str)], format: CellFormat) -> Option<
 
 /// Returns an explanation if the separator in numbers such as 1.234 could mark either decimals or thousands.
 /// Comma-separated files are assumed to use the English convention.
-fn explain_ambiguous_separator(cells: &[(u64, &str)], format: CellFormat, separator: u8) -> Option<String> {
+fn explain_ambiguous_separator(cells: &[(u64, &str)], format: CellFormat, column_separator: u8) -> Option<String> {
     let split_if_ambiguous = |cell: &str| {
         let (whole, rest) = cell.trim_start_matches(['-', '+']).split_once(['.', ','])?;
         let all_digits = [whole, rest]
@@ -162,7 +172,7 @@ fn explain_ambiguous_separator(cells: &[(u64, &str)], format: CellFormat, separa
         .collect();
     let (whole, rest) = split_if_ambiguous(cells_with_separator.first()?)?;
     let is_ambiguous = format.value_type() == AttributeType::Float
-        && separator != b','
+        && column_separator != b','
         && cells_with_separator
             .iter()
             .all(|cell| split_if_ambiguous(cell).is_some());
@@ -189,6 +199,7 @@ fn explain_unknown_format(cells: &[(u64, &str)]) -> Option<String> {
     ];
     const BOOLS: [&str; 10] = ["yes", "no", "y", "n", "ja", "nein", "oui", "non", "si", "sí"];
 
+    // Returns the first cell that satisfies `predicate`, provided that at least half of the cells do.
     let majority_example = |predicate: &dyn Fn(&str) -> bool| {
         let matching: Vec<&str> = cells
             .iter()
@@ -272,9 +283,9 @@ mod tests {
 
     use super::*;
 
-    fn infer(cells: &[&str], separator: u8) -> (CellFormat, String) {
+    fn infer(cells: &[&str], column_separator: u8) -> (CellFormat, String) {
         let cells: Vec<_> = (2..).zip(cells.iter().copied()).collect();
-        let ColumnParser { format, reason, .. } = infer_format(&cells, separator);
+        let ColumnParser { format, reason, .. } = infer_format(&cells, column_separator);
         (format, reason.unwrap_or_default())
     }
 
@@ -282,7 +293,7 @@ mod tests {
     fn type_is_inferred_from_all_cells() {
         let unclear = |cell| format!("as it is unclear which part of {cell:?} is the day: write it as 2024-12-31");
         let not_a_time = |cell| format!("as {cell:?} is not a time in a known notation: write it as 2024-12-31 14:30");
-        for (cells, separator, format, reason) in [
+        for (cells, column_separator, format, reason) in [
             (&["1", "2"][..], b',', CellFormat::Integer, ""),
             (&["1", "2.5"], b';', CellFormat::Float, ""),
             (&["1,5", "2"], b';', CellFormat::DecimalComma, "with a decimal comma"),
@@ -399,13 +410,13 @@ mod tests {
             (&["red", "blue", "5"], b',', CellFormat::String, ""),
             (&[], b',', CellFormat::Integer, ""),
         ] {
-            assert_eq!(infer(cells, separator), (format, reason.to_owned()), "{cells:?}");
+            assert_eq!(infer(cells, column_separator), (format, reason.to_owned()), "{cells:?}");
         }
     }
 
     #[test]
     fn a_requested_type_applies_to_all_cells() {
-        let format = |cells: &[(u64, &str)], kind| best_format_for_type(cells, kind).format;
+        let format = |cells: &[(u64, &str)], declared_type| best_format_for_type(cells, declared_type).format;
         assert_eq!(format(&[(2, "1,5")], AttributeType::Float), CellFormat::DecimalComma);
         assert_eq!(format(&[(2, "00417")], AttributeType::Integer), CellFormat::Integer);
         assert_eq!(format(&[(2, "cheap")], AttributeType::Float), CellFormat::Float);

@@ -1,4 +1,5 @@
-//! Collects values that do not match their declared type.
+//! Collects the values in an attribute file (CSV or JSON Lines) that do not match their declared type, such as "cheap"
+//! in the column "price:float".
 
 use std::collections::BTreeMap;
 
@@ -15,22 +16,22 @@ impl InvalidValues {
     }
 
     /// Returns the first error message for each attribute.
-    pub(super) fn first_by_attribute(&self) -> BTreeMap<String, String> {
+    pub(super) fn first_error_by_attribute(&self) -> BTreeMap<String, String> {
         self.0
             .iter()
-            .map(|(attribute, examples)| (attribute.clone(), examples.example.clone()))
+            .map(|(attribute, errors)| (attribute.clone(), errors.example.clone()))
             .collect()
     }
 
     /// Combines the counts of all attributes. Fails if an attribute has no valid value in `rows`, which suggests that
-    /// its declared type is wrong.
+    /// its declared type is wrong. Each row is a file name with its successfully parsed attributes.
     pub(super) fn summarize(self, rows: &[(String, Attributes)]) -> Result<CountWithExample, String> {
         let mut total = CountWithExample::default();
-        for (attribute, examples) in self.0 {
+        for (attribute, errors) in self.0 {
             if !rows.iter().any(|(_, attributes)| attributes.contains_key(&attribute)) {
-                return Err(examples.example);
+                return Err(errors.example);
             }
-            total.add_all(examples);
+            total.add_all(errors);
         }
         Ok(total)
     }

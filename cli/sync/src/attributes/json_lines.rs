@@ -10,6 +10,9 @@ use super::cells::{AttributeType, CellFormat, parse_cell};
 use super::invalid_values::InvalidValues;
 use super::{AttributeTable, Attributes, StringColumns, push_row, split_name_and_type, type_name};
 
+/// Parses one image's attributes from each line. A key may declare its type, as in "price:float".
+///
+/// `string_columns` names the attributes to read as strings if no type is declared, each with a reason for the user.
 pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<AttributeTable, String> {
     let mut rows = Vec::new();
     let mut invalid_values = InvalidValues::default();
@@ -23,15 +26,17 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Attrib
 
         let mut attributes = Attributes::new();
         for (name, value) in object.iter().filter(|(name, value)| *name != "id" && !value.is_null()) {
-            let (name, kind) = split_name_and_type(name);
-            let kind = kind.or_else(|| string_columns.contains_key(name).then_some(AttributeType::String));
-            match (from_json(value, kind), kind) {
+            let (name, declared_type) = split_name_and_type(name);
+            let declared_type =
+                declared_type.or_else(|| string_columns.contains_key(name).then_some(AttributeType::String));
+            match (from_json(value, declared_type), declared_type) {
                 (Some(value), _) => {
                     attributes.insert(name.to_owned(), value);
                 }
-                (None, Some(kind)) => {
-                    invalid_values.add(name, &format!("line {line}, {name}: {value} is not of type {kind:?}"))
-                }
+                (None, Some(declared_type)) => invalid_values.add(
+                    name,
+                    &format!("line {line}, {name}: {value} is not of type {declared_type:?}"),
+                ),
                 (None, None) => {
                     invalid_values.add(
                         name,
@@ -43,9 +48,10 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Attrib
         push_row(&mut rows, id, attributes, line)?;
     }
 
-    let summary = Some(summarize_types(&rows, string_columns)).filter(|text| !text.is_empty());
+    let summary = summarize_types(&rows, string_columns);
+    let summary = if summary.is_empty() { None } else { Some(summary) };
     Ok(AttributeTable {
-        first_errors: invalid_values.first_by_attribute(),
+        first_errors: invalid_values.first_error_by_attribute(),
         invalid_values: invalid_values.summarize(&rows)?,
         rows,
         summary,
@@ -62,7 +68,7 @@ fn summarize_types(rows: &[(String, Attributes)], string_columns: &StringColumns
     let describe = |(name, types): (&str, BTreeSet<&str>)| {
         let names: Vec<_> = types.into_iter().collect();
         let reason = match (names.as_slice(), string_columns.get(name)) {
-            ([_, _, ..], _) => " (mixed)".to_owned(),
+            _ if names.len() > 1 => " (mixed)".to_owned(),
             (["string"], Some(reason)) => format!(" ({reason})"),
             _ => String::new(),
         };
@@ -71,10 +77,13 @@ fn summarize_types(rows: &[(String, Attributes)], string_columns: &StringColumns
     types.into_iter().map(describe).collect::<Vec<_>>().join("; ")
 }
 
-fn from_json(json: &Value, kind: Option<AttributeType>) -> Option<AttributeValue> {
-    match (json, kind) {
+fn from_json(json: &Value, declared_type: Option<AttributeType>) -> Option<AttributeValue> {
+    match (json, declared_type) {
         (Value::String(text), None) => parse_cell(text, CellFormat::String),
-        (Value::String(text), Some(kind)) => kind.formats().into_iter().find_map(|format| parse_cell(text, format)),
+        (Value::String(text), Some(declared_type)) => declared_type
+            .formats()
+            .into_iter()
+            .find_map(|format| parse_cell(text, format)),
         (Value::Bool(b), None | Some(AttributeType::Bool)) => Some(boolean(*b)),
         (Value::Number(n), Some(AttributeType::Float)) => n.as_f64().map(float),
         (Value::Number(n), Some(AttributeType::String)) => Some(string(n.to_string())),
@@ -141,11 +150,11 @@ mod tests {
     fn numbers_can_be_read_as_strings() {
         let table = super::parse(
             "{\"id\": \"a\", \"sku\": 417}",
-            &[("sku".to_owned(), "as it was".to_owned())].into(),
+            &[("sku".to_owned(), "to match the stored values".to_owned())].into(),
         )
         .unwrap();
         assert_eq!(table.rows[0].1, attributes(&[("sku", string("417"))]));
-        assert_eq!(table.summary.unwrap(), "sku is string (as it was)");
+        assert_eq!(table.summary.unwrap(), "sku is string (to match the stored values)");
         assert_eq!(
             parse("{\"id\": \"a\", \"n\": 1}\n{\"id\": \"b\", \"n\": \"x\"}")
                 .unwrap()

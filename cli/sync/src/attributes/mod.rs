@@ -1,4 +1,4 @@
-//! Reads attributes from a file: a table with a header, or JSON Lines.
+//! Reads the attributes (key-value pairs) to store with each image from a file: a table with a header, or JSON Lines.
 
 mod cells;
 mod column;
@@ -40,7 +40,8 @@ pub type Attributes = BTreeMap<String, AttributeValue>;
 /// Attributes by the ID of an image or video.
 pub type AttributesById = HashMap<String, Attributes>;
 
-/// Columns to read as strings regardless of their cells, each with the reason. A declared type takes precedence.
+/// The columns to read as strings, even if their cells look like another type. Maps each column name to the reason that
+/// is shown to the user. A type that is declared in the header, as in "price:float", takes precedence.
 pub(crate) type StringColumns = BTreeMap<String, String>;
 
 /// The content of an attribute file.
@@ -60,13 +61,13 @@ pub(crate) struct AttributeTable {
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct MatchedRows {
     pub(crate) user_attributes: AttributesById,
-    /// Names that match no file.
+    /// File names in the table that match none of the image files.
     pub(crate) unmatched_names: Vec<String>,
-    /// Names that occur in several rows with different values.
+    /// Rows that contradict an earlier row for the same file. The example is the file name in such a row.
     pub(crate) conflicting_rows: CountWithExample,
 }
 
-/// Reads an attribute file. Error messages include the file name and the line. Blocks.
+/// Reads an attribute file. Error messages include the file name and the line. Performs blocking I/O.
 pub(crate) fn read(path: &Path, string_columns: &StringColumns) -> Result<AttributeTable, String> {
     let name = path.display();
     let bytes = std::fs::read(path).map_err(|e| format!("cannot read {name}: {e}"))?;
@@ -91,24 +92,25 @@ pub(crate) fn read(path: &Path, string_columns: &StringColumns) -> Result<Attrib
 }
 
 impl AttributeTable {
-    /// Checks that every value of the collection's expiry attribute is a timestamp. An image with any other value would
-    /// never expire.
+    /// Checks that every value of `attribute` is a timestamp. `attribute` is the collection's expiry attribute, which
+    /// holds the time at which an image is deleted. An image with a value of another type would never expire.
     ///
     /// # Errors
     /// Describes the first value that is not a time, including one that was left out for having the wrong type.
     pub(crate) fn check_expiry_times(&self, attribute: &str) -> Result<(), String> {
-        let other_type = self.rows.iter().find_map(|(name, attributes)| {
+        let wrong_type_error = self.rows.iter().find_map(|(name, attributes)| {
             let value = attributes.get(attribute)?;
             let is_time = matches!(value.kind, Some(Kind::TimestampValue(_)));
             (!is_time).then(|| format!("the value for {name} was read as {}", type_name(value)))
         });
-        let Some(problem) = self.first_errors.get(attribute).cloned().or(other_type) else {
+        let Some(problem) = self.first_errors.get(attribute).cloned().or(wrong_type_error) else {
             return Ok(());
         };
 
         Err(format!(
             "{attribute} is the collection's expiry attribute and must be a time, but {problem}: call it \
-             \"{attribute}:timestamp\", and write each value as 2030-01-31T12:00:00Z, or leave it empty if the image never expires"
+             \"{attribute}:timestamp\", and write each value as 2030-01-31T12:00:00Z, or leave it empty if the image \
+             never expires"
         ))
     }
 
@@ -127,10 +129,10 @@ impl AttributeTable {
     pub(crate) fn match_files(self, files: &[SourceFile]) -> MatchedRows {
         let by_name: HashMap<PathBuf, &SourceFile> = files.iter().map(|file| (file.name.clone(), file)).collect();
         // Normalize Unicode, because macOS may store "é" as two code points where the table has one, or vice versa.
-        let normalized = files
+        let normalized_names = files
             .iter()
             .flat_map(|file| [(to_nfc(&file.name.to_string_lossy()), file), (to_nfc(&file.id), file)]);
-        let by_normalized_name: HashMap<String, &SourceFile> = normalized.collect();
+        let by_normalized_name: HashMap<String, &SourceFile> = normalized_names.collect();
         // Files by lowercase name, with and without the extension. `None` marks a name that matches several files.
         let mut by_loose_name = HashMap::<String, Option<&SourceFile>>::new();
         for file in files {
@@ -138,21 +140,25 @@ impl AttributeTable {
                 let unique_file = by_loose_name
                     .entry(to_nfc(&name.to_string_lossy()).to_lowercase())
                     .or_insert(Some(file));
-                *unique_file = unique_file.filter(|unique_file| unique_file.id == file.id);
+                if unique_file.is_some_and(|earlier_file| earlier_file.id != file.id) {
+                    *unique_file = None;
+                }
             }
         }
         let by_id: HashMap<&str, &SourceFile> = files.iter().map(|file| (file.id.as_str(), file)).collect();
         let by_path: HashMap<&Path, &SourceFile> = files.iter().map(|file| (file.path.as_path(), file)).collect();
 
-        let find = |name: &str| {
+        // Tries the strictest match first: the exact name or ID, its normalized form, the path that it resolves to, and
+        // finally the name regardless of case and extension.
+        let find_file = |name: &str| {
             let find_exact = |name: &str| {
                 by_name
                     .get(Path::new(name.trim_start_matches("./")))
                     .or_else(|| by_id.get(name))
             };
             let source_file = find_exact(name).or_else(|| find_exact(&name.replace('\\', "/")));
-            let normalized = || by_normalized_name.get(to_nfc(&name.replace('\\', "/")).trim_start_matches("./"));
-            let source_file = source_file.or_else(normalized);
+            let find_normalized = || by_normalized_name.get(to_nfc(&name.replace('\\', "/")).trim_start_matches("./"));
+            let source_file = source_file.or_else(find_normalized);
             let source_file = source_file
                 .or_else(|| by_path.get(Path::new(name).canonicalize().ok()?.as_path()))
                 .copied();
@@ -162,18 +168,18 @@ impl AttributeTable {
 
         let mut matched = MatchedRows::default();
         for (name, attributes) in self.rows {
-            let Some(file) = find(&name) else {
+            let Some(file) = find_file(&name) else {
                 matched.unmatched_names.push(name);
                 continue;
             };
-            let merged = matched.user_attributes.entry(file.id.clone()).or_default();
+            let image_attributes = matched.user_attributes.entry(file.id.clone()).or_default();
             if attributes
                 .iter()
-                .any(|(attribute, value)| merged.get(attribute).is_some_and(|old| old != value))
+                .any(|(attribute, value)| image_attributes.get(attribute).is_some_and(|old| old != value))
             {
                 matched.conflicting_rows.add(&name);
             }
-            merged.extend(attributes);
+            image_attributes.extend(attributes);
         }
         matched.unmatched_names.sort_unstable();
         matched.unmatched_names.dedup();
@@ -201,10 +207,12 @@ pub(crate) fn type_name(value: &AttributeValue) -> &'static str {
 
 /// Splits a column's name such as "price:float" into name and type.
 fn split_name_and_type(name: &str) -> (&str, Option<AttributeType>) {
-    let typed = name
-        .rsplit_once(':')
-        .and_then(|(name, last)| Some((name, Some(AttributeType::from_name(last)?))));
-    typed.unwrap_or((name, None))
+    if let Some((attribute, suffix)) = name.rsplit_once(':')
+        && let Some(declared_type) = AttributeType::from_name(suffix)
+    {
+        return (attribute, Some(declared_type));
+    }
+    (name, None)
 }
 
 fn push_row(rows: &mut Vec<(String, Attributes)>, id: &str, attributes: Attributes, line: usize) -> Result<(), String> {

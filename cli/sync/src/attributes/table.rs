@@ -1,4 +1,8 @@
 //! Parses CSV and TSV files with a header line.
+//!
+//! Each row holds the attributes of one image, for `omma index --attributes`. A header may declare the type of its
+//! column, as in `name:type`. Otherwise the type is inferred from the cells. A *placeholder* is a cell that stands for
+//! a missing value, such as "n/a" or "-".
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -24,6 +28,7 @@ struct Column {
     is_empty: bool,
 }
 
+/// Parses a table. The `string_columns` are read as strings, unless their header declares a type.
 pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<AttributeTable, String> {
     let full_text = text;
     let (separator, separator_name, text) = detect_separator(text, is_id_header);
@@ -72,7 +77,7 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Attrib
                 Some(value) => {
                     attributes.insert(name.clone(), value);
                 }
-                // This only happens with a declared type, since an inferred type fits all cells.
+                // A cell can only be invalid if the header declares a type, since an inferred type fits all cells.
                 None => invalid_values.add(
                     name,
                     &format!(
@@ -101,7 +106,7 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Attrib
         );
     }
     Ok(AttributeTable {
-        first_errors: invalid_values.first_by_attribute(),
+        first_errors: invalid_values.first_error_by_attribute(),
         invalid_values: invalid_values.summarize(&parsed_rows)?,
         rows: parsed_rows,
         summary: Some(summary),
@@ -118,6 +123,7 @@ fn fix_line_numbers(text: &str, start: usize, rows: &mut [StringRecord]) {
         let Some(mut position) = row.position().cloned() else {
             continue;
         };
+        // The reported position may point at line breaks that precede the row, so skip them.
         let rest = bytes.get(start + position.byte() as usize..).unwrap_or_default();
         let row_start = bytes.len() - rest.len() + rest.iter().take_while(|byte| b"\r\n".contains(byte)).count();
         line += bytes[scanned_bytes..row_start]
@@ -154,6 +160,7 @@ pub(super) fn find_id_column(headers: &StringRecord, rows: &[StringRecord]) -> R
             .filter(|row| row.get(index).is_some_and(|cell| cell.contains('.')))
             .count()
     };
+    // `max_by_key` returns the last maximum, so reverse the order to let the leftmost column win a tie.
     let candidates = (0..headers.len())
         .rev()
         .filter(|index| headers.get(*index).is_some_and(is_id_header));
@@ -239,7 +246,7 @@ fn summarize_types(
     unnamed_count: usize,
     placeholders: &CountWithExample,
 ) -> String {
-    let column = |column: &Column| {
+    let describe_column = |column: &Column| {
         let kind = column.parser.format.value_type().name();
         match &column.parser.reason {
             _ if column.is_empty => format!("{} has no values", column.name),
@@ -249,7 +256,7 @@ fn summarize_types(
     };
 
     let mut parts = vec![format!("columns separated by {separator_name}")];
-    parts.extend(columns.iter().map(column));
+    parts.extend(columns.iter().map(describe_column));
     match unnamed_count {
         0 => {}
         1 => parts.push("a column without a name is left out".into()),

@@ -9,9 +9,9 @@ fn decode_windows_1252(bytes: &[u8]) -> Option<String> {
     const MAX_NON_ASCII_RUN: usize = 2;
     let is_windows_1252 = bytes
         .split(u8::is_ascii)
-        .all(|letters| letters.len() <= MAX_NON_ASCII_RUN);
+        .all(|non_ascii_run| non_ascii_run.len() <= MAX_NON_ASCII_RUN);
     let (text, _) = WINDOWS_1252.decode_without_bom_handling(bytes);
-    // Unassigned bytes decode to C1 control characters.
+    // Bytes that Windows-1252 does not define decode to C1 control characters, which also rule out this encoding.
     (is_windows_1252 && !text.contains(|c| matches!(c, '\u{80}'..='\u{9f}'))).then(|| text.into_owned())
 }
 
@@ -60,11 +60,12 @@ const SEPARATORS: [(u8, &str); 4] = [(b',', "commas"), (b';', "semicolons"), (b'
 /// Detects the column separator. Prefers one that yields a header accepted by `is_id_column`, and then the one that
 /// yields the most columns. Returns the separator, its name, and the text without any leading "sep=;" line.
 pub(super) fn detect_separator(text: &str, is_id_column: impl Fn(&str) -> bool) -> (u8, &'static str, &str) {
-    let declared = text.strip_prefix("sep=").and_then(|rest| {
+    // Excel lets a file declare its separator in a first line such as "sep=;".
+    let declared_separator = text.strip_prefix("sep=").and_then(|rest| {
         let separator = rest.bytes().next()?;
         let rest = rest.get(1..)?;
-        let known = SEPARATORS.iter().find(|(known, _)| *known == separator)?;
-        Some((known.0, known.1, rest.trim_start_matches('\r').strip_prefix('\n')?))
+        let (_, name) = SEPARATORS.iter().find(|(candidate, _)| *candidate == separator)?;
+        Some((separator, *name, rest.trim_start_matches('\r').strip_prefix('\n')?))
     });
 
     let detect = || {
@@ -78,11 +79,11 @@ pub(super) fn detect_separator(text: &str, is_id_column: impl Fn(&str) -> bool) 
                 .map(|headers| (headers.iter().any(&is_id_column), headers.len()))
                 .unwrap_or_default()
         };
-        // Reverse the order, so that the first separator wins a tie.
+        // `max_by_key` returns the last maximum, so reverse the order to let the first separator win a tie.
         let best = SEPARATORS.iter().rev().max_by_key(|(separator, _)| rank(*separator));
         best.map_or((b',', "commas", text), |(separator, name)| (*separator, *name, text))
     };
-    declared.unwrap_or_else(detect)
+    declared_separator.unwrap_or_else(detect)
 }
 
 /// Parses the header and rows. Rows may be short, because spreadsheets omit trailing empty cells.

@@ -1,7 +1,11 @@
-//! Determines from a folder's listings whether the file for an ID exists, is missing, or is in an unknown state.
+//! Determines from a folder's listings whether the file for an image ID still exists.
+//!
+//! An image ID is normally an optional prefix followed by the file's path in the folder. A file is *absent* if the
+//! listings prove that it is not there, and *missing* once it has been absent long enough to count as deleted. A file
+//! in a place that was not listed, such as an unreadable subfolder, is neither.
 //!
 //! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed. A *container* is a
-//! video, an archive or a multi-page file, and the images in it are its *parts*.
+//! video, an archive or a multi-page file.
 
 use std::collections::HashSet;
 
@@ -30,12 +34,13 @@ pub(crate) struct FolderContent {
     subfolder_prefix: String,
     /// The prefix of all IDs.
     prefix: String,
-    /// The prefix of IDs that were shortened with a digest, and therefore do not reveal their folder.
+    /// The prefix of shortened IDs. A path that is too long or invalid gets an ID like `~DIGEST/cat.jpg`, which does
+    /// not reveal the file's folder.
     shortened_id_prefix: String,
     /// Whether renaming a file preserves its modification time, which is not the case in a bucket.
     preserves_mtime: bool,
-    /// The number of recorded files that still exist.
-    pub(crate) remaining_files: usize,
+    /// The number of files in the sync state that still exist.
+    pub(crate) remaining_file_count: usize,
     /// Whether `--exclude` matched anything.
     pub(crate) has_excluded_files: bool,
     /// Whether part of the folder was not listed, because it is unreadable or the run covers only a subfolder.
@@ -53,8 +58,11 @@ impl FolderContent {
             ..Self::default()
         };
         content.add_listing(listing);
-        let recorded: HashSet<&str> = sync_state.indexed.keys().map(|id| source_file_id(id)).collect();
-        content.remaining_files = recorded.into_iter().filter(|file| content.ids.contains(*file)).count();
+        let indexed_file_ids: HashSet<&str> = sync_state.indexed.keys().map(|id| source_file_id(id)).collect();
+        content.remaining_file_count = indexed_file_ids
+            .into_iter()
+            .filter(|file| content.ids.contains(*file))
+            .count();
         content
     }
 
@@ -82,7 +90,8 @@ impl FolderContent {
         self.ids.is_empty()
     }
 
-    /// Returns whether files have just disappeared. A listing may miss a file that is being renamed.
+    /// Returns whether files have just disappeared. If so, a rename may be in progress, and the listing may contain
+    /// neither the old nor the new name of the file.
     pub(crate) fn is_changing(&self) -> bool {
         !self.recently_removed.is_empty()
     }
@@ -94,11 +103,14 @@ impl FolderContent {
 
     /// Returns whether the file for `id` was definitely absent when the folder was listed.
     pub(crate) fn is_absent(&self, id: &str) -> bool {
-        // A path that equals the ID prefix denotes the indexed folder itself.
+        // Tests whether the file is at or below `path`. A path that equals the ID prefix denotes the indexed folder
+        // itself, which contains every file.
         let is_within = |path: &String| {
             let rest = source_file_id(id).strip_prefix(path);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/') || *path == self.prefix)
         };
+        // The listings say nothing about a file that is outside the listed subfolder, is ignored, or is below an
+        // ignored or unreadable folder. A shortened ID could belong to any unreadable folder.
         let is_unknown = !id.starts_with(&self.subfolder_prefix)
             || self.ignored.contains(source_file_id(id))
             || id
@@ -114,7 +126,8 @@ impl FolderContent {
         self.is_absent(id) && !self.recently_removed.contains(source_file_id(id))
     }
 
-    /// Returns whether the file for `id` was in a folder that now has no images, and may thus be an unmounted disk.
+    /// Returns whether the file for `id` was in a folder that now has no images. Such a folder may be the mount point
+    /// of a disk that is not mounted.
     pub(crate) fn was_in_empty_folder(&self, id: &str) -> bool {
         // A shortened ID could belong to any folder.
         !self.empty_folders.is_empty()
@@ -128,12 +141,13 @@ impl FolderContent {
     /// that is not stored yet has the same values. If so, the missing file may have been renamed.
     pub(crate) fn pending_rename_matcher(&self, sync_state: &SyncState) -> impl Fn(FileStat) -> bool + use<> {
         let preserves_mtime = self.preserves_mtime;
+        // If a rename changes the modification time, only sizes are compared.
         let key = move |stat: FileStat| (stat.bytes, if preserves_mtime { stat.mtime_nanos } else { 0 });
-        let unstored = self
+        let unstored_files = self
             .file_stats
             .iter()
             .filter(|(id, stat)| sync_state.recorded_stat(id) != Some(*stat));
-        let keys: HashSet<_> = unstored.map(|(_, stat)| key(*stat)).collect();
+        let keys: HashSet<_> = unstored_files.map(|(_, stat)| key(*stat)).collect();
         move |stat| keys.contains(&key(stat))
     }
 }

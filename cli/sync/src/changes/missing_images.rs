@@ -1,6 +1,9 @@
 //! Finds images whose files are missing from a folder, and prunes them on request.
 //!
 //! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
+//!
+//! Several folders can be indexed into one collection, and each has its own sync state. An image has *expired* if the
+//! server has deleted it at the end of its time to live.
 
 use std::collections::{HashMap, HashSet};
 
@@ -39,14 +42,14 @@ pub(crate) async fn find(
     content: &FolderContent,
     sync_state: &mut SyncState,
 ) -> Result<MissingImages, ClientError> {
-    let mut missing: Vec<String> = sync_state
+    let mut missing_ids: Vec<String> = sync_state
         .indexed
         .keys()
         .filter(|id| content.is_missing(id))
         .cloned()
         .collect();
-    missing.sort_unstable();
-    let unexpired: Vec<String> = missing
+    missing_ids.sort_unstable();
+    let unexpired_ids: Vec<String> = missing_ids
         .iter()
         .filter(|id| !sync_state.has_expired(id))
         .cloned()
@@ -55,7 +58,7 @@ pub(crate) async fn find(
         etags,
         digests_with_attributes,
         unflagged_ids,
-    } = look_up(omma, collection, sync_state, &unexpired).await?;
+    } = look_up(omma, collection, sync_state, &unexpired_ids).await?;
 
     // Pruning must not lose attributes, so check whether the remaining copies of each missing file have any.
     let copies = sync_state
@@ -63,7 +66,7 @@ pub(crate) async fn find(
         .iter()
         .filter(|(id, file)| content.contains(id) && digests_with_attributes.contains(&file.digest));
     let copies: Vec<String> = copies.map(|(id, _)| id.clone()).collect();
-    let copies_with_attributes = look_up(omma, collection, sync_state, &copies)
+    let digests_of_copies_with_attributes = look_up(omma, collection, sync_state, &copies)
         .await?
         .digests_with_attributes;
     let present_digests = sync_state.indexed.iter().filter(|(id, _)| content.contains(id));
@@ -72,7 +75,7 @@ pub(crate) async fn find(
 
     let mut images = MissingImages::default();
     let mut lost_files = HashSet::new();
-    for id in missing {
+    for id in missing_ids {
         let Some((stat, digest)) = sync_state.indexed.get(&id).map(|file| (file.stat, file.digest)) else {
             continue;
         };
@@ -80,13 +83,14 @@ pub(crate) async fn find(
             Some(KeepReason::EmptyFolder)
         } else if is_pending_rename(stat) {
             Some(KeepReason::Renamed)
-        } else if !digests_with_attributes.contains(&digest) || copies_with_attributes.contains(&digest) {
+        } else if !digests_with_attributes.contains(&digest) || digests_of_copies_with_attributes.contains(&digest) {
             None
         } else if present_digests.contains(&digest) {
             Some(KeepReason::UniqueAttributes)
         } else {
             content.is_partial.then_some(KeepReason::PartialListing)
         };
+        // The rename is complete if the content is indexed under another ID, and no attributes remain to be copied.
         let has_moved = present_digests.contains(&digest)
             && !is_pending_rename(stat)
             && keep_reason != Some(KeepReason::UniqueAttributes);
@@ -95,6 +99,7 @@ pub(crate) async fn find(
         }
 
         match keep_reason {
+            // The image has already expired, or another client has deleted or replaced it.
             _ if !etags.contains_key(&id) => {
                 sync_state.mark_gone(&id);
                 if keep_reason.is_none() && sync_state.has_expired(&id) {
@@ -131,6 +136,7 @@ struct StoredImages {
     unflagged_ids: HashSet<String>,
 }
 
+/// Fetches the images with these IDs, and ignores those whose content differs from the sync state.
 async fn look_up(
     omma: &Omma,
     collection: &str,
@@ -209,9 +215,9 @@ pub(crate) async fn delete(
 
     // If another folder still has the file, only this folder's sync state forgets the image. The image is deleted when
     // the last of these folders is pruned.
-    let shared = images.kept.get(&KeepReason::OtherFolder).into_iter().flatten();
+    let shared_ids = images.kept.get(&KeepReason::OtherFolder).into_iter().flatten();
     if !content.is_empty() {
-        sync_state.forget(shared.chain(&images.expired));
+        sync_state.forget(shared_ids.chain(&images.expired));
     }
 
     let etags: Vec<(String, String)> = match prune {
@@ -221,20 +227,22 @@ pub(crate) async fn delete(
             .filter_map(|id| images.etags.remove_entry(id))
             .collect(),
         Prune::All => {
+            // `--prune=all` overrides these two reasons for keeping an image.
             images.kept.retain(|keep_reason, _| {
                 ![KeepReason::OtherFolder, KeepReason::UniqueAttributes].contains(keep_reason)
             });
-            let renamed =
+            let renamed_ids =
                 [KeepReason::Renamed, KeepReason::PartialListing].map(|keep_reason| images.kept.get(&keep_reason));
-            let renamed: HashSet<&String> = renamed.into_iter().flatten().flatten().collect();
+            let renamed_ids: HashSet<&String> = renamed_ids.into_iter().flatten().flatten().collect();
             let mut candidates = Vec::new();
             let options = ListOptions {
                 id_prefix: prefix.to_owned(),
                 page_size: MAX_IDS as u32,
                 ..ListOptions::default()
             };
+            // The callback returns `true` to continue the listing.
             let visit = |image: Image| {
-                if content.is_missing(&image.id) && !renamed.contains(&image.id) {
+                if content.is_missing(&image.id) && !renamed_ids.contains(&image.id) {
                     candidates.push((image.id, image.etag));
                 }
                 true
@@ -248,24 +256,24 @@ pub(crate) async fn delete(
         }
     };
 
-    let mut deleted = 0;
+    let mut deleted_count = 0;
     for etags in etags.chunks(MAX_IDS) {
         let count = omma
             .delete_if_unchanged(collection, etags.iter().cloned().collect())
             .await?;
-        deleted += u64::from(count);
+        deleted_count += u64::from(count);
         // If another client changed one of the images, keep the batch in the sync state for the next run.
         if count as usize == etags.len() {
             sync_state.forget(etags.iter().map(|(id, _)| id));
         }
     }
-    Ok(deleted)
+    Ok(deleted_count)
 }
 
 /// Returns an error message if pruning would delete suspiciously many images.
 fn prune_rejection(prune: Prune, missing_images: &MissingImages, folder_content: &FolderContent) -> Option<String> {
     let lost_file_count = missing_images.lost_file_count;
-    let remaining_files = folder_content.remaining_files;
+    let remaining_file_count = folder_content.remaining_file_count;
     let question = if folder_content.has_excluded_files {
         "Does --exclude match too much, or is a disk missing?"
     } else {
@@ -280,9 +288,9 @@ fn prune_rejection(prune: Prune, missing_images: &MissingImages, folder_content:
              images, or `omma collection delete` to delete the whole collection"
         ));
     }
-    (prune == Prune::Few && lost_file_count > remaining_files).then(|| {
+    (prune == Prune::Few && lost_file_count > remaining_file_count).then(|| {
         let lost_images = format_count(lost_file_count as u64, "image", "images");
-        let remaining = format_count(remaining_files as u64, "image", "images");
+        let remaining = format_count(remaining_file_count as u64, "image", "images");
         format!(
             "nothing was deleted: {lost_images} of this folder would be deleted, and only {remaining} would remain. \
              {question} If not, use --prune=most"
@@ -295,13 +303,18 @@ mod tests {
     use super::*;
     use crate::sources::listing::{Listing, SourceFile};
 
-    fn rejection_for(prune: Prune, lost_file_count: usize, remaining_files: usize, files: usize) -> Option<String> {
+    fn rejection_for(
+        prune: Prune,
+        lost_file_count: usize,
+        remaining_file_count: usize,
+        files: usize,
+    ) -> Option<String> {
         let listing = Listing {
             files: vec![SourceFile::default(); files],
             ..Listing::default()
         };
         let mut content = FolderContent::new(&listing, "", &SyncState::default(), true);
-        content.remaining_files = remaining_files;
+        content.remaining_file_count = remaining_file_count;
         prune_rejection(
             prune,
             &MissingImages {
@@ -315,8 +328,11 @@ mod tests {
 
     #[test]
     fn rejects_pruning_more_than_half_by_default() {
-        for (lost_file_count, remaining_files) in [(1, 1), (0, 0), (10, 1000)] {
-            assert_eq!(rejection_for(Prune::Few, lost_file_count, remaining_files, 1), None);
+        for (lost_file_count, remaining_file_count) in [(1, 1), (0, 0), (10, 1000)] {
+            assert_eq!(
+                rejection_for(Prune::Few, lost_file_count, remaining_file_count, 1),
+                None
+            );
         }
         assert!(rejection_for(Prune::Few, 1, 0, 1).is_some_and(|reason| reason.contains("--prune=most")));
         assert!(rejection_for(Prune::Few, 4, 1, 1).is_some() && rejection_for(Prune::Most, 4, 1, 1).is_none());

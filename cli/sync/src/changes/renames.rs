@@ -5,6 +5,8 @@
 //!
 //! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed. A *container* is a
 //! video, an archive or a multi-page file.
+//!
+//! A modification time of 0 means that the time is unknown, as for a URL that has not been downloaded yet.
 
 use std::collections::{HashMap, HashSet};
 
@@ -26,7 +28,7 @@ pub(crate) struct RenameDetector {
     /// The tracked IDs, by the digest of their previous content.
     ids_by_old_digest: HashMap<blake3::Hash, Vec<String>>,
     /// IDs whose content is now in another file. A file with such an ID is a different image, not an edited version.
-    moved: HashSet<String>,
+    moved_ids: HashSet<String>,
     /// For moves that were inferred from size and modification time alone, the possible destinations.
     possible_destinations: HashMap<String, Vec<SourceFile>>,
     observations: Mutex<Observations>,
@@ -39,66 +41,70 @@ struct Observations {
     /// cannot be the source of a rename until its digest turns out to differ.
     maybe_unchanged: HashMap<String, blake3::Hash>,
     /// The new ID of each content digest that previously had another ID.
-    copies: HashMap<blake3::Hash, String>,
+    new_ids_by_digest: HashMap<blake3::Hash, String>,
 }
 
 impl RenameDetector {
     /// Compares `files`, which are all image files and containers in the folder, with the `sync_state` of earlier runs.
     pub(crate) fn new(sync_state: &SyncState, folder_content: &FolderContent, files: &[SourceFile]) -> Self {
         let is_new_or_changed = |file: &&SourceFile| sync_state.recorded_stat(&file.id) != Some(file.stat);
-        let mut by_stat = HashMap::<_, Vec<&SourceFile>>::new();
+        let mut files_by_stat = HashMap::<_, Vec<&SourceFile>>::new();
         for file in files
             .iter()
             .filter(is_new_or_changed)
             .filter(|file| file.stat.mtime_nanos != 0)
         {
-            by_stat
+            files_by_stat
                 .entry((file.stat.bytes, file.stat.mtime_nanos))
                 .or_default()
                 .push(file);
         }
 
-        // Ignore backups that image editors leave next to a file, such as a.jpg_original or a.jpg~.
+        // A file may have moved to any new or changed file that has its old size and modification time. IDs that start
+        // with the old ID are ignored, because they are backups by image editors, such as a.jpg_original or a.jpg~.
         let find_destinations = |id: &str| {
             let same_stat = sync_state
                 .recorded_stat(id)
-                .and_then(|old| by_stat.get(&(old.bytes, old.mtime_nanos)));
-            let others = same_stat
+                .and_then(|old| files_by_stat.get(&(old.bytes, old.mtime_nanos)));
+            let destinations = same_stat
                 .into_iter()
                 .flatten()
                 .filter(|other| !other.id.starts_with(id));
-            others.take(MAX_DESTINATIONS).copied().collect::<Vec<_>>()
+            destinations.take(MAX_DESTINATIONS).copied().collect::<Vec<_>>()
         };
         let has_destination = |id: &str| !find_destinations(id).is_empty();
 
-        let changed = files
+        let changed_files = files
             .iter()
             .filter(|file| sync_state.digest_if_unchanged(file).is_none() && !sync_state.is_container_unchanged(file));
-        let changed: HashMap<&str, FileStat> = changed.map(|file| (file.id.as_str(), file.stat)).collect();
+        let changed_stats: HashMap<&str, FileStat> = changed_files.map(|file| (file.id.as_str(), file.stat)).collect();
 
         let mut detector = Self::default();
         for (id, indexed) in &sync_state.indexed {
-            let file = source_file_id(id);
-            let current = changed.get(id.as_str());
-            let is_replaced = changed.get(file).is_some_and(|current| *current != indexed.stat);
-            let has_moved = indexed.is_renamed || (is_replaced && has_destination(file));
+            let file_id = source_file_id(id);
+            let new_stat = changed_stats.get(id.as_str());
+            let is_replaced = changed_stats
+                .get(file_id)
+                .is_some_and(|new_stat| *new_stat != indexed.stat);
+            let has_moved = indexed.is_renamed || (is_replaced && has_destination(file_id));
             if has_moved {
-                detector.moved.extend([id.clone(), file.to_owned()]);
-                if !indexed.is_renamed && id == file {
+                detector.moved_ids.extend([id.clone(), file_id.to_owned()]);
+                if !indexed.is_renamed && id == file_id {
                     detector
                         .possible_destinations
                         .insert(id.clone(), find_destinations(id).into_iter().cloned().collect());
                 }
-            } else if current.is_some_and(|current| current.mtime_nanos == 0 || current.bytes == indexed.stat.bytes) {
-                // Only a different size proves different content. The size of a download is not known yet.
+            } else if new_stat.is_some_and(|stat| stat.mtime_nanos == 0 || stat.bytes == indexed.stat.bytes) {
+                // Without reading the file, only a different size proves that its content has changed. Here the size is
+                // either the same or still unknown, because the file has not been downloaded yet.
                 detector
                     .observations
                     .get_mut()
                     .maybe_unchanged
                     .insert(id.clone(), indexed.digest);
             }
-            let is_gone = folder_content.is_absent(id) || (!folder_content.contains(id) && has_destination(file));
-            if has_moved || is_gone || current.is_some() {
+            let is_gone = folder_content.is_absent(id) || (!folder_content.contains(id) && has_destination(file_id));
+            if has_moved || is_gone || new_stat.is_some() {
                 detector
                     .ids_by_old_digest
                     .entry(indexed.digest)
@@ -111,7 +117,7 @@ impl RenameDetector {
 
     /// Returns whether the file that had `id` seems to have moved, judging by size and modification time.
     pub(crate) fn has_moved(&self, id: &str) -> bool {
-        self.moved.contains(id)
+        self.moved_ids.contains(id)
     }
 
     /// Returns the files that `id` may have moved to, if the move was inferred from size and modification time alone.
@@ -120,9 +126,9 @@ impl RenameDetector {
         self.possible_destinations.get(id).map(Vec::as_slice)
     }
 
-    /// Returns the old IDs of the moved files whose content is among the newly `stored` files.
-    pub(crate) fn completed_moves(&self, stored: &[(String, IndexedFile)]) -> impl Iterator<Item = &String> {
-        let digests: HashSet<_> = stored.iter().map(|(_, file)| file.digest).collect();
+    /// Returns the old IDs of the moved files whose content is among the `stored_files`, which were just uploaded.
+    pub(crate) fn completed_moves(&self, stored_files: &[(String, IndexedFile)]) -> impl Iterator<Item = &String> {
+        let digests: HashSet<_> = stored_files.iter().map(|(_, file)| file.digest).collect();
         digests
             .into_iter()
             .filter_map(|digest| self.ids_by_old_digest.get(&digest))
@@ -137,7 +143,7 @@ impl RenameDetector {
         digest.is_some_and(|digest| {
             self.observations
                 .lock()
-                .copies
+                .new_ids_by_digest
                 .get(&digest)
                 .is_some_and(|copy| !copy.starts_with(id))
         })
@@ -147,7 +153,10 @@ impl RenameDetector {
     pub(crate) fn record_digest(&self, id: &str, digest: &blake3::Hash, is_new: bool) {
         let mut observations = self.observations.lock();
         if is_new && self.ids_by_old_digest.contains_key(digest) {
-            observations.copies.entry(*digest).or_insert_with(|| id.to_owned());
+            observations
+                .new_ids_by_digest
+                .entry(*digest)
+                .or_insert_with(|| id.to_owned());
         }
         if observations
             .maybe_unchanged

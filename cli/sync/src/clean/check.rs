@@ -25,10 +25,12 @@ use crate::originals::original_digest;
 /// A file that has passed all checks.
 pub(super) struct ApprovedFile {
     pub(super) planned: PlannedFile,
-    /// The stored image, which is deleted after the move. An empty etag means that the image must stay.
+    /// The image's record in the collection, which is deleted after the move, provided that its etag still matches. The
+    /// etag is cleared to prevent the deletion if another file still needs the record.
     pub(super) image: Image,
     file: FileSnapshot,
     kept: FileSnapshot,
+    /// The files in the same folder that are named after the redundant file, such as the sidecar `a.xmp` of `a.jpg`.
     checked_attachments: CheckedAttachments,
 }
 
@@ -111,12 +113,12 @@ impl Checker {
         }
 
         let paths = self.folders.paths_for_id(source_file_id(&pair.redundant.id));
-        let (selected, unselected): (Vec<_>, Vec<_>) =
+        let (selected_paths, unselected_paths): (Vec<_>, Vec<_>) =
             paths.into_iter().partition(|path| self.folders.is_selected(path));
-        if selected.is_empty() && !unselected.is_empty() {
+        if selected_paths.is_empty() && !unselected_paths.is_empty() {
             return Ok(None);
         }
-        let file = self.find_redundant_file(&pair.redundant, &selected)?;
+        let file = self.find_redundant_file(&pair.redundant, &selected_paths)?;
         let kept = self.find_kept_file(&pair.kept, &file)?;
 
         // A duplicate frame or page does not make its whole file redundant, unless the two files are identical.
@@ -128,13 +130,14 @@ impl Checker {
         let is_duplicate = |path: &Path| self.folders.ids_for_path(path).any(|id| pair.group.contains(&id));
         let checked_attachments = self.file_checker.check_movable(&file, &kept, &is_duplicate)?;
         if self.strictness == Strictness::Lossless {
-            check_images(pair)?;
+            check_no_stored_data_is_lost(pair)?;
             loss::check_content(&mut self.renderer, &file, &kept)?;
         }
 
-        // If an unselected folder has a file with the same ID and content, that file still needs the image.
+        // If an unselected folder has a file with the same ID and content, that file still needs the image. Clear the
+        // etag, because images without an etag are not deleted after the move.
         let mut image = pair.redundant.clone();
-        if !self.unchanged_files(&image, &unselected)?.is_empty() {
+        if !self.unchanged_files(&image, &unselected_paths)?.is_empty() {
             image.etag.clear();
         }
 
@@ -200,13 +203,13 @@ fn is_archive_member(image: &Image) -> bool {
 }
 
 /// Checks that nothing in the collection is lost when the redundant image is deleted.
-fn check_images(pair: &ImagePair) -> Result<(), SkipReason> {
-    let lost: Vec<String> = unique_attributes(&pair.redundant, &pair.kept)
+fn check_no_stored_data_is_lost(pair: &ImagePair) -> Result<(), SkipReason> {
+    let lost_data: Vec<String> = unique_attributes(&pair.redundant, &pair.kept)
         .map(|name| format!("the attribute {name}"))
         .chain(pair.lost_user_data.iter().cloned())
         .collect();
-    if !lost.is_empty() {
-        return Err(SkipReason::HasExtraData(lost));
+    if !lost_data.is_empty() {
+        return Err(SkipReason::HasExtraData(lost_data));
     }
     match &pair.review_reason {
         Some(reason) => Err(SkipReason::NeedsReview(reason.clone())),

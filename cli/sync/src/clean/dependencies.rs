@@ -8,6 +8,10 @@
 //!
 //! Unrelated images often have the same name, such as `IMG_0001.jpg`. A companion or document is therefore assumed to
 //! refer only to the *nearest* images of that name: the images with which it has the deepest common ancestor.
+//!
+//! A *catalog* is the database of a photo manager such as Lightroom. An *annotation* is a label or mask in a machine
+//! learning dataset, and a *manifest* is a document that may list the images of a dataset. The *owner* of a file is the
+//! media file in the same folder that it is named after: `a.jpg` owns `a.xmp`.
 
 use std::collections::{HashMap, HashSet};
 use std::io::{Error, Result};
@@ -17,7 +21,7 @@ use super::SkipReason;
 use super::libraries::{UserFolders, is_database, list_databases};
 use super::listing::{self, Entry, EntryKind, Listing};
 use super::mentions::{Format, Scanner, Term};
-use super::names::{self, normalized_name, normalized_stem, unhidden_name};
+use super::names::{self, name_without_dot_prefix, normalized_name, normalized_stem};
 use crate::kind::extension;
 
 /// The number of folders above an indexed folder that may belong to the same dataset.
@@ -25,7 +29,7 @@ const LEVELS_ABOVE_ROOT: usize = 3;
 /// The maximum number of files and folders that one scan visits.
 const MAX_ENTRIES: usize = 50_000_000;
 /// The maximum number of sibling folders to search for a catalog, on each level above an indexed folder.
-const MAX_NEIGHBORS: usize = 1_000;
+const MAX_SIBLING_FOLDERS: usize = 1_000;
 /// The maximum number of media files with the same stem to examine before and after an image, in path order.
 const MAX_SAME_NAME_FILES: usize = 500;
 
@@ -85,7 +89,7 @@ pub(super) struct DependencyScan {
     /// Maps a term and a folder to the files that depend on any image below that folder that matches the term.
     dependents: HashMap<(Term, PathBuf), Vec<Dependent>>,
     /// Maps a folder to an unreadable file that may refer to any image below that folder.
-    unreadable: HashMap<PathBuf, PathBuf>,
+    unreadable_by_folder: HashMap<PathBuf, PathBuf>,
 }
 
 /// A file that depends on an image.
@@ -144,8 +148,8 @@ impl DependencyScan {
 
     /// Returns the first reason to believe that another file depends on `image`.
     ///
-    /// `is_duplicate` identifies the files in the image's group of duplicates, including `kept`. Those are copies of
-    /// the image, and not its companions.
+    /// `kept` is the copy that stays in place of `image`. `is_duplicate` identifies the files in the image's group of
+    /// duplicates, including `kept`. Those files are copies of the image, and not its companions.
     pub(super) fn find_dependent(
         &self,
         image: &Path,
@@ -161,18 +165,19 @@ impl DependencyScan {
                 for dependent in self.dependents.get(&(term, folder.to_owned())).into_iter().flatten() {
                     match dependent {
                         Dependent::Document(path) => return Some(SkipReason::Referenced(path.clone())),
+                        // A folder that contains one of the two copies does not count as a companion.
                         Dependent::Companion(path) if image.starts_with(path) || kept.starts_with(path) => {}
                         Dependent::Companion(path) => return Some(SkipReason::HasCompanion(path.clone())),
                     }
                 }
             }
-            if let Some(path) = self.unreadable.get(folder) {
+            if let Some(path) = self.unreadable_by_folder.get(folder) {
                 return Some(SkipReason::PossiblyReferenced(path.clone()));
             }
         }
 
-        let paired = self.find_paired_media(image, kept, is_duplicate)?;
-        Some(SkipReason::HasCompanion(paired.to_owned()))
+        let paired_file = self.find_paired_media(image, kept, is_duplicate)?;
+        Some(SkipReason::HasCompanion(paired_file.to_owned()))
     }
 
     /// Returns a media file in another folder that seems to be paired with `image`, such as a mask or a layered source.
@@ -229,7 +234,7 @@ fn trees_to_scan(root: &Path, user_folders: &UserFolders) -> Vec<PathBuf> {
         if is_dataset_part && !is_parent_general_purpose {
             trees.push(parent.to_owned());
         } else if folder == root || !is_parent_general_purpose {
-            trees.extend(subfolders(parent).filter(|neighbor| names::is_annotation(neighbor)));
+            trees.extend(subfolders(parent).filter(|sibling| names::is_annotation(sibling)));
         }
         if is_parent_general_purpose {
             break;
@@ -255,6 +260,7 @@ struct FolderContext {
 }
 
 impl FolderContext {
+    /// Returns the context of `folder`, which is a subfolder of the folder that `self` describes.
     fn enter(&self, folder: &Path) -> Self {
         let mut inner = self.clone();
         if inner.dataset.is_none() && names::is_annotation(folder) {
@@ -281,7 +287,7 @@ struct Walk<'a> {
     /// The dependents, before they are attributed to the nearest images.
     unassigned_dependents: Vec<(Term, Dependent)>,
     /// The folders that were listed, and the files outside them that were read.
-    visited: HashSet<PathBuf>,
+    visited_paths: HashSet<PathBuf>,
     entry_count: usize,
     dependencies: DependencyScan,
 }
@@ -296,24 +302,24 @@ impl<'a> Walk<'a> {
             candidate_ancestors: candidates.iter().flat_map(|path| path.ancestors().skip(1)).collect(),
             folders_by_term: terms.map(|term| (term, HashSet::new())).collect(),
             unassigned_dependents: Vec::new(),
-            visited: HashSet::new(),
+            visited_paths: HashSet::new(),
             entry_count: 0,
             dependencies: DependencyScan::default(),
         })
     }
 
     /// Visits a folder and all folders below it. Follows links to folders, as indexing does.
-    fn visit_tree(&mut self, top: PathBuf) -> Result<()> {
-        let context = FolderContext::default().enter(&top);
-        let mut pending = vec![(top.clone(), context)];
+    fn visit_tree(&mut self, tree_root: PathBuf) -> Result<()> {
+        let context = FolderContext::default().enter(&tree_root);
+        let mut pending_folders = vec![(tree_root.clone(), context)];
 
-        while let Some((folder, context)) = pending.pop() {
-            if !self.visited.insert(folder.clone()) {
+        while let Some((folder, context)) = pending_folders.pop() {
+            if !self.visited_paths.insert(folder.clone()) {
                 continue;
             }
             let Ok(listing) = Listing::read(&folder) else {
                 if let Some(dataset) = context.dataset {
-                    self.dependencies.unreadable.insert(dataset, folder);
+                    self.dependencies.unreadable_by_folder.insert(dataset, folder);
                 }
                 continue;
             };
@@ -334,10 +340,11 @@ impl<'a> Walk<'a> {
                 }
 
                 if entry.kind == EntryKind::Folder {
-                    if top.starts_with(&target) || self.is_skipped(&target) {
+                    // Do not follow a link back to the root of this tree or to one of its ancestors.
+                    if tree_root.starts_with(&target) || self.is_skipped(&target) {
                         continue;
                     }
-                    pending.push((target, context.enter(&entry.path)));
+                    pending_folders.push((target, context.enter(&entry.path)));
                 }
                 self.visit_entry(entry, listing.has_owner(index), &context);
             }
@@ -360,7 +367,7 @@ impl<'a> Walk<'a> {
     fn visit_entry(&mut self, entry: &Entry, has_owner: bool, context: &FolderContext) {
         let path = entry.path.as_path();
         let is_annotation = context.is_annotation(path);
-        let name = unhidden_name(path);
+        let name = name_without_dot_prefix(path);
 
         match entry.kind {
             EntryKind::Media if is_annotation => {
@@ -386,6 +393,7 @@ impl<'a> Walk<'a> {
         }
     }
 
+    /// Records where an image is, if it shares a search term with a candidate. This determines the nearest images.
     fn add_image(&mut self, image: &Path, context: &FolderContext) {
         for term in Term::for_file(image) {
             let Some(folders) = self.folders_by_term.get_mut(&term) else {
@@ -441,24 +449,25 @@ impl<'a> Walk<'a> {
             Ok(format) => self.scanner.scan(document, format).ok(),
             Err(_) => None,
         };
+        // A manifest that cannot be searched may refer to any image in its dataset or folder.
         let Some(terms) = terms else {
             if is_manifest {
                 let scope = context.dataset.as_deref().unwrap_or(folder);
                 self.dependencies
-                    .unreadable
+                    .unreadable_by_folder
                     .insert(scope.to_owned(), document.to_owned());
             }
             return;
         };
 
-        let document_name = unhidden_name(document);
+        let document_name = name_without_dot_prefix(document);
         let base_name = document_name.split('.').next().unwrap_or_default();
         for term in terms {
             let is_reference = match term {
                 Term::Folder(_) => false,
                 Term::Stem(_) => is_manifest,
-                // A sidecar often contains the name of its own image. That is no reference to other images of that
-                // name.
+                // A sidecar often contains the name of its owner, which must not count as a reference to other images
+                // with the same name.
                 Term::Name(name) | Term::Path(name) => !(has_owner && name.contains(base_name)),
             };
             if is_reference {
@@ -469,7 +478,7 @@ impl<'a> Walk<'a> {
     }
 
     fn read_catalog(&mut self, database: &Path) {
-        if !self.visited.insert(database.to_owned()) {
+        if !self.visited_paths.insert(database.to_owned()) {
             return;
         }
         // Ignore an unreadable database, which belongs to another user. If it is in an ancestor folder of a candidate,
@@ -494,12 +503,12 @@ impl<'a> Walk<'a> {
             if self.scope.user_folders.is_general_purpose(folder) {
                 break;
             }
-            if !self.visited.insert(folder.to_owned()) {
+            if !self.visited_paths.insert(folder.to_owned()) {
                 continue;
             }
 
-            for neighbor in subfolders(folder).take(MAX_NEIGHBORS) {
-                self.read_catalogs_in(&neighbor);
+            for sibling in subfolders(folder).take(MAX_SIBLING_FOLDERS) {
+                self.read_catalogs_in(&sibling);
             }
             for entry in listing::list(folder).unwrap_or_default() {
                 let is_table = TEXT_TABLE_EXTENSIONS.contains(&extension(&entry.path).as_str())

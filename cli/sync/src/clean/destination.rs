@@ -1,4 +1,4 @@
-//! Chooses where files are moved: into a folder, or into the trash. All functions block.
+//! Chooses where `omma duplicates clean` moves redundant files: into a folder, or into the trash. All functions block.
 //!
 //! The trash follows the freedesktop.org Trash specification, except on macOS.
 
@@ -19,7 +19,7 @@ use super::snapshot::FileSnapshot;
 const IS_MACOS: bool = cfg!(target_os = "macos");
 /// The maximum number of files with the same original name in one destination folder.
 const MAX_SAME_NAME_FILES: usize = 100_000;
-/// The longest name that leaves room for a number and for the extension `.trashinfo`.
+/// The longest name that stays within the usual limit of 255 bytes after a numeric prefix and `.trashinfo` are added.
 const MAX_NAME_BYTES: usize = 235;
 
 /// Assigns unused paths to the files of one run.
@@ -28,12 +28,13 @@ pub(super) struct Destination {
     folder: Option<PathBuf>,
     user_folders: UserFolders,
     /// The paths that were assigned, but may not exist yet.
-    assigned: HashSet<PathBuf>,
+    assigned_paths: HashSet<PathBuf>,
 }
 
 /// The folders that receive the files of one image.
 struct TargetFolders {
     files: PathBuf,
+    /// The folder for the `.trashinfo` files, which record where each trashed file came from.
     trash_info: Option<PathBuf>,
 }
 
@@ -46,30 +47,36 @@ impl Destination {
         Ok(Self {
             folder: folder.map(Path::canonicalize).transpose()?,
             user_folders: UserFolders::from_environment(),
-            assigned: HashSet::new(),
+            assigned_paths: HashSet::new(),
         })
     }
 
     /// Plans the moves of an image file and its sidecars. If any of their names is taken at the destination, all get
     /// the same numeric prefix, such as `2-a.jpg` and `2-a.xmp`, so that the names still match.
-    pub(super) fn plan_moves(&mut self, approved: &ApprovedFile) -> Result<Vec<Move>> {
-        let target = self.target(approved)?;
+    pub(super) fn plan_moves(&mut self, approved_file: &ApprovedFile) -> Result<Vec<Move>> {
+        let target_folders = self.target_folders(approved_file)?;
 
         for number in 1..=MAX_SAME_NAME_FILES {
-            let moves: Vec<Move> = approved.files().map(|file| target.plan_move(file, number)).collect();
+            let moves: Vec<Move> = approved_file
+                .files()
+                .map(|file| target_folders.plan_move(file, number))
+                .collect();
             let paths: Vec<PathBuf> = moves.iter().flat_map(Move::created_paths).map(Path::to_owned).collect();
-            if paths.iter().all(|path| !self.assigned.contains(path) && !exists(path)) {
-                self.assigned.extend(paths);
+            if paths
+                .iter()
+                .all(|path| !self.assigned_paths.contains(path) && !exists(path))
+            {
+                self.assigned_paths.extend(paths);
                 return Ok(moves);
             }
         }
-        let folder = target.files.display();
+        let folder = target_folders.files.display();
         Err(Error::other(format!("{folder} has too many files of that name")))
     }
 
-    fn target(&self, approved: &ApprovedFile) -> Result<TargetFolders> {
+    fn target_folders(&self, approved_file: &ApprovedFile) -> Result<TargetFolders> {
         if let Some(folder) = &self.folder {
-            let subfolder = Path::new(&approved.planned.id)
+            let subfolder = Path::new(&approved_file.planned.id)
                 .parent()
                 .filter(|path| is_safe_relative_path(path));
             return Ok(TargetFolders {
@@ -78,7 +85,7 @@ impl Destination {
             });
         }
 
-        let trash = self.trash_for(&approved.planned.path)?;
+        let trash = self.trash_for(&approved_file.planned.path)?;
         if IS_MACOS {
             return Ok(TargetFolders {
                 files: trash,

@@ -1,4 +1,7 @@
 //! Maps between the IDs of images and the files in the folders that this machine has indexed. All functions block.
+//!
+//! An image ID is an optional prefix (`omma index --prefix`) followed by the file's path within the indexed folder. If
+//! the path is too long or invalid, the ID is shortened to a digest and the end of the path.
 
 use std::cell::OnceCell;
 use std::collections::HashMap;
@@ -14,8 +17,9 @@ use crate::state::state_files::indexed_folders;
 /// The folders that were indexed into one collection.
 pub(crate) struct IndexedFolders {
     roots: Vec<Root>,
-    /// The canonical paths of the folders from which files may be moved. If empty, all folders are selected.
-    selected: Vec<PathBuf>,
+    /// The canonical paths of the folders from which the user allows `omma duplicates clean` to move files. If empty,
+    /// all folders are selected.
+    selected_folders: Vec<PathBuf>,
 }
 
 /// An indexed folder.
@@ -28,22 +32,22 @@ struct Root {
 }
 
 impl IndexedFolders {
-    /// Loads the folders that this machine has indexed into a collection. If a `selected` folder is not among them, it
-    /// is assumed to have been indexed by another machine, without an ID prefix.
+    /// Loads the folders that this machine has indexed into a collection. If one of the `selected_folders` is not among
+    /// them, it is assumed to have been indexed by another machine, without an ID prefix.
     ///
     /// # Errors
     /// Fails if a selected folder does not exist, or if there is no folder at all.
-    pub(crate) fn load(collection: &Collection, selected: &[PathBuf]) -> Result<Self, SyncError> {
-        let selected = selected
+    pub(crate) fn load(collection: &Collection, selected_folders: &[PathBuf]) -> Result<Self, SyncError> {
+        let selected_folders = selected_folders
             .iter()
             .map(|folder| folder.canonicalize().map_err(SyncError::read_error(folder)))
             .collect::<Result<Vec<_>, _>>()?;
-        let recorded = indexed_folders(collection);
+        let recorded_roots = indexed_folders(collection);
 
-        let mut roots = recorded.clone();
-        roots.retain(|(prefix, folder)| !is_superseded(prefix, folder, &recorded));
-        for folder in &selected {
-            let is_recorded = recorded
+        let mut roots = recorded_roots.clone();
+        roots.retain(|(prefix, folder)| !is_superseded(prefix, folder, &recorded_roots));
+        for folder in &selected_folders {
+            let is_recorded = recorded_roots
                 .iter()
                 .any(|(_, root)| folder.starts_with(root) || root.starts_with(folder));
             if !is_recorded {
@@ -67,7 +71,7 @@ impl IndexedFolders {
         });
         Ok(Self {
             roots: roots.collect(),
-            selected,
+            selected_folders,
         })
     }
 
@@ -99,7 +103,7 @@ impl IndexedFolders {
 
     /// Returns true if the user allows moving the file at `path`.
     pub(super) fn is_selected(&self, path: &Path) -> bool {
-        self.selected.is_empty() || self.selected.iter().any(|folder| path.starts_with(folder))
+        self.selected_folders.is_empty() || self.selected_folders.iter().any(|folder| path.starts_with(folder))
     }
 
     /// Returns true if `omma index` would find the files in `folder`.
@@ -118,11 +122,11 @@ impl IndexedFolders {
 ///
 /// For example, a user indexes a photo library and its backup without a prefix, and then indexes the backup again with
 /// `--prefix backup/`. The IDs without a prefix then refer only to the library.
-fn is_superseded(prefix: &str, folder: &Path, recorded: &[(String, PathBuf)]) -> bool {
-    let shares_prefix = recorded
+fn is_superseded(prefix: &str, folder: &Path, recorded_roots: &[(String, PathBuf)]) -> bool {
+    let shares_prefix = recorded_roots
         .iter()
         .any(|(other_prefix, other_folder)| other_prefix == prefix && other_folder != folder);
-    let has_longer_prefix = recorded
+    let has_longer_prefix = recorded_roots
         .iter()
         .any(|(other_prefix, other_folder)| other_folder == folder && other_prefix.len() > prefix.len());
     shares_prefix && has_longer_prefix
@@ -131,13 +135,17 @@ fn is_superseded(prefix: &str, folder: &Path, recorded: &[(String, PathBuf)]) ->
 impl Root {
     fn relative_path(&self, id: &str) -> Option<PathBuf> {
         if id.starts_with(&shortened_id_prefix(&self.prefix)) {
-            return self.paths_by_id.get_or_init(|| self.list()).get(id).cloned();
+            return self
+                .paths_by_id
+                .get_or_init(|| self.list_paths_by_id())
+                .get(id)
+                .cloned();
         }
         let relative = Path::new(id.strip_prefix(&self.prefix)?);
         is_safe_relative_path(relative).then(|| relative.to_owned())
     }
 
-    fn list(&self) -> HashMap<String, PathBuf> {
+    fn list_paths_by_id(&self) -> HashMap<String, PathBuf> {
         let selection = FileSelection {
             prefix: self.prefix.clone(),
             ..FileSelection::default()

@@ -45,8 +45,8 @@ pub(super) struct FileSystemChecker {
 }
 
 impl FileSystemChecker {
-    /// Scans `scope` for files that depend on the `candidates`. Only candidates may be passed to
-    /// [`Self::check_movable`].
+    /// Scans `scope` for files that depend on the `candidates`, which are the redundant files. Only candidates may be
+    /// passed to [`Self::check_movable`].
     pub(super) fn new(scope: &ScanScope<'_>, candidates: &[PathBuf], strictness: Strictness) -> std::io::Result<Self> {
         Ok(Self {
             strictness,
@@ -76,6 +76,7 @@ impl FileSystemChecker {
         kept: &FileSnapshot,
         is_duplicate: &dyn Fn(&Path) -> bool,
     ) -> Result<CheckedAttachments, SkipReason> {
+        // The file is in a library if an ancestor folder looks like one, or if a photo manager's database lists it.
         let library = self.libraries.find_evidence(&image.path)?;
         let catalog = self.dependencies.find_catalog(&image.path).map(Path::to_owned);
         if let Some(evidence) = library.or(catalog) {
@@ -96,7 +97,8 @@ impl FileSystemChecker {
 
         let mut lost_data = Vec::new();
         for Attachment { path, role } in &checked_attachments.attachments {
-            // Nothing is lost if the attachment also belongs to the kept file, or is just another duplicate.
+            // Nothing is lost if the attachment also belongs to the kept file, or if it is a variant (an image such as
+            // `a-edited.jpg`) that is itself one of the duplicates.
             let is_shared = kept_path.starts_with(path) || kept_attachments.iter().any(|other| other.path == *path);
             if is_shared || (*role == Role::Variant && is_duplicate(path)) {
                 continue;

@@ -1,4 +1,6 @@
 //! Reads the images of duplicate files from the collection, and deletes those whose files were moved.
+//!
+//! A video or a multi-page file is stored as several images, called *parts*, with IDs such as `a.mp4#t=2.0`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::Path;
@@ -26,7 +28,9 @@ pub(super) struct ImagePair {
     pub(super) is_interchangeable: bool,
     /// Descriptions of the user-supplied data, such as embeddings and boxes, that only the redundant image has.
     pub(super) lost_user_data: Vec<String>,
+    /// The server's reason for recommending a manual review of this pair, if any.
     pub(super) review_reason: Option<String>,
+    /// The IDs of all images in the same group of duplicates.
     pub(super) group: Arc<HashSet<String>>,
 }
 
@@ -46,15 +50,16 @@ pub(super) async fn fetch_pairs(
     let ids: Vec<String> = ids.into_iter().cloned().collect();
     let mut images = HashMap::new();
     for batch in ids.chunks(MAX_LOOKUP_IMAGES) {
-        let mut stored = omma
+        let mut stored_images = omma
             .batch_get_images(collection, batch.to_vec(), &ReadOptions::default())
             .await?;
-        // An image's rename token is a serialized copy of its user-supplied data.
-        rename_token::fetch(omma, collection, stored.iter_mut().collect()).await?;
+        // The server exports an image's user-supplied data as a "rename token", whose usual purpose is to carry that
+        // data over to a renamed file. Here the tokens are fetched to compare the data of the two images.
+        rename_token::fetch(omma, collection, stored_images.iter_mut().collect()).await?;
 
-        for mut image in stored {
-            let encoded = std::mem::take(&mut image.rename_token);
-            let user_data = UserSuppliedData::from_rename_token(&encoded).ok_or_else(|| {
+        for mut image in stored_images {
+            let token = std::mem::take(&mut image.rename_token);
+            let user_data = UserSuppliedData::from_rename_token(&token).ok_or_else(|| {
                 SyncError::Usage(format!(
                     "cannot read the user-supplied data of {}: use the same version of omma as the server",
                     image.id
@@ -64,7 +69,7 @@ pub(super) async fn fetch_pairs(
         }
     }
 
-    let mut fetched = Vec::new();
+    let mut image_pairs = Vec::new();
     let mut skipped = Vec::new();
     for pair in pairs {
         let Some((redundant, redundant_data)) = images.get(&pair.redundant_id) else {
@@ -87,7 +92,7 @@ pub(super) async fn fetch_pairs(
             && kept_data.missing_from(redundant, redundant_data).is_empty()
             && kept.attributes == redundant.attributes
             && find_extra_attribute_on_sibling(omma, collection, kept).await?.is_none();
-        fetched.push(ImagePair {
+        image_pairs.push(ImagePair {
             redundant: redundant.clone(),
             kept: kept.clone(),
             is_interchangeable,
@@ -96,7 +101,7 @@ pub(super) async fn fetch_pairs(
             group: Arc::clone(&pair.group),
         });
     }
-    Ok((fetched, skipped))
+    Ok((image_pairs, skipped))
 }
 
 /// Returns the names of the attributes of `image` that `other` lacks or has with a different value. Ignores the
@@ -136,6 +141,7 @@ async fn list_sibling_parts(omma: &Omma, collection: &str, id: &str) -> Result<V
         id_prefix: format!("{file}#"),
         ..ListOptions::default()
     };
+    // The callback returns `true` to continue the listing.
     let collect = |part: Image| {
         if part.id != id && container_id(&part.id) == Some(file) {
             parts.push(part);
@@ -152,6 +158,7 @@ pub(super) async fn delete_moved(omma: &Omma, collection: &str, run: &Run) -> Re
     let mut etags = Vec::new();
     for entry in &run.entries {
         let image = entry.image();
+        // An empty etag marks an image that must stay, because a file in another folder has the same ID and content.
         if !entry.is_moved() || image.etag.is_empty() {
             continue;
         }

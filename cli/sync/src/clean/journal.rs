@@ -19,7 +19,7 @@ use crate::error::SyncError;
 use crate::sources::file_stat::unix_nanos;
 use crate::state::state_files::write_atomically;
 
-/// The runs for one collection name. Holds a lock that keeps other processes out.
+/// The recorded runs for one collection name. Holds a lock that keeps other processes out.
 pub(super) struct Journal {
     folder: PathBuf,
     /// The collection's UID and creation time. They distinguish it from deleted collections of the same name, and from
@@ -33,6 +33,7 @@ pub(super) struct Journal {
 pub(super) struct Run {
     #[serde(skip)]
     path: PathBuf,
+    /// The UID and creation time of the collection that this run cleaned.
     incarnation: String,
     pub(super) state: RunState,
     pub(super) entries: Vec<Entry>,
@@ -53,7 +54,7 @@ pub(super) enum RunState {
 pub(super) struct Entry {
     /// The image's ID, attributes and etag, as a protobuf message in Base64.
     image: String,
-    /// The move of the image file, and then those of its sidecars.
+    /// The move of the image file, followed by the moves of its sidecars.
     pub(super) moves: Vec<Move>,
 }
 
@@ -111,10 +112,10 @@ impl Journal {
             )));
         }
 
-        let created = collection.create_time.unwrap_or_default();
+        let created_at = collection.create_time.unwrap_or_default();
         Ok(Self {
             folder,
-            incarnation: format!("{} {}.{}", collection.uid, created.seconds, created.nanos),
+            incarnation: format!("{} {}.{}", collection.uid, created_at.seconds, created_at.nanos),
             _lock: lock,
         })
     }
@@ -142,11 +143,13 @@ impl Journal {
     /// Returns the latest run. Runs of this collection take precedence over runs of other collections with the same
     /// name.
     ///
-    /// A run whose files are all still missing comes last, so that it does not block the runs before it.
+    /// If an earlier undo could not find a run's files and they are all still missing, that run has the lowest
+    /// priority. Otherwise it would be chosen every time, and older runs could never be undone.
     pub(super) fn run_to_undo(&self) -> Result<Option<Run>, SyncError> {
         let priority = |run: &Run| {
             let can_progress =
                 run.state != RunState::FilesMissing || run.entries.iter().any(Entry::has_file_at_destination);
+            // A run's file is named after its start time, so the greatest path belongs to the latest run.
             (can_progress, run.incarnation == self.incarnation, run.path.clone())
         };
         Ok(self.runs()?.into_iter().max_by_key(priority))
@@ -182,6 +185,7 @@ impl Run {
     }
 
     fn write(&self) -> std::io::Result<()> {
+        // `write_atomically` deletes the file if the text is empty.
         let json = if self.entries.is_empty() {
             String::new()
         } else {
@@ -198,11 +202,11 @@ mod tests {
     use super::*;
     use crate::clean::fixture::Fixture;
 
-    fn open(fixture: &Fixture, name: &str, created: i64) -> Journal {
+    fn open(fixture: &Fixture, name: &str, created_at: i64) -> Journal {
         let collection = Collection {
             name: name.to_owned(),
             create_time: Some(prost_types::Timestamp {
-                seconds: created,
+                seconds: created_at,
                 nanos: 0,
             }),
             ..Collection::default()
@@ -235,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_with_missing_files_yields_to_earlier_runs_until_a_file_reappears() {
+    fn undo_skips_a_run_with_missing_files_until_a_file_reappears() {
         let fixture = Fixture::new(&[]);
         let journal = open(&fixture, "photos", 1);
         let earlier = start_run(&fixture, &journal, "a.jpg");

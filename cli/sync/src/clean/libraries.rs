@@ -117,8 +117,9 @@ impl UserFolders {
         Self { home, config, data }
     }
 
-    /// Returns true for the root, the home folder and its ancestors, and shared temporary folders. These never count as
-    /// libraries: a `.git` folder for dotfiles in the home folder does not mean that Git manages all photos below it.
+    /// Returns true for the root, the home folder and its ancestors, and shared temporary folders such as `/tmp`, which
+    /// are recognized by their sticky bit. These folders never count as libraries: a `.git` folder for dotfiles in the
+    /// home folder does not mean that Git manages all photos below it.
     pub(super) fn is_general_purpose(&self, folder: &Path) -> bool {
         folder.parent().is_none()
             || self.home.as_ref().is_some_and(|home| home.starts_with(folder))

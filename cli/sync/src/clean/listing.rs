@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::io::{Error, Result};
 use std::path::{Path, PathBuf};
 
-use super::names::{self, normalized_name, normalized_stem, unhidden_name};
+use super::names::{self, name_without_dot_prefix, normalized_name, normalized_stem};
 use crate::kind::{self, FileKind};
 use crate::sources::file_stat::FileStat;
 use crate::sources::listing::SourceFile;
@@ -62,7 +62,7 @@ pub(super) fn list(folder: &Path) -> Result<Vec<Entry>> {
 }
 
 fn classify_file(path: &Path) -> EntryKind {
-    // An AppleDouble file has the extension of the file whose metadata it holds.
+    // macOS stores the metadata of `a.jpg` in the AppleDouble file `._a.jpg`, which is no image despite its extension.
     if is_apple_double(path) {
         return EntryKind::Data;
     }
@@ -83,6 +83,7 @@ pub(super) struct Attachment {
     pub(super) role: Role,
 }
 
+/// How an attachment relates to its image, which determines whether it is moved to the trash with the image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
     /// Describes this image and no other, so it moves with the image.
@@ -99,7 +100,7 @@ pub(super) struct Listing {
     /// For each entry, the indexes of the media files that it belongs to.
     owners: Vec<BTreeSet<usize>>,
     /// For each media file, the indexes of the entries that belong to it.
-    attached: HashMap<PathBuf, Vec<usize>>,
+    attachments_by_owner: HashMap<PathBuf, Vec<usize>>,
 }
 
 impl Listing {
@@ -107,16 +108,19 @@ impl Listing {
         let entries = list(folder)?;
         let owners = find_owners(&entries);
 
-        let mut attached: HashMap<PathBuf, Vec<usize>> = HashMap::new();
+        let mut attachments_by_owner: HashMap<PathBuf, Vec<usize>> = HashMap::new();
         for (index, owners) in owners.iter().enumerate() {
             for owner in owners {
-                attached.entry(entries[*owner].path.clone()).or_default().push(index);
+                attachments_by_owner
+                    .entry(entries[*owner].path.clone())
+                    .or_default()
+                    .push(index);
             }
         }
         Ok(Self {
             entries,
             owners,
-            attached,
+            attachments_by_owner,
         })
     }
 
@@ -126,7 +130,7 @@ impl Listing {
     }
 
     fn attachments(&self, image: &Path) -> Vec<Attachment> {
-        let indexes = self.attached.get(image).into_iter().flatten();
+        let indexes = self.attachments_by_owner.get(image).into_iter().flatten();
         indexes
             .map(|index| Attachment {
                 path: self.entries[*index].path.clone(),
@@ -138,7 +142,7 @@ impl Listing {
     fn role(&self, index: usize, image: &Path) -> Role {
         let entry = &self.entries[index];
         let stem_with_dot = format!("{}.", normalized_stem(image));
-        let has_same_stem = unhidden_name(&entry.path).starts_with(&stem_with_dot);
+        let has_same_stem = name_without_dot_prefix(&entry.path).starts_with(&stem_with_dot);
 
         let describes_image = match entry.kind {
             EntryKind::Media if !has_same_stem => return Role::Variant,
@@ -199,7 +203,7 @@ fn find_owners(entries: &[Entry]) -> Vec<BTreeSet<usize>> {
 
 /// Returns the other media files whose name or stem is the longest prefix of the entry's name.
 fn owners_by_prefix(index: usize, entry: &Entry, media_by_name: &HashMap<String, Vec<usize>>) -> BTreeSet<usize> {
-    let name = unhidden_name(&entry.path);
+    let name = name_without_dot_prefix(&entry.path);
     let stem = normalized_stem(&entry.path);
 
     for prefix in names::word_prefixes(&name) {

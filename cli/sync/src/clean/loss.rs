@@ -71,6 +71,7 @@ fn capture_time_seconds(metadata: &Attributes) -> Option<i64> {
     FileAttributesView(metadata).capture_time().map(|time| time.seconds)
 }
 
+/// Returns the date in a file name such as `IMG_20240131.jpg`, in seconds since the Unix epoch.
 fn date_in_name(path: &Path) -> Option<i64> {
     let name = path.file_name()?.to_string_lossy();
     capture_time_seconds(&name_date::infer_capture_time(&name))

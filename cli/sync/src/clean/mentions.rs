@@ -36,7 +36,7 @@ pub(super) enum Term {
     Name(String),
     /// `2024/a.jpg`.
     Path(String),
-    /// `2024`. Catalogs store a file's folder apart from its name.
+    /// `2024`. The databases of photo managers store a file's folder separately from its name.
     Folder(String),
 }
 
@@ -125,7 +125,7 @@ impl Scanner {
 
         let mut found_terms = HashSet::new();
         let mut window = Vec::new();
-        let mut is_first_chunk = true;
+        let mut is_at_file_start = true;
         loop {
             let bytes_read = file.by_ref().take(CHUNK_BYTES).read_to_end(&mut window)?;
             let is_last_chunk = (bytes_read as u64) < CHUNK_BYTES;
@@ -135,13 +135,13 @@ impl Scanner {
             for hit in self.automaton.find_overlapping_iter(window.as_slice()) {
                 // Skip a hit at the edge of the window, where a neighboring byte is unknown. Windows overlap, so the
                 // adjacent window checks that hit.
-                if (hit.start() == 0 && !is_first_chunk) || (hit.end() == window.len() && !is_last_chunk) {
+                if (hit.start() == 0 && !is_at_file_start) || (hit.end() == window.len() && !is_last_chunk) {
                     continue;
                 }
                 let term = &self.terms[hit.pattern().as_usize()];
-                let before = window[..hit.start()].last().copied().unwrap_or(b'\n');
-                let after = window.get(hit.end()).copied().unwrap_or(b'\n');
-                if is_mention(term, format, before, after) {
+                let byte_before = window[..hit.start()].last().copied().unwrap_or(b'\n');
+                let byte_after = window.get(hit.end()).copied().unwrap_or(b'\n');
+                if is_mention(term, format, byte_before, byte_after) {
                     found_terms.insert(term);
                 }
             }
@@ -150,15 +150,16 @@ impl Scanner {
             }
 
             let overlap = self.automaton.max_pattern_len() + 1;
-            let consumed = window.len().saturating_sub(overlap);
-            window.drain(..consumed);
-            is_first_chunk &= consumed == 0;
+            let consumed_bytes = window.len().saturating_sub(overlap);
+            window.drain(..consumed_bytes);
+            // The window begins at the start of the file until bytes are drained from it.
+            is_at_file_start &= consumed_bytes == 0;
         }
     }
 }
 
 /// Decides from the bytes around an occurrence of `term` whether it refers to the file.
-fn is_mention(term: &Term, format: Format, before: u8, after: u8) -> bool {
+fn is_mention(term: &Term, format: Format, byte_before: u8, byte_after: u8) -> bool {
     let continues_name = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'-';
     match (term, format) {
         (Term::Stem(_), Format::Binary) | (Term::Folder(_), Format::Text) => false,
@@ -166,11 +167,11 @@ fn is_mention(term: &Term, format: Format, before: u8, after: u8) -> bool {
         // A stem such as "beach" is often an ordinary word. It only counts as a whole field of a table, or as the first
         // word of a line.
         (Term::Stem(_), _) => {
-            let begins_field = b"\n\t,;\"'/\\>[".contains(&before);
-            let ends_field = b"\r\n\t,;\"'<]".contains(&after) || (before == b'\n' && after == b' ');
+            let begins_field = b"\n\t,;\"'/\\>[".contains(&byte_before);
+            let ends_field = b"\r\n\t,;\"'<]".contains(&byte_after) || (byte_before == b'\n' && byte_after == b' ');
             begins_field && ends_field
         }
-        _ => !continues_name(before) && !after.is_ascii_alphanumeric(),
+        _ => !continues_name(byte_before) && !byte_after.is_ascii_alphanumeric(),
     }
 }
 

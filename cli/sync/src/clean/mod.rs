@@ -1,4 +1,5 @@
-//! Implements `omma duplicates clean`, which moves redundant copies away on the machine that has the files.
+//! Implements `omma duplicates clean`, which moves redundant copies of image files to the trash or to another folder.
+//! It runs on the machine that has the files.
 //!
 //! The server proposes pairs of a redundant image and the copy to keep, but it has only compared thumbnails, and knows
 //! nothing about the file system. A redundant file is therefore moved only if it passes all of these checks:
@@ -6,7 +7,7 @@
 //! - Both files exist, are distinct, and still have the indexed content (`check`).
 //! - The kept image has all attributes and user-supplied data of the redundant image (`check`).
 //! - No other application manages the file (`libraries`).
-//! - The kept file has the same extended attributes and sidecars (`file_checker`).
+//! - The kept file has the same extended attributes and sidecars (`guard`).
 //! - No link, annotation or document refers to the file (`dependencies`).
 //! - The kept file has all of its pixels and embedded metadata (`loss`).
 //!
@@ -64,8 +65,8 @@ pub struct DuplicatePair {
     /// Whether the two images are equally good. If so, and only the kept file is in the selected folders, the pair is
     /// swapped.
     pub is_interchangeable: bool,
-    /// Set if the user marked the image as a duplicate (by hiding it), although the server recommends a manual review.
-    /// Contains the server's reason.
+    /// The server's reason for recommending a manual review of this pair, if any. Such a pair is only included if the
+    /// user has marked the image as a duplicate anyway, by hiding it from search results.
     pub review_reason: Option<String>,
     /// The IDs of all images in the same group of duplicates.
     pub group: Arc<HashSet<String>>,
@@ -213,6 +214,7 @@ pub async fn finish_interrupted_runs(omma: &Omma, collection: &Collection) -> Re
     let journal = Journal::open(collection)?;
     for run in journal.interrupted_runs()? {
         let moved = run.entries.iter().filter(|entry| entry.is_moved());
+        // The first move of an entry is for the image file, and the remaining moves are for its sidecars.
         for sidecar in moved.flat_map(|entry| entry.moves.iter().skip(1)) {
             if sidecar.is_at_source() {
                 // A sidecar that stays behind does no harm.

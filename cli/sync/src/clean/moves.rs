@@ -1,4 +1,5 @@
-//! Moves files, and moves them back. All functions block.
+//! Moves files to the trash or to another folder for `omma duplicates clean`, and moves them back on undo. All
+//! functions block.
 //!
 //! At every moment, even if the process is killed, the source or the destination has the complete file with its
 //! extended attributes, permissions and times. No existing file is ever overwritten.
@@ -30,6 +31,7 @@ pub(super) struct Move {
     destination: OsString,
     /// The `.trashinfo` file that tells a file manager where the file came from.
     trash_info: Option<OsString>,
+    /// The BLAKE3 hash of the file's content.
     digest: [u8; 32],
 }
 
@@ -45,11 +47,11 @@ pub(super) enum RevertOutcome {
 
 /// Moves an image file and its sidecars. If one move fails, the earlier ones are reverted.
 pub(super) fn apply_all(moves: &[Move]) -> Result<()> {
-    for (index, next) in moves.iter().enumerate() {
-        if let Err(error) = next.apply() {
-            for applied in &moves[..index] {
+    for (index, file_move) in moves.iter().enumerate() {
+        if let Err(error) = file_move.apply() {
+            for applied_move in &moves[..index] {
                 // If the revert fails too, the journal still lists the move, so that undo can try again.
-                let _ = applied.revert();
+                let _ = applied_move.revert();
             }
             return Err(error);
         }
@@ -115,6 +117,7 @@ impl Move {
     /// # Errors
     /// Fails if the file's old name is taken, or if the file cannot be moved. It then stays at its destination.
     pub(super) fn revert(&self) -> Result<RevertOutcome> {
+        // Remove any incomplete copy that a killed process has left behind.
         for path in [self.source(), self.destination()] {
             let _ = std::fs::remove_file(partial_path(path));
         }
@@ -200,16 +203,20 @@ impl Move {
             result => return result,
         }
 
-        let before = Stat::read(from)?;
-        let partial = partial_path(to);
-        if let Err(error) = self.copy(from, &partial).and_then(|()| rename_no_replace(&partial, to)) {
-            let _ = std::fs::remove_file(&partial);
+        let stat_before_copy = Stat::read(from)?;
+        let partial_copy = partial_path(to);
+        if let Err(error) = self
+            .copy(from, &partial_copy)
+            .and_then(|()| rename_no_replace(&partial_copy, to))
+        {
+            let _ = std::fs::remove_file(&partial_copy);
             return Err(error);
         }
         sync_folder(parent(to));
 
-        // If the original has vanished, this returns early and leaves the copy, which may be the only one.
-        let removal_result = if Stat::read(from)? == before {
+        // Remove the original only if it has not changed during the copy. If it has vanished, `Stat::read` fails, and
+        // the early return keeps the copy, which may now be the only one.
+        let removal_result = if Stat::read(from)? == stat_before_copy {
             std::fs::remove_file(from)
         } else {
             Err(Error::other("it changed while it was being copied"))
@@ -249,13 +256,13 @@ fn copy_permissions_and_times(original: &Metadata, copy: &File) -> Result<()> {
     // Some file systems reject this call and others ignore it, so check the resulting mode instead of the error.
     let _ = copy.set_permissions(original.permissions());
 
-    let stored = copy.metadata()?;
-    if stored.mode() != original.mode() {
+    let copy_metadata = copy.metadata()?;
+    if copy_metadata.mode() != original.mode() {
         return Err(Error::other("the destination cannot store its permissions"));
     }
-    // NTFS and SMB round times to 100 ns.
+    // NTFS and SMB round times to 100 ns, so compare them only to the microsecond.
     let microseconds = |metadata: &Metadata| (metadata.mtime(), metadata.mtime_nsec() / 1000);
-    if microseconds(&stored) != microseconds(original) {
+    if microseconds(&copy_metadata) != microseconds(original) {
         return Err(Error::other("the destination cannot store its modification time"));
     }
     Ok(())
@@ -280,7 +287,7 @@ fn partial_path(path: &Path) -> PathBuf {
 /// Renames a file, and fails if `to` exists.
 fn rename_no_replace(from: &Path, to: &Path) -> Result<()> {
     match renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
-        // Network file systems do not support the flag.
+        // Network file systems do not support `NOREPLACE`, so fall back to a check followed by a plain rename.
         Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) if !exists(to) => std::fs::rename(from, to),
         result => Ok(result?),
     }

@@ -111,7 +111,7 @@ pub(super) fn normalized_stem(path: &Path) -> String {
 }
 
 /// Returns the normalized file name without a leading `.` or `._`, so that `._a.jpg` and `.a.xmp` match `a.jpg`.
-pub(super) fn unhidden_name(path: &Path) -> String {
+pub(super) fn name_without_dot_prefix(path: &Path) -> String {
     let name = normalized_name(path);
     let visible = name.strip_prefix("._").or(name.strip_prefix('.'));
     visible.unwrap_or(&name).to_owned()
@@ -208,7 +208,8 @@ pub(super) fn is_file_manager_data(path: &Path) -> bool {
     FILE_MANAGER_FILES.contains(&normalized_name(path).as_str())
 }
 
-/// Returns true for stems such as `img_0001` and `p1000001`, which cameras reuse for unrelated photos.
+/// Returns true for stems such as `img_0001` and `p1000001`, which cameras reuse for unrelated photos: a prefix of up
+/// to five characters, followed by at least three digits.
 pub(super) fn is_camera_stem(stem: &str) -> bool {
     let number = stem.trim_start_matches(|c: char| c.is_ascii_alphabetic() || c == '_' || c == '-');
     let prefix_length = stem.len() - number.len();
@@ -217,5 +218,6 @@ pub(super) fn is_camera_stem(stem: &str) -> bool {
 
 /// Returns true if `suffix` is only a copy number, like the end of `beach-2` or `beach copy (3)`.
 pub(super) fn is_copy_number(suffix: &str) -> bool {
+    // `words` drops digits and punctuation, so a plain number has no words and passes too.
     words(suffix).iter().all(|word| word == "copy")
 }

@@ -2,6 +2,8 @@
 //! interrupted and repeated.
 //!
 //! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
+//!
+//! The *journal* is the local log in which each run records its file moves.
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -51,7 +53,7 @@ struct Restoration {
     /// The attributes that their images had.
     attributes: AttributesById,
     /// The IDs of the images whose file or sidecars could not all be moved back.
-    incomplete: HashSet<String>,
+    incomplete_ids: HashSet<String>,
 }
 
 /// Undoes the latest run on a collection of this name. Returns `None` if there is no run. `progress` counts files.
@@ -76,15 +78,15 @@ pub async fn undo(
         mut outcome,
         inputs,
         attributes,
-        mut incomplete,
+        mut incomplete_ids,
     } = restoration;
 
     for failure in store_images(omma, collection, inputs, &attributes, &progress).await? {
-        incomplete.insert(source_file_id(&failure.id).to_owned());
+        incomplete_ids.insert(source_file_id(&failure.id).to_owned());
         outcome.failures.push(failure);
     }
 
-    update_journal(&mut run, &incomplete, &outcome)?;
+    update_journal(&mut run, &incomplete_ids, &outcome)?;
     if !run.entries.is_empty() {
         outcome.journal = Some(run.path().to_owned());
     }
@@ -92,10 +94,12 @@ pub async fn undo(
 }
 
 /// Forgets the entries that are completely undone, so that a later undo cannot touch their files or images again.
-fn update_journal(run: &mut Run, incomplete: &HashSet<String>, outcome: &UndoOutcome) -> Result<(), SyncError> {
+fn update_journal(run: &mut Run, incomplete_ids: &HashSet<String>, outcome: &UndoOutcome) -> Result<(), SyncError> {
     run.entries
-        .retain(|entry| incomplete.contains(source_file_id(&entry.image().id)));
-    // Any remaining entries have either failed or are missing their files. A run without entries is deleted.
+        .retain(|entry| incomplete_ids.contains(source_file_id(&entry.image().id)));
+    // The remaining entries either failed to be restored or are missing their files. After a failure, the run is marked
+    // `Finished`, so that the next undo retries it. `FilesMissing` instead lets older runs be undone first. The state
+    // is irrelevant if no entries remain, because `save` then deletes the run.
     run.state = if outcome.failures.is_empty() {
         RunState::FilesMissing
     } else {
@@ -110,7 +114,7 @@ fn restore_files(entries: &[Entry]) -> Restoration {
     for entry in entries {
         if !restoration.revert_moves(entry) {
             restoration
-                .incomplete
+                .incomplete_ids
                 .insert(source_file_id(&entry.image().id).to_owned());
         }
         restoration.queue_image(entry);
@@ -122,17 +126,17 @@ impl Restoration {
     /// Reverts the moves of an entry. Returns true if all its files are in their original place.
     fn revert_moves(&mut self, entry: &Entry) -> bool {
         let mut is_complete = true;
-        for file in &entry.moves {
-            match file.revert() {
+        for file_move in &entry.moves {
+            match file_move.revert() {
                 Ok(RevertOutcome::Restored) => self.outcome.restored_count += 1,
                 Ok(RevertOutcome::InPlace) => {}
                 Ok(RevertOutcome::Missing) => {
-                    self.outcome.missing.push(file.destination().to_owned());
+                    self.outcome.missing.push(file_move.destination().to_owned());
                     is_complete = false;
                 }
                 Err(error) => {
                     self.outcome.failures.push(Failure {
-                        id: file.source().display().to_string(),
+                        id: file_move.source().display().to_string(),
                         reason: error.to_string(),
                     });
                     is_complete = false;
@@ -144,21 +148,23 @@ impl Restoration {
 
     /// Queues the image of an entry for upload, if its file is back in its original place.
     fn queue_image(&mut self, entry: &Entry) {
-        let Some(file) = entry.moves.first().filter(|file| file.is_at_source()) else {
+        // The first move is for the image file, and the remaining moves are for its sidecars.
+        let Some(file_move) = entry.moves.first().filter(|file_move| file_move.is_at_source()) else {
             return;
         };
         let mut image = entry.image();
         let source_file_id = source_file_id(&image.id).to_owned();
 
+        // A video is queued as a container, a file that holds several images, so that all its frames are restored.
         let queue = if parse_frame_id(&image.id).is_some() {
             &mut self.inputs.containers
         } else {
             &mut self.inputs.files
         };
-        for listed in list_files(&[file.source().to_owned()], &FileSelection::default()).all_files() {
+        for listed_file in list_files(&[file_move.source().to_owned()], &FileSelection::default()).all_files() {
             queue.push(SourceFile {
                 id: source_file_id.clone(),
-                ..listed
+                ..listed_file
             });
         }
 
@@ -187,21 +193,21 @@ async fn store_images(
     let results = store_files(omma, collection, inputs, attributes, IfStored::Keep, ffmpeg, progress).await?;
 
     let collection = collection.clone();
-    let stored = results.indexed;
+    let stored_images = results.indexed;
     run_blocking("recording the files", move || {
-        record_as_indexed(&collection, &files, &stored)
+        record_as_indexed(&collection, &files, &stored_images)
     })
     .await?
     .map_err(SyncError::io("record the files as indexed"))?;
     Ok(results.failures)
 }
 
-/// Adds the `stored` images of `files` back to the sync states of their folders. `omma index` removes them if it runs
-/// while the files are in the trash. Blocks.
+/// Adds the `stored_images` of `files` back to the sync states of their folders. This is needed because `omma index`
+/// drops those entries if it runs while the files are in the trash. Blocks.
 fn record_as_indexed(
     collection: &Collection,
     files: &[SourceFile],
-    stored: &[(String, IndexedFile)],
+    stored_images: &[(String, IndexedFile)],
 ) -> std::io::Result<()> {
     for (prefix, folder) in indexed_folders(collection) {
         let is_in_folder = |file: &SourceFile| {
@@ -213,7 +219,7 @@ fn record_as_indexed(
             .filter(|file| is_in_folder(file))
             .map(|file| file.id.as_str())
             .collect();
-        let indexed: Vec<_> = stored
+        let indexed: Vec<_> = stored_images
             .iter()
             .filter(|(id, _)| ids.contains(source_file_id(id)))
             .cloned()
@@ -227,6 +233,7 @@ fn record_as_indexed(
             indexed,
             ..PassResults::default()
         });
+        // Without a digest of the collection, the next `omma index` verifies the sync state against the server.
         let unknown_collection_digest = Vec::new();
         sync_state.save(unknown_collection_digest)?;
     }

@@ -14,15 +14,15 @@ use prost::Message;
 /// The user-supplied data of an image, other than its regular attributes.
 #[derive(Debug)]
 pub(super) struct UserSuppliedData {
-    /// File attributes such as boxes or a caption.
+    /// The file metadata that the user has supplied, such as bounding boxes or a caption.
     file_attributes: Attributes,
     /// The digest of each user-supplied embedding or text, by field.
     digests: BTreeMap<FieldId, blake3::Hash>,
 }
 
 impl UserSuppliedData {
-    /// Decodes `Image.rename_token`, in which the server exports an image's user-supplied data. Returns `None` if the
-    /// token is invalid.
+    /// Decodes `Image.rename_token`, in which the server exports an image's user-supplied data so that a client can
+    /// carry it over to a renamed file. Returns `None` if the token is invalid.
     pub(super) fn from_rename_token(rename_token: &[u8]) -> Option<Self> {
         let values: Values = RenameToken::decode(rename_token).ok()?.values;
         let non_builtin_fields = values.iter().filter(|(field, _)| **field > LAST_RESERVED_ID);

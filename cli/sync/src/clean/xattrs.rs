@@ -68,14 +68,15 @@ impl Xattrs {
     /// Sets these attributes on the new file at `path`. Fails if any attribute other than a system attribute cannot be
     /// read back.
     pub(super) fn write(&self, path: &Path) -> Result<()> {
-        // A new file may have inherited an access control list from its folder.
+        // First remove extra attributes, such as an access control list that the new file inherited from its folder.
         for name in Self::read(path)?.0.keys() {
             if !is_system_attribute(name) && !self.0.contains_key(name) {
                 removexattr(path, name.as_slice())?;
             }
         }
 
-        // Reading the attributes back also catches file systems that drop them without an error.
+        // Ignore errors from `setxattr`, and read the attributes back instead. That also catches file systems that drop
+        // attributes without an error.
         for (name, value) in &self.0 {
             let _ = setxattr(path, name.as_slice(), value, XattrFlags::empty());
         }

@@ -34,7 +34,8 @@ pub(super) async fn ensure_collection(
     }
 }
 
-/// Returns the newest field that is computed from image content and is still missing for some images.
+/// Returns the newest field that is computed from image content, such as the embedding of a newly added model, and that
+/// some images still lack. Field IDs increase, so the newest field has the highest ID.
 ///
 /// If there is such a field, the server may need unchanged files to be uploaded again in order to compute it.
 pub(super) fn newest_incomplete_field(collection: &Collection) -> Option<FieldId> {

@@ -26,9 +26,9 @@ impl IndexJob<'_> {
         is_full_pass: bool,
         stop: &Shutdown,
     ) -> Result<(), SyncError> {
-        let is_unchanged =
+        let has_no_new_entries =
             trust == SyncStateTrust::Full && results.indexed.is_empty() && results.unacknowledged.is_empty();
-        let is_unchanged = is_unchanged
+        let is_unchanged = has_no_new_entries
             && results
                 .containers
                 .values()
@@ -44,25 +44,30 @@ impl IndexJob<'_> {
             () = stop.clone().wait(), if interrupted || can_prune => Err(SyncError::Interrupted),
             else => Ok(()),
         };
+        // If the pass has changed nothing, the sync state need not be saved.
         if is_unchanged && self.sync_state.entry_counts() == counts_before && results.deleted_count.unwrap_or(0) == 0 {
             return prune_result;
         }
 
-        // Keep the attributes of replaced images for as long as a renamed file may still inherit them.
+        // The sync state remembers the attributes of overwritten images, in case their old files turn out to have been
+        // renamed. Keep those attributes only while such a rename may still be pending.
         let is_pending_rename = folder_content.pending_rename_matcher(&self.sync_state);
         self.sync_state
             .retain_replaced_images(|stat| is_pending_rename(stat) || folder_content.is_changing());
 
-        let was_current = self.sync_state.matches_collection_digest(&self.collection.digest);
+        // Decide whether the collection's digest may be saved. An unchanged digest may be saved if the sync state
+        // already matched it, or if this pass has looked up every recorded image. A changed digest needs a new
+        // verification.
+        let sync_state_was_current = self.sync_state.matches_collection_digest(&self.collection.digest);
         let was_looked_up = |id: &String| {
             let was_read = container_id(id).is_none_or(|file| results.containers.contains_key(file));
             folder_content.is_missing(id) || (folder_content.contains(id) && was_read)
         };
         let all_verified = is_full_pass && self.sync_state.indexed.keys().all(was_looked_up);
-        let digest = match self.unchanged_digest().await {
+        let digest = match self.fetch_digest_if_unchanged().await {
             _ if !is_complete || prune_result.is_err() => None,
             None => self.verify_and_get_digest(results.stored_count(), stop).await,
-            Some(digest) if was_current || all_verified => Some(digest),
+            Some(digest) if sync_state_was_current || all_verified => Some(digest),
             Some(_) => None,
         };
 
@@ -76,7 +81,7 @@ impl IndexJob<'_> {
 
     /// Refreshes the collection, and returns its digest if that is unchanged. A new digest cannot be saved without
     /// verification, because the change may include another client's deletions.
-    async fn unchanged_digest(&mut self) -> Option<Vec<u8>> {
+    async fn fetch_digest_if_unchanged(&mut self) -> Option<Vec<u8>> {
         let previous_digest = std::mem::take(&mut self.collection.digest);
         self.collection = self.omma.get_collection(&self.collection.name).await.ok()?;
         (previous_digest == self.collection.digest).then_some(previous_digest)
@@ -96,7 +101,7 @@ impl IndexJob<'_> {
             () = stop.clone().wait() => false,
         };
         if all_stored {
-            self.unchanged_digest().await
+            self.fetch_digest_if_unchanged().await
         } else {
             None
         }
@@ -122,16 +127,16 @@ impl IndexJob<'_> {
         let name = &self.collection.name;
         let sync_state = &mut self.sync_state;
         results.missing_images = missing_images::find(omma, name, folder_content, sync_state).await?;
-        let is_empty = self.collection.image_count() + results.created_count == 0;
+        let is_collection_empty = self.collection.image_count() + results.created_count == 0;
         if let Some(prune) = self.options.prune
-            && !is_empty
+            && !is_collection_empty
         {
             let prefix = &self.selection.prefix;
             let missing = &mut results.missing_images;
             results.deleted_count =
                 Some(missing_images::delete(omma, name, prefix, folder_content, sync_state, missing, prune).await?);
         }
-        // A folder without any images is probably an unmounted disk.
+        // A folder without any images is probably an unmounted disk, so its images are not flagged as missing.
         if !folder_content.is_empty() {
             missing_images::flag_as_missing(omma, name, sync_state, &results.missing_images).await?;
         }

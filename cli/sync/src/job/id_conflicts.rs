@@ -1,5 +1,5 @@
-//! Checks whether the IDs of a new folder are already used by another folder. This is common, because every camera
-//! produces an IMG_0001.JPG.
+//! Checks whether the image IDs of a new folder are already used by another folder. Such conflicts are common, because
+//! an ID is the file's path within its folder, and every camera produces an IMG_0001.JPG.
 //!
 //! Only a sample is checked, so that the user can choose a prefix before anything is uploaded. The upload itself checks
 //! every image before replacing it.
@@ -32,19 +32,20 @@ pub(crate) async fn find_conflict(
     reader: &SourceReader,
 ) -> Result<Option<String>, ClientError> {
     let sample: Vec<&SourceFile> = sample_evenly(files, MAX_SAMPLED_IDS).collect();
-    let mut existing = Vec::new();
+    let mut files_with_stored_digests = Vec::new();
     for batch in sample.chunks(MAX_LOOKUP_IMAGES) {
         let ids = batch.iter().map(|file| file.id.clone()).collect();
-        let mut stored = images_by_id(omma.batch_get_images(collection, ids, &ReadOptions::default()).await?);
-        stored.retain(|_, image| !needs_first_upload(image));
-        existing.extend(
+        let mut stored_images = images_by_id(omma.batch_get_images(collection, ids, &ReadOptions::default()).await?);
+        // An image that was stored as an embedding only and is waiting for its file is not a conflict.
+        stored_images.retain(|_, image| !needs_first_upload(image));
+        files_with_stored_digests.extend(
             batch
                 .iter()
-                .filter_map(|file| Some((*file, stored.remove(&file.id)?.content_digest))),
+                .filter_map(|file| Some((*file, stored_images.remove(&file.id)?.content_digest))),
         );
     }
 
-    for (file, digest) in sample_evenly(&existing, MAX_COMPARED_FILES) {
+    for (file, digest) in sample_evenly(&files_with_stored_digests, MAX_COMPARED_FILES) {
         if let Ok(Some((image, _))) = reader.read(file, ImageSizeLimits::default(), None).await
             && image.digest.as_slice() != digest
         {
@@ -68,6 +69,7 @@ pub(crate) async fn warn_about_mirror(
     let prefix = prefix.to_owned();
     let sample: Vec<_> = sample_evenly(files, MAX_SAMPLED_IDS).cloned().collect();
     let find_mirror = move || {
+        // A copy has the same relative path and size, but a different inode.
         let has_copy = |folder: &Path, file: &SourceFile| {
             let other = folder.join(&file.name).metadata();
             other.is_ok_and(|other| other.len() == file.stat.bytes && Some(inode_id(&other)) != file.inode_id)

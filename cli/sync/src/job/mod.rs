@@ -1,6 +1,9 @@
 //! Drives one run of `omma index`. A run makes one pass over its source, or repeated passes with `--watch`.
 //!
 //! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
+//!
+//! The *source* is a folder, a bucket, or a list of files or URLs. A *container* is a file that holds several images,
+//! such as a video or an archive.
 
 mod collection;
 mod finish;
@@ -46,8 +49,9 @@ pub(crate) struct IndexJob<'a> {
     pub(crate) observer: Arc<dyn Observer>,
     /// The resolved collection. A pass keeps using it even if an alias is switched meanwhile.
     pub(crate) collection: Collection,
-    /// The newest field that was still being backfilled when all files were last looked up. When a newer one appears,
-    /// the lookup is repeated, because images without thumbnails must be uploaded again to compute it.
+    /// The newest field, such as a new model's embedding, that was still being backfilled when all files were last
+    /// looked up. The server backfills from thumbnails, so images without a thumbnail must be uploaded again. To find
+    /// those images, the lookup is repeated whenever a newer field appears.
     last_checked_field: Option<FieldId>,
     source: Source,
     reader: SourceReader,
@@ -66,7 +70,7 @@ pub(crate) struct IndexJob<'a> {
 
 impl<'a> IndexJob<'a> {
     /// Connects to the cluster and lists the source. Asks for confirmation if another folder's images would be
-    /// replaced.
+    /// replaced. Returns the job, the listing, and how far the first pass may rely on the sync state.
     pub(crate) async fn open(
         options: &'a Options,
         client: Builder,
@@ -92,7 +96,8 @@ impl<'a> IndexJob<'a> {
         let selection = Arc::new(select_files(options, &collection, &source, &*observer).await?);
         let listing = source.list(&reader, &selection).await?;
 
-        // A pattern may still match inside an archive, which has not been opened yet.
+        // Warn about `--exclude` patterns that match nothing, unless there are archives. Archives have not been opened
+        // yet, so a pattern may still match a file inside one.
         let has_archives = listing
             .containers
             .iter()
@@ -102,12 +107,12 @@ impl<'a> IndexJob<'a> {
                 observer.note(&format!("--exclude {pattern} matches nothing"));
             }
         }
-        if let Some([one, other]) = listing.find_id_collision() {
+        if let Some([first_path, second_path]) = listing.find_id_collision() {
             let reason = "would have the same ID: index them separately, each with its own --prefix";
             return Err(SyncError::Usage(format!(
                 "{} and {} {reason}",
-                one.display(),
-                other.display()
+                first_path.display(),
+                second_path.display()
             )));
         }
 
@@ -146,10 +151,12 @@ impl<'a> IndexJob<'a> {
         job.sync_state.begin_pass(&job.omma, &job.collection).await?;
         job.check_id_conflicts(&listing).await?;
 
-        let is_current = job.sync_state.matches_collection_digest(&job.collection.digest);
+        // The collection's digest changes whenever its images change. If it still equals the digest in the sync state,
+        // unchanged files need not be looked up on the server.
+        let is_sync_state_current = job.sync_state.matches_collection_digest(&job.collection.digest);
         let trust = if options.check_all || options.reencode {
             SyncStateTrust::Untrusted
-        } else if is_current && !options.include_expired && job.last_checked_field.is_none() {
+        } else if is_sync_state_current && !options.include_expired && job.last_checked_field.is_none() {
             SyncStateTrust::Full
         } else {
             SyncStateTrust::DigestsOnly
@@ -333,6 +340,7 @@ impl<'a> IndexJob<'a> {
         let mut results = upload_files(&self.omma, name, inputs, &settings, &bar, stop.clone().wait()).await;
         bar.finish_and_clear();
 
+        // Combine the problems that the listing found with those of the upload, putting the listing's first.
         results.failures.splice(0..0, listing.failures);
         results.unsupported_files.splice(0..0, listing.unsupported_files);
         results.total_count =
@@ -344,6 +352,7 @@ impl<'a> IndexJob<'a> {
         results.invalid_values = std::mem::take(&mut self.attribute_table.invalid_values);
         results.unmatched_names = unmatched;
         self.has_conflicts |= !results.conflicts.is_empty();
+        // The count stays `None` without `--prune`. Otherwise it starts at zero, and `finish_pass` updates it.
         results.deleted_count = self.options.prune.map(|_| 0);
 
         self.sync_state.mark_renamed(renames.completed_moves(&results.indexed));

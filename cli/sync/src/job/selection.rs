@@ -37,6 +37,8 @@ pub(super) async fn select_files(
     }
 
     let may_reuse_prefix = options.prefix.is_none();
+    // Look for a base folder that was indexed with this prefix. If there is none, check whether earlier runs used a
+    // different prefix, and look for a base folder with that prefix if it will be reused.
     let find_earlier_runs = {
         let collection = collection.clone();
         let source = source.clone();
@@ -99,7 +101,7 @@ async fn move_sync_states(
     source: &Source,
     observer: &dyn Observer,
 ) -> Result<(), SyncError> {
-    let Some(to) = source.location().filter(|_| source.has_complete_listing()) else {
+    let Some(new_folder) = source.location().filter(|_| source.has_complete_listing()) else {
         return Err(SyncError::Usage(
             "--moved-from needs a folder, a bucket or a file with URLs, not single files or a pipe".into(),
         ));
@@ -107,11 +109,11 @@ async fn move_sync_states(
 
     let collection = collection.clone();
     let old_folder = from.to_owned();
-    let moved = run_blocking("moving the list of indexed files", move || {
-        transfer_sync_states(&collection, &old_folder, &to)
+    let transfer_result = run_blocking("moving the list of indexed files", move || {
+        transfer_sync_states(&collection, &old_folder, &new_folder)
     })
     .await?;
-    if !moved.map_err(SyncError::io("move the list of indexed files"))? {
+    if !transfer_result.map_err(SyncError::io("move the list of indexed files"))? {
         observer.note(&format!(
             "this machine has no record of earlier runs over {}",
             from.display()

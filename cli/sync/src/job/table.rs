@@ -29,7 +29,7 @@ pub(super) async fn read_table(path: PathBuf, string_columns: StringColumns) -> 
 /// warning.
 ///
 /// # Errors
-/// Fails if a value of the expiry attribute is not a time.
+/// Fails if a value of the collection's expiry attribute, which says when to delete an image, is not a time.
 pub(super) async fn reconcile_attribute_types(
     omma: &Omma,
     collection: &Collection,
@@ -52,6 +52,7 @@ pub(super) async fn reconcile_attribute_types(
             .await
             .unwrap_or_default(),
     };
+    // If the collection has an attribute as a string, returns the column's name and an explanation for the user.
     let string_override = |(attribute, value): (&str, &AttributeValue)| {
         let (id, _) = conflicts.get(attribute).filter(|(_, stored_value)| {
             matches!(stored_value.kind, Some(Kind::StringValue(_) | Kind::StringListValue(_)))
@@ -98,21 +99,23 @@ async fn find_type_conflicts(
     replace_attributes: bool,
 ) -> Result<BTreeMap<String, (String, AttributeValue)>, ClientError> {
     let mut conflicts = BTreeMap::new();
+    // The table's attributes by image ID, computed on first use.
     let mut user_attributes = None;
     for (attribute, value) in table.example_values() {
-        let differs = |stored_value: &AttributeValue| describe_type(stored_value) != describe_type(value);
+        let has_other_type = |stored_value: &AttributeValue| describe_type(stored_value) != describe_type(value);
         let mut options = ListOptions {
             filter: Some(filter::exists(attribute)),
             page_size: 1,
             ..ListOptions::default()
         };
-        let first = omma
+        // Sample one stored image that has the attribute, and scan the others only if its type differs.
+        let sample_image = omma
             .list_images(collection, &options, "")
             .await?
             .images
             .into_iter()
             .next();
-        if !first.is_some_and(|image| image.attributes.get(attribute).is_some_and(differs)) {
+        if !sample_image.is_some_and(|image| image.attributes.get(attribute).is_some_and(has_other_type)) {
             continue;
         }
 
@@ -127,7 +130,7 @@ async fn find_type_conflicts(
             let stored_value = image
                 .attributes
                 .remove(attribute)
-                .filter(|stored_value| differs(stored_value) && !is_replaced(&image.id));
+                .filter(|stored_value| has_other_type(stored_value) && !is_replaced(&image.id));
             // Returning `false` stops the scan, since one example is enough.
             let Some(stored_value) = stored_value else { return true };
             conflicts.insert(attribute.to_owned(), (image.id, stored_value));

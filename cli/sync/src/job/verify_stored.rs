@@ -9,7 +9,8 @@ use omma_client::{ClientError, Omma, ReadOptions};
 use crate::lookup::{MAX_CONCURRENT_LOOKUPS, MAX_LOOKUP_IMAGES, images_by_id};
 use crate::state::sync_state::SyncState;
 
-/// The maximum number of images to verify per uploaded image. One upload takes as long as hundreds of lookups.
+/// The caller skips the verification if it would take more than this many lookups per uploaded image. One upload takes
+/// as long as hundreds of lookups, so within this limit the verification adds little to the duration of a run.
 pub(crate) const MAX_LOOKUPS_PER_UPLOAD: u64 = 100;
 
 /// Returns whether all unexpired images in the sync state are stored with the recorded content.
@@ -22,12 +23,12 @@ pub(crate) async fn all_stored(omma: &Omma, collection: &str, sync_state: &SyncS
     let look_up = |ids: &[&String]| {
         let ids: Vec<String> = ids.iter().map(|id| (*id).clone()).collect();
         async move {
-            let stored = images_by_id(
+            let stored_images = images_by_id(
                 omma.batch_get_images(collection, ids.clone(), &ReadOptions::default())
                     .await?,
             );
             Ok(ids.iter().all(|id| {
-                stored
+                stored_images
                     .get(id)
                     .is_some_and(|image| sync_state.has_digest(id, &image.content_digest))
             }))

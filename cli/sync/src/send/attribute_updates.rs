@@ -21,19 +21,21 @@ impl Uploader<'_> {
     pub(super) async fn update_in_place(
         &self,
         uploads: Vec<PendingUpload>,
-        stored: &HashMap<String, Image>,
+        stored_images: &HashMap<String, Image>,
     ) -> Result<Vec<PendingUpload>, ClientError> {
-        let (unchanged, mut upserts): (Vec<_>, Vec<_>) = uploads.into_iter().partition(|(hashed_file, upsert)| {
-            let has_content = |old: &Image| old.content_digest == hashed_file.digest.as_bytes() && !old.needs_content;
-            stored.get(&hashed_file.file.id).is_some_and(has_content)
-                && !upsert.reencode
-                && upsert.rename_token.is_empty()
-        });
-        if unchanged.is_empty() {
+        let (attribute_only_uploads, mut upserts): (Vec<_>, Vec<_>) =
+            uploads.into_iter().partition(|(hashed_file, upsert)| {
+                let has_same_content =
+                    |old: &Image| old.content_digest == hashed_file.digest.as_bytes() && !old.needs_content;
+                stored_images.get(&hashed_file.file.id).is_some_and(has_same_content)
+                    && !upsert.reencode
+                    && upsert.rename_token.is_empty()
+            });
+        if attribute_only_uploads.is_empty() {
             return Ok(upserts);
         }
 
-        let updates = unchanged
+        let updates = attribute_only_uploads
             .iter()
             .map(|(hashed_file, upsert)| AttributeUpdate {
                 id: hashed_file.file.id.clone(),
@@ -50,19 +52,19 @@ impl Uploader<'_> {
         };
 
         let mut results = self.results.lock();
-        for (hashed_file, upsert) in unchanged {
-            // A write conflict is recorded, so that the image is looked up again. Other errors fall back to an upsert.
+        for (hashed_file, upsert) in attribute_only_uploads {
+            // Record a success or a write conflict. Recording a conflict queues the image for a retry with a fresh
+            // lookup. After any other error, or if the whole request was rejected, fall back to an upsert.
             let is_write_conflict = |error: &ClientError| error.reason() == Some(Reason::ImageChanged);
-            let outcome = outcomes.next();
-            match outcome.filter(|result| result.as_ref().err().is_none_or(is_write_conflict)) {
-                Some(result) => {
+            match outcomes.next() {
+                Some(result) if result.is_ok() || result.as_ref().is_err_and(is_write_conflict) => {
                     results
                         .unacknowledged
                         .insert(hashed_file.file.id.clone(), hashed_file.to_state_entry());
                     results.record_result(hashed_file.file.id, result)?;
                     self.progress.inc(1);
                 }
-                None => upserts.push((hashed_file, upsert)),
+                _ => upserts.push((hashed_file, upsert)),
             }
         }
         Ok(upserts)

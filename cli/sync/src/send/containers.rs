@@ -2,6 +2,9 @@
 //!
 //! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed. A *container* is a
 //! video, an archive or a multi-page file, and the images in it are its *parts*.
+//!
+//! A *retry pass* follows the first pass over the files, and resends only the rejected images in `Uploader::retry_ids`.
+//! A part has *expired* if the server has deleted it at the end of its time to live.
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -28,11 +31,12 @@ use crate::sources::skipped::SkipReason;
 
 /// Part of ffmpeg's error message for an audio-only file.
 const NO_VIDEO_STREAM_MESSAGE: &str = "matches no streams";
+/// The error by which `prepare_part` tells `hash_part` to skip a part instead of reporting a failure.
 const NOT_AN_IMAGE_MESSAGE: &str = "is not an image";
 
 struct OpenContainer {
     file: SourceFile,
-    /// The reader, and the temporary copy of a remote file.
+    /// The reader and, for a remote file, its temporary local copy. An error says why the file could not be opened.
     container: Result<(Container, Option<TempPath>), String>,
     /// The IDs of the parts read so far.
     part_ids: HashSet<String>,
@@ -60,15 +64,15 @@ impl Uploader<'_> {
         &self,
         files: Vec<SourceFile>,
     ) -> impl Stream<Item = Result<Option<HashedFile>, ClientError>> {
-        let mut recorded = if files.is_empty() {
+        let mut recorded_parts = if files.is_empty() {
             Default::default()
         } else {
             self.settings.sync_state.parts_by_container()
         };
         let opened = stream::iter(files).then(move |file| {
-            let parts = recorded.remove(&file.id).unwrap_or_default();
+            let parts = recorded_parts.remove(&file.id).unwrap_or_default();
             async move {
-                if self.can_skip(&file, &parts).await? {
+                if self.try_skip(&file, &parts).await? {
                     Ok(None)
                 } else {
                     self.open_container(file).await
@@ -84,18 +88,19 @@ impl Uploader<'_> {
 
     /// Returns whether a container can be skipped, because all its parts are stored or it has no parts. A skipped
     /// container is counted in the results. `parts` lists the ID and digest of each part in the sync state.
-    async fn can_skip(&self, file: &SourceFile, parts: &[(String, blake3::Hash)]) -> Result<bool, ClientError> {
+    async fn try_skip(&self, file: &SourceFile, parts: &[(String, blake3::Hash)]) -> Result<bool, ClientError> {
         let sync_state = self.settings.sync_state;
         let kind = ContainerKind::from_file(file);
         let count = parts.len() as u64;
         let is_recorded = sync_state.is_container_unchanged(file) && sync_state.part_count(&file.id) == Some(count);
         if is_recorded && self.retry_ids.is_none() && self.are_parts_stored(file, parts).await? {
-            let (expired, stored): (Vec<_>, Vec<_>) = parts.iter().partition(|(id, _)| sync_state.has_expired(id));
+            let (expired, stored_images): (Vec<_>, Vec<_>) =
+                parts.iter().partition(|(id, _)| sync_state.has_expired(id));
             let mut results = self.results.lock();
             for (id, _) in expired {
                 results.expired.add(id);
             }
-            results.unchanged_count += stored.len() as u64;
+            results.unchanged_count += stored_images.len() as u64;
             results.unlisted_count += count;
             results.containers.insert(
                 file.id.clone(),
@@ -119,12 +124,14 @@ impl Uploader<'_> {
                 _ => None,
             },
         };
-        // The first page is indexed separately, and that has already reported the file as unreadable.
+        // Without a page count, the file is unreadable. Skip it silently: its first page is indexed as an ordinary
+        // image, and that attempt has already reported the failure.
         let Some(pages) = page_count else {
             return Ok(true);
         };
 
         let mut results = self.results.lock();
+        // A file that used to have a second page must still be opened, so that its old pages are deleted.
         let is_single_page = pages == 1 && !sync_state.indexed.contains_key(&page_id(&file.id, 2));
         if is_single_page {
             results.containers.insert(
@@ -154,25 +161,27 @@ impl Uploader<'_> {
         };
         let path = local_copy.as_deref().unwrap_or(&file.path);
 
-        let stored = self.stored_parts(&file.id).await?;
-        // Stored parts that this run may not replace, because they may come from another folder.
-        let mut unowned_parts = HashMap::new();
-        // Archive members are independent images, so they do not inherit attributes from each other.
+        let stored_images = self.list_stored_parts(&file.id).await?;
+        // New parts normally inherit the attributes that the stored parts share. They inherit nothing if the stored
+        // parts belong to a file that has since been renamed, or in an archive, whose members are independent images.
         let starts_without_attributes =
             self.settings.renames.has_moved(&file.id) || ContainerKind::from_file(&file) == ContainerKind::Archive;
         let attributes = if starts_without_attributes {
             Attributes::new()
         } else {
-            shared_attributes(&stored)
+            shared_attributes(&stored_images)
         };
-        // Skip this check in a retry pass. The parts that the first pass stored are not in the sync state yet, so they
-        // would look like conflicts.
+
+        // The digests of the stored parts that this run may not replace, because they may come from another folder.
+        let mut unowned_parts = HashMap::new();
+        // Do not collect unowned parts in a retry pass. The parts that the first pass stored are not in the sync state
+        // yet, so they would look like conflicts.
         if self.retry_ids.is_none() {
             for Image {
                 id,
                 content_digest: digest,
                 ..
-            } in stored
+            } in stored_images
             {
                 if !self.may_replace(&id, &digest).await {
                     unowned_parts.insert(id, digest);
@@ -180,6 +189,7 @@ impl Uploader<'_> {
             }
         }
 
+        // Unowned parts are no conflict if this file contains exactly the same images under those IDs.
         let container = match self.contains_parts(&file, path, unowned_parts).await {
             Ok(true) => Container::open(&file, path, self.settings.ffmpeg),
             Ok(false) => {
@@ -200,7 +210,7 @@ impl Uploader<'_> {
     }
 
     /// Lists the stored parts of a container.
-    async fn stored_parts(&self, container: &str) -> Result<Vec<Image>, ClientError> {
+    async fn list_stored_parts(&self, container: &str) -> Result<Vec<Image>, ClientError> {
         let options = ListOptions {
             id_prefix: format!("{container}#"),
             ..ListOptions::default()
@@ -254,7 +264,7 @@ impl Uploader<'_> {
 
         for parts in parts.chunks(MAX_LOOKUP_IMAGES) {
             let ids = parts.iter().map(|(id, _)| id.clone()).collect();
-            let stored = images_by_id(
+            let stored_images = images_by_id(
                 self.omma
                     .batch_get_images(self.collection, ids, &ReadOptions::default())
                     .await?,
@@ -264,14 +274,14 @@ impl Uploader<'_> {
                 attributes.extend(user_attributes.cloned().unwrap_or_default());
                 let is_same = attributes_to_send(
                     digest.as_bytes(),
-                    stored.get(id),
+                    stored_images.get(id),
                     Some(&attributes),
                     self.replaces_attributes(id),
                 )
                 .is_none();
                 // An expired part only counts as up to date once the sync state marks it as expired.
                 let is_up_to_date = if self.settings.sync_state.has_expired(id) {
-                    self.has_expired(id, digest, &[], &stored).await
+                    self.has_expired(id, digest, &[], &stored_images).await
                 } else {
                     is_same
                 };
@@ -283,6 +293,8 @@ impl Uploader<'_> {
         Ok(true)
     }
 
+    /// Reads the next part, as a step of `stream::unfold`. The inner `None` represents a part that is not sent. At the
+    /// end of the container, deletes its obsolete parts, records the outcome, and returns `None`.
     async fn next_part(&self, mut opened_container: OpenContainer) -> Option<(Option<HashedFile>, OpenContainer)> {
         let next = match &mut opened_container.container {
             Ok((container, _)) => container.next().await,
@@ -293,11 +305,11 @@ impl Uploader<'_> {
             // The first pass has already deleted obsolete parts.
             Ok(None) if self.retry_ids.is_some() => {}
             Ok(None) => {
-                let deleted = self.delete_old_parts(&opened_container).await;
+                let deletion_result = self.delete_old_parts(&opened_container).await;
                 let mut results = self.results.lock();
                 // If obsolete parts remain, do not record the file as decoded, so that the next run reads it again.
                 let kind = ContainerKind::from_file(&opened_container.file);
-                let stat_when_decoded = matches!(deleted, Ok(true)).then_some(opened_container.file.stat);
+                let stat_when_decoded = matches!(deletion_result, Ok(true)).then_some(opened_container.file.stat);
                 results.containers.insert(
                     opened_container.file.id.clone(),
                     ContainerOutcome {
@@ -306,7 +318,7 @@ impl Uploader<'_> {
                         stat_when_decoded,
                     },
                 );
-                if let Err(error) = deleted {
+                if let Err(error) = deletion_result {
                     let reason = format!("images of its earlier version cannot be deleted: {error}");
                     results.failures.push(Failure {
                         id: opened_container.file.id,
@@ -333,39 +345,40 @@ impl Uploader<'_> {
     /// Deletes the stored parts that a changed container no longer has. Returns `false` if any may have been kept.
     async fn delete_old_parts(&self, opened_container: &OpenContainer) -> Result<bool, ClientError> {
         let kind = ContainerKind::from_file(&opened_container.file);
-        // The file may be truncated, so keep the later pages.
+        // If a page was unreadable, the file may be truncated, so keep the stored images of the later pages.
         if opened_container.has_failures && kind == ContainerKind::Pages {
             return Ok(false);
         }
 
-        let mut obsolete = Vec::new();
-        for image in self.stored_parts(&opened_container.file.id).await? {
+        let mut obsolete_parts = Vec::new();
+        for image in self.list_stored_parts(&opened_container.file.id).await? {
             if !opened_container.part_ids.contains(&image.id)
                 && self.may_replace(&image.id, &image.content_digest).await
             {
-                obsolete.push(image);
+                obsolete_parts.push(image);
             }
         }
 
         // Like the files in a folder, archive members are only deleted with --prune.
         if kind == ContainerKind::Archive && !self.settings.prune {
-            for image in &obsolete {
+            for image in &obsolete_parts {
                 self.results.lock().missing_members.add(&image.id);
             }
-            return Ok(obsolete.is_empty());
+            return Ok(obsolete_parts.is_empty());
         }
 
-        // Save the attributes in the journal. If the old file was renamed, its parts inherit them under their new IDs.
+        // Before deleting the parts, save their attributes in the sync state's write-ahead journal. If the old file
+        // turns out to have been renamed, its parts inherit these attributes under their new IDs.
         let sync_state = self.settings.sync_state;
-        let images = obsolete.iter().cloned();
-        let replaced: Vec<_> = images
+        let images = obsolete_parts.iter().cloned();
+        let replaced_images: Vec<_> = images
             .filter_map(|image| Some((sync_state.recorded_stat(&image.id)?, image)))
             .collect();
-        if !replaced.is_empty() {
-            sync_state.journal.append(&[], replaced).await;
+        if !replaced_images.is_empty() {
+            sync_state.journal.append(&[], replaced_images).await;
         }
-        for obsolete in obsolete.chunks(MAX_IDS) {
-            let etags = obsolete
+        for obsolete_parts in obsolete_parts.chunks(MAX_IDS) {
+            let etags = obsolete_parts
                 .iter()
                 .map(|image| (image.id.clone(), image.etag.clone()))
                 .collect();
@@ -373,7 +386,7 @@ impl Uploader<'_> {
             self.results
                 .lock()
                 .deleted_parts
-                .extend(obsolete.iter().map(|image| image.id.clone()));
+                .extend(obsolete_parts.iter().map(|image| image.id.clone()));
         }
         Ok(true)
     }
@@ -386,8 +399,11 @@ impl Uploader<'_> {
             Item::Skipped(reason, id) => {
                 let mut results = self.results.lock();
                 if self.retry_ids.is_none() {
-                    // Non-images are subtracted from the total later.
-                    results.unlisted_count += u64::from(reason == SkipReason::NotAnImage);
+                    // All files that are skipped as `NotAnImage` are later subtracted from the total number of images.
+                    // The folder listing did not count this item, so count it here to keep the total correct.
+                    if reason == SkipReason::NotAnImage {
+                        results.unlisted_count += 1;
+                    }
                     results.skipped.add(reason, &id);
                 }
                 return None;
@@ -412,8 +428,8 @@ impl Uploader<'_> {
             }
         }
 
-        let read = async { self.prepare_part(part.as_ref().map_err(Clone::clone)?).await };
-        match (read.await, part) {
+        let preparation = async { self.prepare_part(part.as_ref().map_err(Clone::clone)?).await };
+        match (preparation.await, part) {
             (
                 Ok(image),
                 Ok(Part {
@@ -425,6 +441,7 @@ impl Uploader<'_> {
                 if image.is_downscaled {
                     self.results.lock().downscaled_ids.insert(id.clone());
                 }
+                // Only the first page of a multi-page file inside an archive is indexed.
                 if image.pages > Some(1) && self.retry_ids.is_none() {
                     self.results.lock().skipped.add(SkipReason::AdditionalPages, &id);
                 }
@@ -466,6 +483,7 @@ impl Uploader<'_> {
         }
 
         let (Item::Part(Part { id, .. }) | Item::Failed(Failure { id, .. }) | Item::Skipped(_, id)) = &item;
+        // A member's ID is the archive's ID, a '#', and the member's path.
         let member = id.get(container.id.len() + 1..);
         match member.and_then(|member| self.settings.exclude.find_skipped_path(Path::new(member))) {
             Some((_, reason)) => Item::Skipped(reason, id.clone()),

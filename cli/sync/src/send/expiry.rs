@@ -16,21 +16,22 @@ use super::uploader::Uploader;
 use crate::ids::source_file_id;
 
 impl Uploader<'_> {
-    /// Returns whether a file is absent from `stored` because its image has expired. `previous_ids` are the IDs that it
-    /// may have had before a rename.
+    /// Returns whether a file is absent from `stored_images` because its image has expired. `previous_ids` are the IDs
+    /// that the file may have had before a rename.
     pub(super) async fn has_expired(
         &self,
         id: &str,
         digest: &blake3::Hash,
         previous_ids: &[String],
-        stored: &HashMap<String, Image>,
+        stored_images: &HashMap<String, Image>,
     ) -> bool {
         let sync_state = self.settings.sync_state;
-        if sync_state.expiry_attribute.is_empty() || stored.contains_key(id) {
+        if sync_state.expiry_attribute.is_empty() || stored_images.contains_key(id) {
             return false;
         }
 
-        // An expiry time in the attribute file decides by itself.
+        // If the `--attributes` file gives an expiry time for this image, no guess is needed: compare it with the
+        // clock.
         let expiry_time = self
             .settings
             .user_attributes
@@ -40,7 +41,9 @@ impl Uploader<'_> {
             return SystemTime::try_from(*time).is_ok_and(|time| time <= SystemTime::now());
         }
 
-        let is_gone = |id: &str| !stored.contains_key(id) && sync_state.has_digest(id, digest.as_bytes());
+        // Otherwise the image has expired if the same content was indexed before: under this ID, under its IDs before a
+        // rename, or from another folder.
+        let is_gone = |id: &str| !stored_images.contains_key(id) && sync_state.has_digest(id, digest.as_bytes());
         let expired_before_rename = !previous_ids.is_empty() && previous_ids.iter().all(|id| is_gone(id));
         !self.settings.include_expired
             && (is_gone(id) || expired_before_rename || sync_state.is_in_other_folder(id, digest.as_bytes()).await)

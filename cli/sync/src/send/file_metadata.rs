@@ -10,10 +10,10 @@ use crate::kind::is_archive;
 use crate::sources::reader::SourceReader;
 use crate::sources::{name_date, sidecars};
 
-/// Clears the `missing` and `link` flags of the `stored` image if they no longer apply, by setting them to `false` in
-/// the metadata to upload.
-pub(super) fn clear_stale_flags(hashed_file: &mut HashedFile, stored: Option<&Image>) {
-    let Some(image) = stored else { return };
+/// Clears the flags of `stored_image` that no longer apply: `missing` (an earlier run did not find the file) and `link`
+/// (the file was a symbolic link). The server removes a flag if the uploaded metadata sets it to `false`.
+pub(super) fn clear_stale_flags(hashed_file: &mut HashedFile, stored_image: Option<&Image>) {
+    let Some(image) = stored_image else { return };
     for flag in [MISSING_FLAG, SYMLINK_FLAG] {
         if image.file_attributes.contains_key(flag) {
             hashed_file
@@ -46,6 +46,7 @@ impl Uploader<'_> {
                 .unwrap_or_default()
         };
 
+        // For an image inside an archive, `name` is the archive's name, and the ID looks like `photos.zip#cat.jpg`.
         let is_archive_member = is_archive(&file.name);
         let path = match self.settings.reader {
             SourceReader::Disk | SourceReader::Bucket(_) => Some(file.id.as_str()),

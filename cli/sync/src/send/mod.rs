@@ -66,7 +66,7 @@ pub(crate) struct UploadSettings<'a> {
     /// Replace images that may belong to another folder.
     pub(crate) may_replace_any: bool,
     pub(crate) if_stored: IfStored,
-    /// Upload expired images again.
+    /// Upload images again that the server has deleted at the end of their time to live.
     pub(crate) include_expired: bool,
     pub(crate) sync_state: &'a SyncState,
     pub(crate) trust: SyncStateTrust,
@@ -105,19 +105,19 @@ pub(crate) async fn upload_files(
     progress: &ProgressBar,
     stop: impl Future<Output = ()>,
 ) -> PassResults {
-    let started = Instant::now();
+    let started_at = Instant::now();
     let omma = &omma.with_unlimited_retries(SERVER_TIMEOUT);
 
     // Process new files first, so that renames are detected before other files overwrite the old IDs.
-    let is_known = |file: &SourceFile| settings.sync_state.indexed.contains_key(&file.id);
-    let (known_files, mut files): (Vec<_>, Vec<_>) = inputs.files.into_iter().partition(is_known);
-    files.extend(known_files);
+    let was_indexed = |file: &SourceFile| settings.sync_state.indexed.contains_key(&file.id);
+    let (indexed_files, mut files): (Vec<_>, Vec<_>) = inputs.files.into_iter().partition(was_indexed);
+    files.extend(indexed_files);
     // A multi-page file is indexed twice: as an image for its first page, and as a container for the others.
-    let multipage = files
+    let multipage_files = files
         .iter()
         .filter(|file| may_have_pages(&file.name) && !matches!(settings.reader, SourceReader::Web(_)));
     let inputs = InputFiles {
-        containers: multipage.cloned().chain(inputs.containers).collect(),
+        containers: multipage_files.cloned().chain(inputs.containers).collect(),
         files,
     };
 
@@ -142,8 +142,15 @@ pub(crate) async fn upload_files(
         // Retry images that exceeded the server's size limits, or that another client changed concurrently.
         let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
         for _ in 0..MAX_RETRY_PASSES {
-            let errors: Vec<_> = results.lock().to_retry.iter().map(|(_, error)| error.clone()).collect();
+            let errors: Vec<_> = results
+                .lock()
+                .pending_retries
+                .iter()
+                .map(|(_, error)| error.clone())
+                .collect();
             let is_write_conflict = |error: &ClientError| error.reason() == Some(Reason::ImageChanged);
+            // The other errors report images that are too large. They reveal the server's size limits, to which the
+            // next pass downscales the images.
             let new_limits = if errors.iter().all(is_write_conflict) {
                 limits
             } else {
@@ -153,11 +160,12 @@ pub(crate) async fn upload_files(
                 // Back off, so that concurrent writers do not conflict again.
                 tokio::time::sleep(backoff.next_delay()).await;
             } else if new_limits == limits {
+                // Either no image is left to retry, or a retry with the same limits would fail again.
                 break;
             }
 
             limits = new_limits;
-            let retry_ids: HashSet<String> = results.lock().to_retry.drain(..).map(|(id, _)| id).collect();
+            let retry_ids: HashSet<String> = results.lock().pending_retries.drain(..).map(|(id, _)| id).collect();
             let retry_files: HashSet<&str> = retry_ids.iter().map(|id| source_file_id(id)).collect();
             files.retain(|file| retry_ids.contains(&file.id));
             containers.retain(|file| retry_files.contains(file.id.as_str()));
@@ -184,12 +192,12 @@ pub(crate) async fn upload_files(
     };
 
     let mut results = results.into_inner();
-    let rejected = std::mem::take(&mut results.to_retry);
+    let rejected = std::mem::take(&mut results.pending_retries);
     results.failures.extend(rejected.into_iter().map(|(id, error)| Failure {
         id,
         reason: error.to_string(),
     }));
-    results.elapsed = started.elapsed();
+    results.elapsed = started_at.elapsed();
     results.interrupted = result.is_none();
     results.fatal_error = result.and_then(Result::err);
     results

@@ -25,8 +25,10 @@ pub(super) async fn is_near_duplicate(
     id: &str,
     content: Bytes,
 ) -> Result<bool, ClientError> {
+    // Search a single embedding field, with a weight of 1.
     let weighted_field = most_complete_field(&omma.get_collection(collection).await?).map(|name| (name, 1.0));
     let query = Query {
+        // Compare whole images only, and ignore the embeddings of their cropped regions.
         without_regions: true,
         ..query::with_fields(query::image(content, SEARCH_LIMIT), weighted_field)
     };
@@ -38,8 +40,9 @@ pub(super) async fn is_near_duplicate(
     }
 }
 
-/// Returns the model field that covers the most images, preferring the default field on a tie. The default field alone
-/// is not enough, because it may have no model or may still be backfilling.
+/// Among the vector fields that the server computes with a model, returns the one that covers the most images. The
+/// collection's default field wins a tie. It cannot simply be used every time, because it may hold client-supplied
+/// embeddings, for which the server cannot embed a query image, or may still be backfilling.
 fn most_complete_field(collection: &Collection) -> Option<String> {
     let model_fields = Schema::from(collection)
         .user_fields()

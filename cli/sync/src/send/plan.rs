@@ -4,7 +4,7 @@ use omma_client::proto::Image;
 
 use crate::attributes::Attributes;
 
-/// Returns the attributes to send, or `None` if the `stored` image already has the same content and attributes.
+/// Returns the attributes to send, or `None` if `stored_image` already has the same content and attributes.
 ///
 /// `user_attributes` are merged into the stored attributes, or replace them if `replace` is set.
 ///
@@ -12,12 +12,12 @@ use crate::attributes::Attributes;
 /// and thus no digest to compare.
 pub(super) fn attributes_to_send(
     digest: &[u8],
-    stored: Option<&Image>,
+    stored_image: Option<&Image>,
     user_attributes: Option<&Attributes>,
     replace: bool,
 ) -> Option<Attributes> {
     let replaces_all = replace && user_attributes.is_some();
-    let mut attributes = match stored {
+    let mut attributes = match stored_image {
         Some(image) if !replaces_all => image.attributes.clone(),
         _ => Attributes::new(),
     };
@@ -25,7 +25,7 @@ pub(super) fn attributes_to_send(
 
     let is_same =
         |image: &Image| image.content_digest == digest && image.attributes == attributes && !image.needs_content;
-    if stored.is_some_and(is_same) {
+    if stored_image.is_some_and(is_same) {
         None
     } else {
         Some(attributes)

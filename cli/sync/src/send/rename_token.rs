@@ -21,10 +21,10 @@ pub(crate) async fn fetch(omma: &Omma, collection: &str, mut images: Vec<&mut Im
         let ids = batch.iter().map(|image| image.id.clone()).collect();
         let current = images_by_id(omma.batch_get_images(collection, ids, &options).await?);
         for image in batch {
-            let unchanged = current
+            let unchanged_image = current
                 .get(&image.id)
                 .filter(|current| current.content_digest == image.content_digest);
-            image.rename_token = unchanged
+            image.rename_token = unchanged_image
                 .map(|current| current.rename_token.clone())
                 .unwrap_or_default();
         }

@@ -36,22 +36,27 @@ impl Uploader<'_> {
         &self,
         hashed_file: &HashedFile,
         previous_ids: &[String],
-        stored: &HashMap<String, Image>,
+        stored_images: &HashMap<String, Image>,
     ) -> Result<Result<Option<Attributes>, AmbiguousRename>, ClientError> {
         let id = &hashed_file.file.id;
-        let is_stored = stored
+        let is_stored = stored_images
             .get(id)
             .is_some_and(|image| image.content_digest == hashed_file.digest.as_bytes());
         if self.replaces_attributes(id) || (is_stored && !self.settings.sync_state.is_renamed(id)) {
             return Ok(Ok(None));
         }
 
-        Ok(match self.previous_attributes(hashed_file, previous_ids, stored) {
-            Ok(None) if is_stored => Ok(None),
-            Ok(None) if !stored.contains_key(id) => Ok(Some(hashed_file.container_attributes.clone())),
-            Ok(None) => Ok(self.has_moved(hashed_file, stored).await?.then(Attributes::new)),
-            result => result,
-        })
+        // `previous_attributes` returns `Ok(None)` if this file is not the result of a rename.
+        Ok(
+            match self.previous_attributes(hashed_file, previous_ids, stored_images) {
+                Ok(None) if is_stored => Ok(None),
+                // The ID is new. A frame or page inherits from its file, and for other images these attributes are empty.
+                Ok(None) if !stored_images.contains_key(id) => Ok(Some(hashed_file.container_attributes.clone())),
+                // The ID has different content now. Clear its attributes if they belong to a file that has moved away.
+                Ok(None) => Ok(self.has_moved(hashed_file, stored_images).await?.then(Attributes::new)),
+                result => result,
+            },
+        )
     }
 
     /// Returns the rename token of the image that a file was renamed from, or an empty token.
@@ -59,9 +64,9 @@ impl Uploader<'_> {
         &self,
         hashed_file: &HashedFile,
         previous_ids: &[String],
-        stored: &HashMap<String, Image>,
+        stored_images: &HashMap<String, Image>,
     ) -> Vec<u8> {
-        if stored
+        if stored_images
             .get(&hashed_file.file.id)
             .is_some_and(|image| image.content_digest == hashed_file.digest.as_bytes())
         {
@@ -69,10 +74,10 @@ impl Uploader<'_> {
         }
 
         let candidates = self
-            .rename_sources(hashed_file, previous_ids, stored)
+            .rename_sources(hashed_file, previous_ids, stored_images)
             .into_iter()
             .map(|image| image.rename_token);
-        // Among equally likely copies, choose the one that carries the most data.
+        // If several old images are equally likely, choose the longest token, which carries the most data.
         candidates.max_by_key(Vec::len).unwrap_or_default()
     }
 
@@ -81,19 +86,24 @@ impl Uploader<'_> {
         &self,
         hashed_file: &HashedFile,
         previous_ids: &[String],
-        stored: &HashMap<String, Image>,
+        stored_images: &HashMap<String, Image>,
     ) -> Vec<Image> {
         let sync_state = self.settings.sync_state;
-        let replaced = sync_state.journal.replaced_images(&hashed_file.digest);
+        // The old image may already have been overwritten, in which case the sync state's journal has a copy of it.
+        let replaced_images = sync_state.journal.replaced_images(&hashed_file.digest);
         let images = previous_ids
             .iter()
-            .filter_map(|id| sync_state.recorded_stat(id).zip(stored.get(id)));
+            .filter_map(|id| sync_state.recorded_stat(id).zip(stored_images.get(id)));
         let images = images.filter(|(_, image)| image.content_digest == hashed_file.digest.as_bytes());
-        let candidates = replaced.iter().map(|(stat, image)| (*stat, image)).chain(images);
-        let latest: BTreeMap<_, _> = candidates.map(|(stat, image)| (&image.id, (stat, image))).collect();
-        let copies = best_rename_sources(sync_state, &hashed_file.file, latest.into_values(), |(stat, image)| {
-            (&image.id, *stat)
-        });
+        let candidates = replaced_images.iter().map(|(stat, image)| (*stat, image)).chain(images);
+        // If an ID occurs twice, the image from the collection comes later and overrides the journal's copy.
+        let candidates_by_id: BTreeMap<_, _> = candidates.map(|(stat, image)| (&image.id, (stat, image))).collect();
+        let copies = best_rename_sources(
+            sync_state,
+            &hashed_file.file,
+            candidates_by_id.into_values(),
+            |(stat, image)| (&image.id, *stat),
+        );
         copies.into_iter().map(|(_, image)| image.clone()).collect()
     }
 
@@ -102,30 +112,36 @@ impl Uploader<'_> {
         &self,
         hashed_file: &HashedFile,
         previous_ids: &[String],
-        stored: &HashMap<String, Image>,
+        stored_images: &HashMap<String, Image>,
     ) -> Result<Option<Attributes>, AmbiguousRename> {
-        let copies = self.rename_sources(hashed_file, previous_ids, stored);
+        let copies = self.rename_sources(hashed_file, previous_ids, stored_images);
         // Copies without attributes cannot conflict with the others.
         let mut images = copies.iter().filter(|image| !image.attributes.is_empty());
-        let Some(first) = images.next() else {
+        let Some(first_image) = images.next() else {
             return Ok((!copies.is_empty()).then(Attributes::new));
         };
 
         let final_attributes = |image: &Image| self.merge_attributes(hashed_file, image.attributes.clone());
-        match images.find(|other| final_attributes(other) != final_attributes(first)) {
-            Some(other) => Err(AmbiguousRename(first.id.clone(), other.id.clone())),
-            None => Ok(Some(first.attributes.clone())),
+        match images.find(|other| final_attributes(other) != final_attributes(first_image)) {
+            Some(other) => Err(AmbiguousRename(first_image.id.clone(), other.id.clone())),
+            None => Ok(Some(first_image.attributes.clone())),
         }
     }
 
     /// Returns whether the previous content of a changed file has moved to another file, as opposed to being edited.
-    async fn has_moved(&self, hashed_file: &HashedFile, stored: &HashMap<String, Image>) -> Result<bool, ClientError> {
+    async fn has_moved(
+        &self,
+        hashed_file: &HashedFile,
+        stored_images: &HashMap<String, Image>,
+    ) -> Result<bool, ClientError> {
         let id = &hashed_file.file.id;
         let renames = self.settings.renames;
-        let Some(old_digest) = stored.get(id).map(|image| &image.content_digest) else {
+        let Some(old_digest) = stored_images.get(id).map(|image| &image.content_digest) else {
             return Ok(false);
         };
 
+        // A move has possible destinations if it was only guessed from size and modification time. Such a guess is
+        // confirmed below by reading the destinations. Any other move needs no confirmation.
         let possible_destinations = renames.possible_destinations(id);
         if renames.has_moved(id) && possible_destinations.is_none() {
             return Ok(true);

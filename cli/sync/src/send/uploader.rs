@@ -2,6 +2,9 @@
 //!
 //! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed. A *container* is a
 //! video, an archive or a multi-page file, and the images in it are its *parts*.
+//!
+//! The *attribute file* is the table that the user passes with `--attributes`. A *rename token* is an opaque copy of an
+//! image's user-supplied data, such as embeddings, which an upsert can carry over to the new ID of a renamed file.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::pin::pin;
@@ -101,7 +104,7 @@ struct PendingLookup {
     batch: Vec<HashedFile>,
     /// For each file, the IDs that it may have had before a rename.
     previous_ids: Vec<Vec<String>>,
-    stored: JoinHandle<Result<Vec<Image>, ClientError>>,
+    task: JoinHandle<Result<Vec<Image>, ClientError>>,
 }
 
 impl Uploader<'_> {
@@ -138,7 +141,8 @@ impl Uploader<'_> {
         let mut pending = VecDeque::new();
         loop {
             let next = tokio::time::timeout(flush_timeout, files.next()).await;
-            let flush = !matches!(next, Ok(Some(_)));
+            // Flush after a timeout, and at the end of the stream.
+            let should_flush = !matches!(next, Ok(Some(_)));
             let is_done = matches!(next, Ok(None));
             let next = next.unwrap_or(None).transpose()?;
             if let Some(hashed_file) = next.flatten() {
@@ -149,17 +153,19 @@ impl Uploader<'_> {
                 batch.push(hashed_file);
             }
 
-            if !batch.is_empty() && (flush || batch.len() >= MAX_LOOKUP_IMAGES || batch_bytes >= MAX_BATCH_BYTES) {
+            if !batch.is_empty() && (should_flush || batch.len() >= MAX_LOOKUP_IMAGES || batch_bytes >= MAX_BATCH_BYTES)
+            {
                 batch_bytes = 0;
-                pending.push_back(self.look_up(std::mem::take(&mut batch)));
+                pending.push_back(self.start_lookup(std::mem::take(&mut batch)));
             }
+            // Upload the batches in order. Wait for the oldest lookup only when flushing or if too many are in flight.
             while pending.len() > MAX_CONCURRENT_LOOKUPS
                 || pending
                     .front()
-                    .is_some_and(|first: &PendingLookup| flush || first.stored.is_finished())
+                    .is_some_and(|oldest: &PendingLookup| should_flush || oldest.task.is_finished())
             {
-                let Some(first) = pending.pop_front() else { break };
-                if !self.send_new(first, sender).await? {
+                let Some(oldest) = pending.pop_front() else { break };
+                if !self.upload_batch(oldest, sender).await? {
                     return Ok(false);
                 }
             }
@@ -170,7 +176,7 @@ impl Uploader<'_> {
     }
 
     /// Starts a background lookup of a batch's IDs, including the previous IDs of renamed files.
-    fn look_up(&self, batch: Vec<HashedFile>) -> PendingLookup {
+    fn start_lookup(&self, batch: Vec<HashedFile>) -> PendingLookup {
         let omma = self.omma.clone();
         let collection = self.collection.to_owned();
         let ids = batch.iter().map(|hashed_file| hashed_file.file.id.clone()).collect();
@@ -198,40 +204,42 @@ impl Uploader<'_> {
             .collect();
 
         let lookup = async move {
-            let mut stored = omma.batch_get_images(&collection, ids, &ReadOptions::default()).await?;
+            let mut stored_images = omma.batch_get_images(&collection, ids, &ReadOptions::default()).await?;
             for ids in old_ids.chunks(MAX_LOOKUP_IMAGES) {
-                stored.extend(
+                stored_images.extend(
                     omma.batch_get_images(&collection, ids.to_vec(), &ReadOptions::default())
                         .await?,
                 );
             }
 
-            // Only images whose file is missing or changed can be the source of a rename.
+            // Fetch rename tokens only for images whose file is missing or changed, since no other can have been
+            // renamed.
             let is_unchanged = |image: &Image| {
                 digests
                     .get(&image.id)
                     .is_some_and(|digest| image.content_digest == digest.as_bytes())
                     && !old_ids.contains(&image.id)
             };
-            let rename_sources = stored.iter_mut().filter(|image| !is_unchanged(image)).collect();
+            let rename_sources = stored_images.iter_mut().filter(|image| !is_unchanged(image)).collect();
             rename_token::fetch(&omma, &collection, rename_sources).await?;
-            Ok(stored)
+            Ok(stored_images)
         };
         PendingLookup {
             batch,
             previous_ids,
-            stored: tokio::spawn(lookup),
+            task: tokio::spawn(lookup),
         }
     }
 
-    /// Returns whether this run may replace or delete the stored image with this ID and digest.
+    /// Returns whether this run may replace or delete the stored image with this ID and digest. By default, the image
+    /// must have been indexed from this folder and from no other.
     pub(super) async fn may_replace(&self, id: &str, digest: &[u8]) -> bool {
         let UploadSettings {
-            may_replace_any: replace,
+            may_replace_any,
             sync_state,
             ..
         } = self.settings;
-        *replace || (sync_state.has_digest(id, digest) && !sync_state.is_in_other_folder(id, digest).await)
+        *may_replace_any || (sync_state.has_digest(id, digest) && !sync_state.is_in_other_folder(id, digest).await)
     }
 
     /// Returns whether the attribute file replaces all existing attributes of an image.
@@ -239,8 +247,9 @@ impl Uploader<'_> {
         self.settings.replace_attributes && self.settings.user_attributes.contains_key(source_file_id(id))
     }
 
-    /// Returns the attributes to send with a file, or `None` if the stored image is up to date. `inherited` comes from
-    /// [`Self::inherited_attributes`].
+    /// Returns the attributes to send with a file, or `None` if the stored image is up to date.
+    ///
+    /// If set, `inherited` replaces the stored attributes, for example with those that the file had before a rename.
     fn attributes_to_send(
         &self,
         hashed_file: &HashedFile,
@@ -255,11 +264,11 @@ impl Uploader<'_> {
         let keeps_stored_attributes = image.is_some() && self.settings.if_stored == IfStored::Keep;
         let attributes = (has_attributes && !keeps_stored_attributes)
             .then(|| self.merge_attributes(hashed_file, inherited.unwrap_or_default()));
-        let has_metadata = |image: &Image| is_up_to_date(&image.file_attributes, &hashed_file.file_metadata);
+        let has_current_metadata = |image: &Image| is_up_to_date(&image.file_attributes, &hashed_file.file_metadata);
         // An otherwise unchanged image is still sent if its file metadata is out of date.
         attributes_to_send(hashed_file.digest.as_bytes(), image, attributes.as_ref(), replace).or_else(|| {
             image
-                .filter(|image| !has_metadata(image))
+                .filter(|image| !has_current_metadata(image))
                 .map(|image| image.attributes.clone())
         })
     }
@@ -284,11 +293,14 @@ impl Uploader<'_> {
         &self,
         hashed_file: &HashedFile,
         previous_ids: &[String],
-        stored: &HashMap<String, Image>,
+        stored_images: &HashMap<String, Image>,
     ) -> Result<Option<Attributes>, ClientError> {
         let id = &hashed_file.file.id;
-        let image = stored.get(&hashed_file.file.id);
-        if self.has_expired(id, &hashed_file.digest, previous_ids, stored).await {
+        let image = stored_images.get(&hashed_file.file.id);
+        if self
+            .has_expired(id, &hashed_file.digest, previous_ids, stored_images)
+            .await
+        {
             let mut results = self.results.lock();
             results.expired.add(id);
             results.indexed.push((
@@ -309,7 +321,10 @@ impl Uploader<'_> {
             return Ok(None);
         }
 
-        let attributes = match self.inherited_attributes(hashed_file, previous_ids, stored).await? {
+        let attributes = match self
+            .inherited_attributes(hashed_file, previous_ids, stored_images)
+            .await?
+        {
             Ok(inherited) => self.attributes_to_send(hashed_file, inherited, image),
             Err(error) => {
                 self.results.lock().failures.push(Failure {
@@ -323,13 +338,13 @@ impl Uploader<'_> {
         let mut results = self.results.lock();
         if attributes.is_some() {
             if image.is_some() && old_version.is_none() {
-                results.attribute_updates.insert(id.clone());
+                results.attribute_update_ids.insert(id.clone());
             }
             if image.is_some_and(|image| image.needs_content) {
-                results.content_needed.insert(id.clone());
+                results.reuploaded_ids.insert(id.clone());
             }
         } else if self.settings.reencode {
-            results.to_reencode.insert(id.clone());
+            results.reencode_ids.insert(id.clone());
             return Ok(image.map(|image| image.attributes.clone()));
         } else {
             results.indexed.push((id.clone(), hashed_file.to_state_entry()));
@@ -339,39 +354,48 @@ impl Uploader<'_> {
     }
 
     /// Uploads the new and changed files of a batch. Returns `false` if the ingest stream has closed.
-    async fn send_new(&self, pending: PendingLookup, sender: &mpsc::Sender<NewImage>) -> Result<bool, ClientError> {
+    async fn upload_batch(&self, pending: PendingLookup, sender: &mpsc::Sender<NewImage>) -> Result<bool, ClientError> {
         let PendingLookup {
             batch,
             previous_ids,
-            stored,
+            task,
         } = pending;
-        // Only fails while the runtime shuts down.
-        let Ok(stored) = stored.await else { return Ok(false) };
-        let stored = images_by_id(stored?);
+        // Joining the lookup task only fails while the runtime shuts down.
+        let Ok(stored_images) = task.await else {
+            return Ok(false);
+        };
+        let stored_images = images_by_id(stored_images?);
         let sync_state = self.settings.sync_state;
 
         let mut uploads = Vec::new();
         let mut journal_entries = Vec::new();
-        let mut replaced = Vec::new();
+        let mut replaced_images = Vec::new();
         for (mut hashed_file, previous_ids) in batch.into_iter().zip(previous_ids) {
-            let image = stored.get(&hashed_file.file.id);
+            let image = stored_images.get(&hashed_file.file.id);
             clear_stale_flags(&mut hashed_file, image);
             let id = &hashed_file.file.id;
-            let Some(attributes) = self.plan_upload(&hashed_file, &previous_ids, &stored).await? else {
+            let Some(attributes) = self.plan_upload(&hashed_file, &previous_ids, &stored_images).await? else {
                 self.progress.inc(1);
                 continue;
             };
 
-            let old = stored
-                .get(id)
-                .filter(|old| old.content_digest != hashed_file.digest.as_bytes());
-            replaced.extend(sync_state.recorded_stat(id).zip(old.cloned()));
+            // Remember an image that is about to be overwritten. If its old file turns out to have been renamed, that
+            // file can then still inherit the attributes.
+            if let Some(old_image) = stored_images.get(id)
+                && old_image.content_digest != hashed_file.digest.as_bytes()
+                && let Some(old_stat) = sync_state.recorded_stat(id)
+            {
+                replaced_images.push((old_stat, old_image.clone()));
+            }
             journal_entries.push((id.clone(), hashed_file.to_state_entry()));
             // Make the write conditional, because another client may change the image after the lookup.
-            let if_match = stored.get(id).map(|image| image.etag.clone()).unwrap_or_default();
-            let if_absent = !stored.contains_key(id);
+            let if_match = stored_images
+                .get(id)
+                .map(|image| image.etag.clone())
+                .unwrap_or_default();
+            let if_absent = !stored_images.contains_key(id);
             let reencode = self.settings.reencode;
-            let rename_token = self.rename_token(&hashed_file, &previous_ids, &stored);
+            let rename_token = self.rename_token(&hashed_file, &previous_ids, &stored_images);
             let image = NewImage {
                 attributes,
                 rename_token,
@@ -383,20 +407,21 @@ impl Uploader<'_> {
             uploads.push((hashed_file, image));
         }
 
+        // Write the journal before uploading, so that the next run can recover if this process is killed.
         if !uploads.is_empty() {
-            sync_state.journal.append(&journal_entries, replaced).await;
+            sync_state.journal.append(&journal_entries, replaced_images).await;
         }
-        let uploads = self.update_in_place(uploads, &stored).await?;
+        let uploads = self.update_in_place(uploads, &stored_images).await?;
 
         let load_content = |(hashed_file, image): (HashedFile, NewImage)| async move {
             let file_attributes = hashed_file.file_metadata.clone();
-            let loaded = if hashed_file.bytes.is_some() {
+            let loaded_file = if hashed_file.bytes.is_some() {
                 hashed_file
             } else {
                 self.read(hashed_file.file, None).await?
             };
             Some((
-                loaded,
+                loaded_file,
                 NewImage {
                     file_attributes,
                     ..image
@@ -428,7 +453,8 @@ impl Uploader<'_> {
         let mut file_attributes = self.apply_gps_policy(hashed_file.file_metadata);
         let planned_metadata = image.file_attributes.clone();
         merge(&mut file_attributes, image.file_attributes);
-        // Keep the `false` values from `clear_stale_flags`, which tell the server to remove those flags.
+        // `merge` drops flags that are `false`. Add them back, because they tell the server to remove flags that no
+        // longer apply, such as `missing`.
         file_attributes.extend(
             planned_metadata
                 .into_iter()
@@ -441,11 +467,11 @@ impl Uploader<'_> {
             ..image
         };
 
-        let sent = sender.send(image).await.is_ok();
-        if sent {
+        let was_sent = sender.send(image).await.is_ok();
+        if was_sent {
             self.results.lock().bytes_sent += bytes;
         }
-        sent
+        was_sent
     }
 
     /// Takes a file's digest from the sync state, or reads the file. If it needs no further work, records the outcome
@@ -460,13 +486,14 @@ impl Uploader<'_> {
         match (sync_state.digest_if_unchanged(&file), trust) {
             (_, SyncStateTrust::Untrusted) => self.read(file, None).await,
             (None, _) => {
-                let previous = sync_state
+                let previous_entry = sync_state
                     .indexed
                     .get(&file.id)
-                    .filter(|previous| previous.is_reliable())
+                    .filter(|previous_entry| previous_entry.is_reliable())
                     .cloned();
-                self.read(file, previous).await
+                self.read(file, previous_entry).await
             }
+            // Neither the file nor the collection has changed, and no attributes or sidecars need to be compared.
             (Some(_), SyncStateTrust::Full) if !user_attributes.contains_key(&file.id) && file.sidecars.is_empty() => {
                 let mut results = self.results.lock();
                 if sync_state.has_expired(&file.id) {
@@ -481,16 +508,20 @@ impl Uploader<'_> {
         }
     }
 
-    /// Reads a file. `previous` is its entry from an earlier run, which allows a conditional HTTP request.
-    async fn read(&self, mut file: SourceFile, previous: Option<IndexedFile>) -> Option<HashedFile> {
+    /// Reads a file. `previous_entry` is its entry from an earlier run, which allows a conditional HTTP request.
+    async fn read(&self, mut file: SourceFile, previous_entry: Option<IndexedFile>) -> Option<HashedFile> {
         let result = self
             .settings
             .reader
-            .read(&file, self.limits, previous.as_ref().map(|previous| previous.stat))
+            .read(
+                &file,
+                self.limits,
+                previous_entry.as_ref().map(|previous_entry| previous_entry.stat),
+            )
             .await;
 
         let mut results = self.results.lock();
-        match (result, previous) {
+        match (result, previous_entry) {
             (Ok(Some((image, stat))), _) => {
                 if image.is_downscaled {
                     results.downscaled_ids.insert(file.id.clone());
@@ -505,9 +536,10 @@ impl Uploader<'_> {
                 }
                 return Some(HashedFile::from_image(file, image));
             }
-            (Ok(None), Some(previous)) => {
-                file.stat = previous.stat;
-                return Some(HashedFile::from_digest(file, previous.digest));
+            // The web server responded with "not modified".
+            (Ok(None), Some(previous_entry)) => {
+                file.stat = previous_entry.stat;
+                return Some(HashedFile::from_digest(file, previous_entry.digest));
             }
             // Unreachable: only a conditional request returns "not modified".
             (Ok(None), None) => {}

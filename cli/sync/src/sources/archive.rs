@@ -24,7 +24,7 @@ const EXTRA_BUDGET_BYTES: u64 = 256 << 20;
 const MAX_MEMBERS: usize = 10_000_000;
 /// The approximate memory limit for sidecars, which is enough for 250,000 images.
 const MAX_SIDECAR_BYTES: usize = 256 << 20;
-/// The range within which the memory use of a parsed sidecar is estimated from its file size.
+/// The memory use of a parsed sidecar is estimated as its file size, clamped between these two bounds.
 const MIN_PARSED_SIDECAR_BYTES: usize = 1 << 10;
 const MAX_PARSED_SIDECAR_BYTES: usize = 8 << 10;
 const MAX_ERROR_CHARS: usize = 200;
@@ -98,6 +98,7 @@ fn visit_zip(archive: BufReader<File>, budget: u64, visitor: Visitor<'_>) -> io:
     let total_budget = Budget::new(budget);
     let name_and_index = |index| Some((archive.name_for_index(index)?.ok()?.into_owned(), index));
     let mut names: Vec<_> = (0..archive.len()).filter_map(name_and_index).collect();
+    // Sort by name, so that the members of a sample are adjacent.
     names.sort_unstable();
 
     for (name, index) in names.into_iter().filter(|(name, _)| !name.ends_with('/')) {
@@ -114,18 +115,19 @@ fn visit_zip(archive: BufReader<File>, budget: u64, visitor: Visitor<'_>) -> io:
 
 fn visit_tar(archive: impl Read, budget: u64, visitor: Visitor<'_>) -> io::Result<()> {
     let total_budget = Budget::new(budget);
+    // This second budget is reset for each member, so that the tar library cannot read an arbitrarily large header.
     let member_budget = Budget::new(MAX_HEADER_BYTES);
-    let mut count = 0;
+    let mut member_count = 0;
     let mut archive = tar::Archive::new(member_budget.limit(total_budget.limit(archive)));
 
     for member in archive.entries()? {
         let mut member = member?;
-        count += 1;
-        if count > MAX_MEMBERS {
+        member_count += 1;
+        if member_count > MAX_MEMBERS {
             return Err(io::Error::other(format!("it has more than {MAX_MEMBERS} members")));
         }
         let size = member.size();
-        member_budget.0.set(size.saturating_add(MAX_HEADER_BYTES));
+        member_budget.remaining_bytes.set(size.saturating_add(MAX_HEADER_BYTES));
         if member.header().entry_type().is_file() {
             let decode_latin1 =
                 |error: std::string::FromUtf8Error| error.into_bytes().into_iter().map(char::from).collect();
@@ -139,13 +141,14 @@ fn visit_tar(archive: impl Read, budget: u64, visitor: Visitor<'_>) -> io::Resul
         }
         // Skip whatever the visitor has not read.
         io::copy(&mut Budget::new(budget).limit(member), &mut io::sink())?;
-        member_budget.0.set(MAX_HEADER_BYTES);
+        member_budget.remaining_bytes.set(MAX_HEADER_BYTES);
     }
 
     // Reading to the end also makes gzip verify its checksum.
     io::copy(&mut archive.into_inner().take(TRAILER_BYTES.end), &mut io::sink())?;
-    let trailer_bytes = MAX_HEADER_BYTES - member_budget.0.get();
-    if TRAILER_BYTES.contains(&trailer_bytes) && count > 0 {
+    // The budget was reset after the last member, so the bytes that were used since then are the trailer.
+    let trailer_bytes = MAX_HEADER_BYTES - member_budget.remaining_bytes.get();
+    if TRAILER_BYTES.contains(&trailer_bytes) && member_count > 0 {
         Ok(())
     } else {
         Err(io::Error::other("it is cut off, or not completely written"))
@@ -153,11 +156,15 @@ fn visit_tar(archive: impl Read, budget: u64, visitor: Visitor<'_>) -> io::Resul
 }
 
 /// The number of bytes that may still be read.
-struct Budget(std::cell::Cell<u64>);
+struct Budget {
+    remaining_bytes: std::cell::Cell<u64>,
+}
 
 impl Budget {
     fn new(bytes: u64) -> Self {
-        Self(bytes.into())
+        Self {
+            remaining_bytes: bytes.into(),
+        }
     }
 
     fn limit<R>(&self, inner: R) -> LimitedReader<'_, R> {
@@ -165,7 +172,7 @@ impl Budget {
     }
 
     fn check(&self) -> io::Result<()> {
-        if self.0.get() == 0 {
+        if self.remaining_bytes.get() == 0 {
             Err(io::Error::other(BOMB_MESSAGE))
         } else {
             Ok(())
@@ -182,7 +189,9 @@ struct LimitedReader<'a, R> {
 impl<R: Read> Read for LimitedReader<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.inner.read(buffer)?;
-        self.budget.0.update(|remaining| remaining.saturating_sub(count as u64));
+        self.budget
+            .remaining_bytes
+            .update(|remaining| remaining.saturating_sub(count as u64));
         self.budget.check()?;
         Ok(count)
     }

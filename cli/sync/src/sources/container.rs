@@ -29,7 +29,8 @@ pub enum ContainerKind {
     Video,
     /// An archive, whose parts are its image files.
     Archive,
-    /// A PDF, TIFF or DICOM file, whose parts are all pages or frames after the first.
+    /// A PDF, TIFF or DICOM file, whose parts are all pages or frames after the first. The first page is indexed like
+    /// an ordinary image file.
     Pages,
 }
 
@@ -37,6 +38,7 @@ impl ContainerKind {
     pub(crate) fn from_file(file: &SourceFile) -> Self {
         match kind::classify_name(&file.name) {
             FileKind::Archive => Self::Archive,
+            // The extension ".ts" is ambiguous, but a container that has it is an MPEG transport stream.
             kind if kind == FileKind::Video || extension(&file.name) == "ts" => Self::Video,
             _ => Self::Pages,
         }
@@ -69,8 +71,9 @@ pub(super) type ItemSink<'a> = &'a mut dyn FnMut(Item) -> Result<(), String>;
 /// An open container. Dropping it stops the reader.
 pub(crate) enum Container {
     Video(Box<Frames>),
-    /// An archive or multi-page file, which a thread reads one item ahead. `None` marks the end.
-    Other(mpsc::Receiver<Result<Option<Item>, String>>),
+    /// An archive or multi-page file, which a background thread reads into this channel. The thread sends `Ok(None)`
+    /// as an end marker after the last item.
+    ArchiveOrPages(mpsc::Receiver<Result<Option<Item>, String>>),
 }
 
 /// Reads the frames of a video, and attaches the video's metadata to each.
@@ -89,6 +92,7 @@ impl Frames {
             return Ok(None);
         };
 
+        // Collect the metadata that all frames share. ffmpeg has reported it by the time the first frame arrives.
         if self.frame_count == 0 {
             let path = self.path.clone();
             let file = &self.file;
@@ -108,6 +112,7 @@ impl Frames {
         self.frame_count += 1;
         let id = frame_id(&self.file.id, frame.second);
         let mut file_metadata = self.file_metadata.clone();
+        // Frames are numbered from 1, in the same attribute as the pages of a document.
         file_metadata.insert("page".to_owned(), integer(self.frame_count));
         Ok(Some(Item::Part(Part {
             attributes: frame_attributes(&id),
@@ -147,14 +152,15 @@ impl Container {
             });
             let _ = sender.blocking_send(result.map(|()| None));
         });
-        Ok(Self::Other(receiver))
+        Ok(Self::ArchiveOrPages(receiver))
     }
 
     /// Returns the next item, or `None` at the end. Fails if the rest of the container cannot be read.
     pub(crate) async fn next(&mut self) -> Result<Option<Item>, String> {
         match self {
-            // A reader that stops without the end marker must be an error, or the unread parts would count as deleted.
-            Self::Other(items) => items
+            // If the thread stops without sending the end marker, report an error. Otherwise the caller would conclude
+            // that the unread parts no longer exist, and treat their images as deleted.
+            Self::ArchiveOrPages(items) => items
                 .recv()
                 .await
                 .unwrap_or_else(|| Err("cannot be read to its end".to_owned())),
@@ -174,20 +180,21 @@ pub(crate) fn frame_attributes(id: &str) -> Attributes {
     ])
 }
 
+/// Renders each page after the first as a JPEG, and passes it to `emit`. Performs blocking I/O.
 fn read_pages(file: &SourceFile, path: &Path, emit: ItemSink<'_>) -> Result<(), String> {
     let bytes = std::fs::read(path).map_err(|error| format!("cannot be read: {error}"))?;
     let mut renderer = Renderer::default();
     let limits = ImageSizeLimits::default().into();
     let (_, page_count) = renderer.inspect(&bytes, limits);
-    let pages = page_count.ok_or("cannot be read any more")?;
-    // `inspect` has already sent the file to the decoder process.
+    let page_count = page_count.ok_or("cannot be read any more")?;
+    // `inspect` has already sent the file to the sandboxed decoder process, so `render` need not send it again.
     let is_file_cached = true;
 
     let mut consecutive_failures = 0;
     let digest = file_digest_attribute(blake3::hash(&bytes));
-    for page in 1..pages.min(MAX_PAGES) {
-        let id = page_id(&file.id, page + 1);
-        let rendition = renderer.render(&bytes, is_file_cached, page, limits);
+    for page_index in 1..page_count.min(MAX_PAGES) {
+        let id = page_id(&file.id, page_index + 1);
+        let rendition = renderer.render(&bytes, is_file_cached, page_index, limits);
         consecutive_failures = if rendition.is_ok() { 0 } else { consecutive_failures + 1 };
         emit(match rendition {
             Ok(rendition) => {
@@ -204,15 +211,15 @@ fn read_pages(file: &SourceFile, path: &Path, emit: ItemSink<'_>) -> Result<(), 
             }
             Err(_) if consecutive_failures > MAX_CONSECUTIVE_FAILURES => {
                 return Err(format!(
-                    "has too many unreadable pages; stopped at page {} of {pages}",
-                    page + 1
+                    "has too many unreadable pages; stopped at page {} of {page_count}",
+                    page_index + 1
                 ));
             }
             Err(reason) => Item::Failed(Failure { id, reason }),
         })?;
     }
 
-    if pages > MAX_PAGES {
+    if page_count > MAX_PAGES {
         Err(format!("has more than {MAX_PAGES} pages; the rest were skipped"))
     } else {
         Ok(())

@@ -30,12 +30,13 @@ pub(crate) fn unix_nanos(time: SystemTime) -> u64 {
     u64::try_from(since_epoch.as_nanos()).unwrap_or_default()
 }
 
-/// Returns an identifier that all links to a file share. It omits the device number, which may change on a remount.
+/// Returns an identifier that all links to a file share, by mixing its inode number with its creation time. The device
+/// number is not included, because it may change on a remount.
 pub(crate) fn inode_id(metadata: &Metadata) -> u64 {
     metadata.ino().rotate_left(32) ^ metadata.created().map_or(0, unix_nanos)
 }
 
-/// Hashes the content of a file. Blocks.
+/// Hashes the content of a file. Performs blocking I/O.
 pub(crate) fn hash_file(path: &Path) -> Result<blake3::Hash> {
     Ok(blake3::Hasher::new()
         .update_reader(std::fs::File::open(path)?)?

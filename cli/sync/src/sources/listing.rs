@@ -1,6 +1,10 @@
 //! Lists the images in a folder, and assigns their IDs.
 //!
-//! A *container* is a video, an archive or a multi-page file.
+//! A *container* is a file with several images: a video, an archive or a multi-page file. A *sidecar* is an XMP or JSON
+//! file with metadata for the image next to it.
+//!
+//! The listing also decides what `--prune` may delete: a stored image counts as *missing* if its file is not listed. So
+//! that no image is deleted by mistake, the listing records everything that it has skipped or could not read.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::fs::Metadata;
@@ -23,7 +27,7 @@ pub struct SourceFile {
     pub id: String,
     /// The canonical path, or the URL of a remote file.
     pub path: PathBuf,
-    /// The path within the indexed folder, as used in attribute files.
+    /// The path relative to the indexed folder. The table given with `--attributes` refers to the file by this path.
     pub name: PathBuf,
     /// The size and modification time when the file was listed.
     pub stat: FileStat,
@@ -56,7 +60,7 @@ impl FileSelection {
     }
 }
 
-/// The files of a listing that a pass will index.
+/// The subset of a listing's files that is about to be indexed.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct InputFiles {
     pub(crate) files: Vec<SourceFile>,
@@ -94,7 +98,7 @@ pub(crate) struct Listing {
 }
 
 impl Listing {
-    /// Sorts the files, and skips the videos of live photos.
+    /// Sorts the files, and skips the videos of live photos: short clips that phones save under a photo's name.
     pub(crate) fn finish(mut self) -> Self {
         let path_stem = |file: &SourceFile| file.name.with_extension("");
         let mut photo_stems = HashSet::new();
@@ -162,12 +166,13 @@ impl Listing {
 
     /// Returns the paths of two files that have the same ID, if any.
     pub(crate) fn find_id_collision(&self) -> Option<[&Path; 2]> {
-        let mut files = HashMap::with_capacity(self.files.len());
-        self.files.iter().find_map(|file| {
-            files
-                .insert(&file.id, &file.path)
-                .map(|other| [other.as_path(), &file.path])
-        })
+        let mut paths_by_id = HashMap::with_capacity(self.files.len());
+        for file in &self.files {
+            if let Some(earlier_path) = paths_by_id.insert(&file.id, file.path.as_path()) {
+                return Some([earlier_path, file.path.as_path()]);
+            }
+        }
+        None
     }
 
     /// Returns all image files and containers.
@@ -190,13 +195,13 @@ pub(crate) fn take_videos(containers: &mut Vec<SourceFile>) -> Vec<SourceFile> {
         .collect()
 }
 
-/// Lists the image files in a folder and its subfolders, sorted by ID. Skips unreadable entries. Blocks.
+/// Lists the image files in a folder and its subfolders, sorted by ID. Skips unreadable entries. Performs blocking I/O.
 pub fn list_image_files(folder: &Path) -> Vec<SourceFile> {
     list_folder(folder, &FileSelection::default()).files
 }
 
 /// Lists a folder recursively, skipping hidden entries and the folders of NAS and sync software. Follows symbolic
-/// links, but reads each folder only once. Blocks.
+/// links, but reads each folder only once. Performs blocking I/O.
 pub(crate) fn list_folder(folder: &Path, selection: &FileSelection) -> Listing {
     let mut walk = FolderWalk::new(selection);
     match folder.canonicalize() {
@@ -206,9 +211,10 @@ pub(crate) fn list_folder(folder: &Path, selection: &FileSelection) -> Listing {
                 walk.listing.subfolder_prefix = format!("{}/", walk.id(Path::new("")));
             }
             walk.visit_folder(Path::new(""), &root, &root);
-            // Linked folders come last, so that links do not change the IDs of files in the folder itself.
-            while let Some((relative, canonical)) = walk.pending_links.pop_front() {
-                walk.visit_folder(&relative, &canonical, &root);
+            // A folder is listed under the first path by which it is reached. Visit symbolic links last, so that files
+            // that are reachable without a link get their IDs from their real paths.
+            while let Some((relative_path, canonical)) = walk.pending_links.pop_front() {
+                walk.visit_folder(&relative_path, &canonical, &root);
             }
         }
         Err(error) => walk.record_failure(folder.display().to_string(), Path::new(""), &error),
@@ -221,7 +227,8 @@ pub(crate) fn list_folder(folder: &Path, selection: &FileSelection) -> Listing {
     walk.listing.finish()
 }
 
-/// Lists individual files. Each ID is the file name, or the path relative to the selection's base. Blocks.
+/// Lists individual files. Each ID is the file name, or the path relative to the selection's base.
+/// Performs blocking I/O.
 pub(crate) fn list_files(files: &[PathBuf], selection: &FileSelection) -> Listing {
     let mut walk = FolderWalk::new(selection);
     for path in files {
@@ -255,13 +262,14 @@ pub(crate) fn canonical_parent(file: &Path) -> PathBuf {
     parent.canonicalize().unwrap_or_else(|_| parent.to_owned())
 }
 
+/// The state of a recursive directory traversal that builds a [`Listing`].
 struct FolderWalk<'a> {
     selection: &'a FileSelection,
     listing: Listing,
     /// The path of the listed folder relative to the selection's base.
     subfolder_path: PathBuf,
     /// The canonical paths of the visited folders.
-    visited: HashSet<PathBuf>,
+    visited_folders: HashSet<PathBuf>,
     /// The paths of the visited folders relative to the indexed folder.
     folders: Vec<PathBuf>,
     /// The relative and canonical paths of the linked folders that remain to be visited.
@@ -276,20 +284,21 @@ impl<'a> FolderWalk<'a> {
             selection,
             listing: Listing::default(),
             subfolder_path: PathBuf::new(),
-            visited: HashSet::new(),
+            visited_folders: HashSet::new(),
             folders: Vec::new(),
             pending_links: VecDeque::new(),
             sidecars: HashSet::new(),
         }
     }
 
-    fn id(&self, relative: &Path) -> String {
-        path_id(&self.selection.prefix, &self.subfolder_path.join(relative))
+    fn id(&self, relative_path: &Path) -> String {
+        path_id(&self.selection.prefix, &self.subfolder_path.join(relative_path))
     }
 
     /// Visits the folder at `canonical`, which appears as `relative_folder` below the indexed folder `root`.
     fn visit_folder(&mut self, relative_folder: &Path, canonical: &Path, root: &Path) {
-        if self.visited.contains(canonical) || (root.starts_with(canonical) && root != canonical) {
+        let is_ancestor_of_root = root.starts_with(canonical) && root != canonical;
+        if self.visited_folders.contains(canonical) || is_ancestor_of_root {
             return self.skip_visited(relative_folder);
         }
 
@@ -298,9 +307,9 @@ impl<'a> FolderWalk<'a> {
             let to_relative = |path: &Path| relative_folder.join(path.strip_prefix(canonical).unwrap_or(path));
             match entry {
                 Ok(entry) => {
-                    let relative = to_relative(entry.path());
-                    if self.visit_entry(&relative, &entry) {
-                        self.folders.push(relative);
+                    let relative_path = to_relative(entry.path());
+                    if self.visit_entry(&relative_path, &entry) {
+                        self.folders.push(relative_path);
                     } else if entry.file_type().is_dir() {
                         entries.skip_current_dir();
                     }
@@ -315,15 +324,16 @@ impl<'a> FolderWalk<'a> {
     }
 
     /// Skips a folder that is listed under another path. Its files do not count as missing under this path.
-    fn skip_visited(&mut self, relative: &Path) {
+    fn skip_visited(&mut self, relative_path: &Path) {
         self.listing
             .skipped
-            .add(SkipReason::LinkedFolder, &relative.to_string_lossy());
-        self.listing.ignored.push(self.id(relative));
+            .add(SkipReason::LinkedFolder, &relative_path.to_string_lossy());
+        self.listing.ignored.push(self.id(relative_path));
     }
 
-    /// Computes [`Listing::empty_folders`]. Only non-empty images and containers count, because an unused mount point
-    /// may contain a `.DS_Store`, a note or an empty `folder.jpg`.
+    /// Computes [`Listing::empty_folders`]. An empty folder may be the mount point of a drive that is not mounted, so
+    /// its images are protected from pruning. Such a mount point may still hold stray files, such as a `.DS_Store` or
+    /// a zero-byte `folder.jpg`, so only images and containers with content make a folder non-empty.
     fn empty_folders(&self) -> Vec<String> {
         let files = self
             .listing
@@ -331,8 +341,9 @@ impl<'a> FolderWalk<'a> {
             .iter()
             .chain(&self.listing.containers)
             .filter(|file| file.stat.bytes > 0);
-        let non_empty: HashSet<&Path> = files.flat_map(|file| file.name.ancestors().skip(1)).collect();
-        let is_empty = |folder: &&PathBuf| !folder.as_os_str().is_empty() && !non_empty.contains(folder.as_path());
+        let non_empty_folders: HashSet<&Path> = files.flat_map(|file| file.name.ancestors().skip(1)).collect();
+        let is_empty =
+            |folder: &&PathBuf| !folder.as_os_str().is_empty() && !non_empty_folders.contains(folder.as_path());
         self.folders
             .iter()
             .filter(is_empty)
@@ -341,37 +352,40 @@ impl<'a> FolderWalk<'a> {
     }
 
     /// Adds an entry to the listing, and returns whether it is a folder to descend into.
-    fn visit_entry(&mut self, relative: &Path, entry: &DirEntry) -> bool {
+    fn visit_entry(&mut self, relative_path: &Path, entry: &DirEntry) -> bool {
         let path = entry.path();
         let kind = entry.file_type();
         let is_folder = kind.is_dir() || (kind.is_symlink() && path.is_dir());
         if entry.depth() > 0
-            && let Some(reason) = self.selection.exclude.skip_reason(relative, path, is_folder)
+            && let Some(reason) = self.selection.exclude.skip_reason(relative_path, path, is_folder)
         {
-            self.listing.skipped.add(reason, &relative.to_string_lossy());
-            // The user may have indexed it explicitly, so it must not count as missing.
+            self.listing.skipped.add(reason, &relative_path.to_string_lossy());
+            // The user may have indexed this hidden or system entry earlier by naming it on the command line. Record
+            // that it exists, so that its images are not pruned.
             if reason != SkipReason::Excluded {
-                self.listing.ignored.push(self.id(relative));
+                self.listing.ignored.push(self.id(relative_path));
             }
             return false;
         }
 
         if kind.is_dir() {
-            let is_new = self.visited.insert(path.to_owned());
+            let is_new = self.visited_folders.insert(path.to_owned());
             if !is_new {
-                self.skip_visited(relative);
+                self.skip_visited(relative_path);
             }
             return is_new;
         }
 
         if !kind.is_symlink() {
             match path.symlink_metadata() {
-                Ok(metadata) if metadata.is_file() => self.visit_file(relative, path, &metadata, kind.is_symlink()),
+                Ok(metadata) if metadata.is_file() => {
+                    self.visit_file(relative_path, path, &metadata, kind.is_symlink())
+                }
                 // Pipes, sockets and devices.
-                Ok(_) => self.listing.ignored.push(self.id(relative)),
+                Ok(_) => self.listing.ignored.push(self.id(relative_path)),
                 Err(error) => {
                     self.listing.has_unreadable_folder = true;
-                    self.record_failure(relative.display().to_string(), relative, &error);
+                    self.record_failure(relative_path.display().to_string(), relative_path, &error);
                 }
             }
             return false;
@@ -382,64 +396,67 @@ impl<'a> FolderWalk<'a> {
             .and_then(|canonical| Ok((canonical.metadata()?, canonical)))
         {
             Ok((metadata, canonical)) if metadata.is_dir() => {
-                self.pending_links.push_back((relative.to_owned(), canonical))
+                self.pending_links.push_back((relative_path.to_owned(), canonical))
             }
             Ok((metadata, canonical)) if metadata.is_file() => {
-                self.visit_file(relative, &canonical, &metadata, kind.is_symlink())
+                self.visit_file(relative_path, &canonical, &metadata, kind.is_symlink())
             }
-            Ok(_) => self.listing.ignored.push(self.id(relative)),
+            Ok(_) => self.listing.ignored.push(self.id(relative_path)),
             Err(_) => {
                 self.listing
                     .skipped
-                    .add(SkipReason::BrokenLink, &relative.to_string_lossy());
-                self.mark_unknown(relative);
+                    .add(SkipReason::BrokenLink, &relative_path.to_string_lossy());
+                self.mark_existence_unknown(relative_path);
             }
         }
         false
     }
 
-    fn visit_file(&mut self, relative: &Path, path: &Path, metadata: &Metadata, is_link: bool) {
+    fn visit_file(&mut self, relative_path: &Path, path: &Path, metadata: &Metadata, is_link: bool) {
         let stat = metadata.into();
         let inode_id = Some(inode_id(metadata));
         let file = SourceFile {
             path: path.into(),
-            name: relative.into(),
+            name: relative_path.into(),
             stat,
             inode_id,
             is_link,
             ..Default::default()
         };
-        if sidecars::has_sidecar_extension(relative) {
+        if sidecars::has_sidecar_extension(relative_path) {
             self.sidecars.insert(path.to_owned());
         }
-        match kind::classify_file(relative, path) {
-            Ok(kind) => self
-                .listing
-                .add(kind, &self.selection.prefix, &self.subfolder_path.join(relative), file),
+        match kind::classify_file(relative_path, path) {
+            Ok(kind) => self.listing.add(
+                kind,
+                &self.selection.prefix,
+                &self.subfolder_path.join(relative_path),
+                file,
+            ),
             Err(error) => {
-                self.record_failure(self.id(relative), relative, &error);
+                self.record_failure(self.id(relative_path), relative_path, &error);
                 self.listing.unclassified_files.push(SourceFile {
-                    id: self.id(relative),
+                    id: self.id(relative_path),
                     ..file
                 });
             }
         }
     }
 
-    fn record_failure(&mut self, id: String, relative: &Path, error: &(dyn std::error::Error + 'static)) {
+    fn record_failure(&mut self, id: String, relative_path: &Path, error: &(dyn std::error::Error + 'static)) {
         self.listing.failures.push(Failure {
             id,
             reason: format!("cannot be read: {}", root_cause(error)),
         });
-        self.mark_unknown(relative);
+        self.mark_existence_unknown(relative_path);
     }
 
-    /// Records that the files at or below `relative` may or may not exist.
-    fn mark_unknown(&mut self, relative: &Path) {
-        let id_prefix = if self.subfolder_path.join(relative).as_os_str().is_empty() {
+    /// Records that the files at or below `relative_path` may or may not exist.
+    fn mark_existence_unknown(&mut self, relative_path: &Path) {
+        let id_prefix = if self.subfolder_path.join(relative_path).as_os_str().is_empty() {
             self.selection.prefix.clone()
         } else {
-            self.id(relative)
+            self.id(relative_path)
         };
         self.listing.unknown_prefixes.push(id_prefix);
     }

@@ -9,16 +9,18 @@ use super::listing::SourceFile;
 use crate::kind::extension;
 
 const MAX_VIDEO_BYTES: u64 = 30 << 20;
-/// Most live photos last three seconds.
+/// Longer videos are not live photos, most of which last three seconds.
 const MAX_VIDEO_SECONDS: f64 = 6.0;
 /// The maximum number of MP4 boxes to scan for the movie header.
 const MAX_BOXES: usize = 64;
+/// Each MP4 box starts with a 32-bit size and a four-character type.
+const BOX_HEADER_BYTES: u64 = 8;
 
 /// Returns whether a video that shares its name with a photo is part of a live photo. A `.mov` file of unknown duration
 /// is assumed to be one.
 pub(crate) fn is_live_photo_video(video: &SourceFile) -> bool {
     let extension = extension(&video.name);
-    // Google Takeout exports them as .mp4.
+    // Google Takeout exports the videos of live photos as .mp4.
     ["mov", "mp4"].contains(&extension.as_str())
         && video.stat.bytes < MAX_VIDEO_BYTES
         && read_duration(&video.path)
@@ -36,9 +38,10 @@ fn read_duration(path: &Path) -> Result<Option<f64>> {
         let size = read_uint(&mut file, 4)?;
         let kind = read_uint(&mut file, 4)? as u32;
         match &kind.to_be_bytes() {
-            // Descend into this box by skipping only its 8-byte header.
-            b"moov" => offset += 8,
+            // `moov` contains `mvhd`, so descend into it by skipping only its header.
+            b"moov" => offset += BOX_HEADER_BYTES,
             b"mvhd" => {
+                // One version byte is followed by three bytes of flags. Version 1 has 64-bit times.
                 let version = read_uint(&mut file, 4)? >> 24;
                 let field_bytes = if version == 1 { 8 } else { 4 };
                 let _creation_time = read_uint(&mut file, field_bytes)?;
@@ -50,7 +53,7 @@ fn read_duration(path: &Path) -> Result<Option<f64>> {
             _ => {
                 // A size of 1 means that a 64-bit size follows.
                 let size = if size == 1 { read_uint(&mut file, 8)? } else { size };
-                if size < 8 {
+                if size < BOX_HEADER_BYTES {
                     return Ok(None);
                 }
                 offset = offset.saturating_add(size);
@@ -83,6 +86,7 @@ mod tests {
                 ..SourceFile::default()
             })
         };
+        // A minimal QuickTime file with a timescale of 600 units per second.
         let video = |seconds: u32| {
             let header = [&[0; 12][..], &600u32.to_be_bytes(), &(seconds * 600).to_be_bytes()].concat();
             [

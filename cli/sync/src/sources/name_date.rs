@@ -27,6 +27,7 @@ pub(crate) fn infer_capture_time(name: &str) -> Attributes {
             (TAKEN_SOURCE.to_owned(), SOURCE_FILE_NAME.into()),
         ])
     });
+    // `from_json` drops impossible dates such as February 30, so this returns the first valid date in the name.
     metadata
         .map(|metadata| from_json(&metadata))
         .find(|attributes| !attributes.is_empty())
@@ -68,7 +69,9 @@ fn parse_day_first(text: &str) -> Option<String> {
     parse_year_first(&format!("{year}-{month}-{day}{}", &text[10..]))
 }
 
+/// Parses the time that follows a date, and returns the hour, minute and second.
 fn parse_time_of_day(text: &str) -> Option<[u32; 3]> {
+    // Screenshot names are localized: "um" and "à" are German and French for "at".
     let mut text = [" at ", " um ", " à ", "_", "-", " ", "T", ""]
         .iter()
         .find_map(|separator| text.strip_prefix(separator))?;

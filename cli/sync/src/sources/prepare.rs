@@ -24,6 +24,7 @@ const MAX_FILE_BYTES: u64 = 1 << 30;
 const FALLBACK_MAX_PIXELS: u64 = 8_000_000;
 
 thread_local! {
+    /// This thread's handle to a sandboxed decoder process, which is reused to read file headers.
     static RENDERER: RefCell<Renderer> = RefCell::default();
 }
 
@@ -74,7 +75,8 @@ pub(crate) struct PreparedImage {
     pub(crate) is_downscaled: bool,
     /// The metadata of the original file, if `bytes` is a downscaled copy.
     pub(crate) file_metadata: Attributes,
-    /// The number of pages in the file, or `None` if its header is unreadable. This image is the first page.
+    /// The number of pages in the file, or `None` if its header is unreadable. Only the first page is indexed from
+    /// `bytes`; further pages are uploaded as separate images.
     pub(crate) pages: Option<u32>,
 }
 
@@ -89,10 +91,11 @@ pub(crate) enum ReadError {
     Failed(String),
 }
 
-/// Ensures that only one large image at a time is read and decoded, to bound memory use.
+/// Ensures that only one large image at a time is read and decoded, to bound memory use. The lock is reentrant because
+/// `read` holds it while calling `from_bytes`, which takes it too.
 static LARGE_IMAGE_LOCK: ReentrantMutex<()> = ReentrantMutex::new(());
 
-/// Reads a file, and fails if it has changed since it was listed with `expected_stat`. Blocks.
+/// Reads a file, and fails if it has changed since it was listed with `expected_stat`. Performs blocking I/O.
 pub(crate) fn read(path: &Path, expected_stat: FileStat, limits: &ImageSizeLimits) -> Result<PreparedImage, ReadError> {
     let read_error = |e: std::io::Error| match e.kind() {
         ErrorKind::PermissionDenied | ErrorKind::NotFound => ReadError::Unavailable(format!("cannot be read: {e}")),
@@ -111,10 +114,10 @@ pub(crate) fn read(path: &Path, expected_stat: FileStat, limits: &ImageSizeLimit
 
     let size = expected_stat.bytes;
     if size > MAX_FILE_BYTES {
-        let size = size >> 20;
-        let max_size = MAX_FILE_BYTES >> 20;
+        let size_mib = size >> 20;
+        let max_size_mib = MAX_FILE_BYTES >> 20;
         return Err(ReadError::Failed(format!(
-            "is {size} MiB; at most {max_size} are allowed"
+            "is {size_mib} MiB; at most {max_size_mib} are allowed"
         )));
     }
 
@@ -124,7 +127,7 @@ pub(crate) fn read(path: &Path, expected_stat: FileStat, limits: &ImageSizeLimit
     from_bytes(bytes, limits)
 }
 
-/// Prepares an image file for upload. Blocks.
+/// Prepares an image file for upload. Performs blocking I/O.
 pub(crate) fn from_bytes(bytes: Bytes, limits: &ImageSizeLimits) -> Result<PreparedImage, ReadError> {
     if bytes.is_empty() {
         return Err(ReadError::Failed("is empty".into()));
@@ -168,12 +171,13 @@ pub(crate) fn from_bytes(bytes: Bytes, limits: &ImageSizeLimits) -> Result<Prepa
     })
 }
 
-/// Returns the attribute that identifies the original file of a downscaled copy or a part.
+/// Returns the attribute that holds the digest of the original file. It is needed when the uploaded bytes are not that
+/// file, but a downscaled copy, a page or a video frame.
 pub(super) fn file_digest_attribute(digest: blake3::Hash) -> (String, AttributeValue) {
     (FILE_DIGEST.to_owned(), string(digest.to_hex().as_str()))
 }
 
-/// Downscales an image if it exceeds `limits`, and otherwise returns it unchanged. Blocks.
+/// Downscales an image if it exceeds `limits`, and otherwise returns it unchanged. Performs blocking I/O.
 pub fn scale_to_fit(bytes: Bytes, limits: &ImageSizeLimits) -> Bytes {
     // On failure, send the original: the server gives the more precise error.
     from_bytes(bytes.clone(), limits).map_or(bytes, |image| image.bytes)
@@ -191,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn large_images_are_scaled_down_and_rotated() {
+    fn large_images_are_downscaled_and_unusable_files_are_rejected() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("a.png");
         RgbImage::from_fn(400, 300, |x, _| Rgb([if x < 200 { 250 } else { 5 }, 100, 30]))
@@ -228,7 +232,7 @@ mod tests {
         std::fs::write(&path, b"plain text").unwrap();
         assert!(
             !read(&path, &limits).unwrap().is_downscaled,
-            "the server says what is wrong"
+            "an unrecognized file is uploaded unchanged, so that the server reports the error"
         );
         let error = read(&path, &ImageSizeLimits { bytes: 5, ..limits }).unwrap_err();
         assert!(

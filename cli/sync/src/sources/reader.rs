@@ -42,11 +42,14 @@ impl SourceReader {
                 )));
             }
             Self::Bucket(store) => {
-                // Remove the path from the message, so that the summary can group identical failures.
+                // Replace the path in error messages with the word "it". The summary at the end of the run groups
+                // failures by message, so messages must not differ from file to file.
                 let path = file.path.display().to_string();
                 let read_error = |error: StoreError| ReadError::Failed(error.to_string().replace(&path, "it"));
                 let result = store.read_exact(&file.name.to_string_lossy(), file.stat.bytes).await;
                 let bytes = result.map_err(read_error)?;
+                // Listing a bucket only looks at names, and assumes that an object without an extension is an image.
+                // Check that assumption now that the content is available.
                 if file.name.extension().is_none() && classify_bytes(&bytes) == FileKind::Other {
                     return Err(ReadError::NotAnImage);
                 }
@@ -85,6 +88,7 @@ impl SourceReader {
     }
 }
 
+/// Runs `work` on a blocking thread, and converts a panic into an error.
 async fn run_decoder(
     work: impl FnOnce() -> Result<PreparedImage, ReadError> + Send + 'static,
 ) -> Result<PreparedImage, ReadError> {

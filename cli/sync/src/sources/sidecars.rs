@@ -1,4 +1,8 @@
-//! Finds and parses sidecar files: XMP, and the JSON files of Google Takeout.
+//! Finds and parses sidecar files, which hold metadata for the image next to them: XMP files, and the JSON files that
+//! Google Takeout exports from Google Photos.
+//!
+//! Besides attributes, a sidecar yields *metadata digests*: hashes of its entries, in the form `NAME=DIGEST`. Duplicate
+//! detection compares them to find out whether deleting a duplicate would lose metadata.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -14,7 +18,7 @@ use crate::kind::extension;
 
 /// The maximum number of bytes that are read from a sidecar.
 pub(super) const MAX_BYTES: u64 = 1 << 20;
-/// Takeout truncates names to this length, not counting the copy number and the extension.
+/// Takeout truncates names to this length, not counting ".json" and a copy number such as "(1)".
 const MAX_TAKEOUT_NAME_CHARS: usize = 46;
 const SUPPLEMENT_SUFFIX: &str = ".supplemental-metadata";
 
@@ -55,11 +59,13 @@ pub(crate) fn candidate_paths(image: &Path) -> Vec<PathBuf> {
         .iter()
         .find_map(|suffix| original.strip_suffix(suffix))
         .unwrap_or(original);
+    // The "(1)" or "-edited" may also be part of the image's real name, so try the unchanged stem too.
     let mut originals = vec![(original, copy_number), (stem, "")];
     originals.dedup();
 
-    let takeout = originals.iter().flat_map(|(original, copy_number)| {
-        // Takeout adds an extension to an image that was uploaded without one, but not to its sidecar.
+    let takeout_names = originals.iter().flat_map(|(original, copy_number)| {
+        // Takeout adds an extension to an image that was uploaded without one, but not to its sidecar. So try the name
+        // with and without the image's extension, and each of these with and without the suffix.
         [
             ("", ""),
             ("", SUPPLEMENT_SUFFIX),
@@ -75,21 +81,22 @@ pub(crate) fn candidate_paths(image: &Path) -> Vec<PathBuf> {
         })
     });
 
-    // Build these from the path, so that they are also correct for names that are not valid UTF-8.
+    // The Takeout names above come from a lossy string conversion. Build the remaining candidates from the path itself,
+    // so that they are also correct for names that are not valid UTF-8.
     let appended_xmp = ["XMP", "xmp"].map(|extension| image.with_added_extension(extension));
-    let xmp = ["XMP", "xmp"]
+    let xmp_paths = ["XMP", "xmp"]
         .map(|extension| image.with_extension(extension))
         .into_iter()
         .chain(appended_xmp);
-    let json = image.to_str().is_none().then(|| image.with_added_extension("json"));
-    takeout
+    let non_utf8_json_path = image.to_str().is_none().then(|| image.with_added_extension("json"));
+    takeout_names
         .map(|name| image.with_file_name(name))
-        .chain(json)
-        .chain(xmp)
+        .chain(non_utf8_json_path)
+        .chain(xmp_paths)
         .collect()
 }
 
-/// Reads and merges the metadata of sidecars, ignoring unreadable ones. Blocks.
+/// Reads and merges the metadata of sidecars, ignoring unreadable ones. Performs blocking I/O.
 pub(crate) fn read(paths: &[PathBuf]) -> Attributes {
     let read = |path: &PathBuf| {
         let mut bytes = Vec::new();
@@ -121,7 +128,7 @@ pub(crate) fn merge_all(sources: impl IntoIterator<Item = Attributes>) -> Attrib
     merged
 }
 
-/// Parses a sidecar. Returns `None` if the file is not one.
+/// Parses a sidecar. Returns `None` if the file is neither XMP nor Takeout JSON.
 pub(super) fn parse(name: &Path, bytes: &[u8]) -> Option<Attributes> {
     let mut metadata = match extension(name).as_str() {
         "xmp" => read_xmp_sidecar(bytes),
@@ -129,8 +136,10 @@ pub(super) fn parse(name: &Path, bytes: &[u8]) -> Option<Attributes> {
         _ => return None,
     };
 
-    // The "software" entry names the program that wrote the sidecar. It must not be mistaken for an image editor.
+    // The "software" entry names the program that wrote the sidecar. Drop it, because duplicate detection would take
+    // it as a sign that the image itself was edited with that program.
     metadata.remove("software");
+    // Store the sidecar's digests under their own name, apart from the digests of the metadata inside the image file.
     if let Some(metadata_digests) = metadata.remove(DIGESTS_ATTRIBUTE) {
         metadata.insert(SIDECAR_DIGESTS.to_owned(), metadata_digests);
     }
@@ -161,8 +170,8 @@ fn parse_takeout(json: &Value) -> Option<FileMetadata> {
         ));
     }
 
-    // These entries are not indexed. Their digests let duplicate detection tell whether two copies have the same
-    // metadata.
+    // The following entries do not become attributes. Only their digests are stored, which let duplicate detection
+    // tell whether two copies have the same metadata.
     let mut metadata_digests = MetadataDigests::default();
     for name in ["people", "favorited", "sharedAlbumComments"]
         .into_iter()
@@ -205,8 +214,9 @@ mod tests {
 
     #[test]
     fn only_takeout_json_is_a_sidecar() {
-        let names =
-            |json: &str| parse(Path::new("a.json"), json.as_bytes()).map(|all| all.into_keys().collect::<Vec<_>>());
+        let names = |json: &str| {
+            parse(Path::new("a.json"), json.as_bytes()).map(|attributes| attributes.into_keys().collect::<Vec<_>>())
+        };
         let taken = r#"{"photoTakenTime": {"timestamp": "1714566600"}, "geoData": {"latitude": 0.0, "longitude": 0.0}"#;
         assert_eq!(names(&format!("{taken}}}")).unwrap(), ["taken", "taken_source"]);
         let with_location = format!(r#"{taken}, "geoDataExif": {{"latitude": 48.1, "longitude": 11}}}}"#);

@@ -46,20 +46,32 @@ pub(crate) const SYSTEM_FOLDERS: [&str; 31] = [
 /// The reason why a file or folder is skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs, reason = "`descriptions` describes each reason")]
 pub enum SkipReason {
+    /// A file that is neither an image, a video nor an archive.
     NotAnImage,
+    /// A folder of NAS, sync or system software, such as a recycle bin.
     ServiceFolder,
+    /// A file or folder whose name starts with a dot.
     Hidden,
+    /// A file or folder that matches an `--exclude` pattern.
     Excluded,
+    /// A symbolic link to a folder that was already listed, or to an ancestor of the indexed folder.
     LinkedFolder,
+    /// A symbolic link whose target cannot be reached.
     BrokenLink,
+    /// The short video that a phone saves along with a photo.
     LivePhoto,
+    /// A video or archive that is nested in an archive.
     InArchive,
+    /// An archive in a format that Omma cannot read.
     UnsupportedArchive,
+    /// The pages after the first of a multi-page file.
     AdditionalPages,
+    /// A video that cannot be read because ffmpeg is not installed.
     NoFfmpeg,
+    /// A video that is skipped because of `--no-videos`.
     NoVideos,
+    /// A file that was modified so recently that a program may still be writing it.
     JustChanged,
 }
 
@@ -207,7 +219,7 @@ impl ExcludePatterns {
         let unmatched = self
             .patterns
             .iter()
-            .filter(|(_, matched)| !matched.load(Ordering::Relaxed));
+            .filter(|(_, has_matched)| !has_matched.load(Ordering::Relaxed));
         unmatched.map(|(pattern, _)| pattern.as_str())
     }
 
@@ -228,6 +240,7 @@ impl ExcludePatterns {
         let command_line_path = || self.folder.join(relative).to_string_lossy().into_owned();
         let relative = relative.to_string_lossy();
         let path = path.to_string_lossy();
+        // A pattern with a '/' is matched against each form of the path. Other patterns only see the file name.
         let is_match = |pattern: &Pattern| {
             if pattern.as_str().contains('/') {
                 matches(pattern, &relative) || matches(pattern, &path) || matches(pattern, &command_line_path())
@@ -237,8 +250,8 @@ impl ExcludePatterns {
         };
 
         let mut is_excluded = false;
-        for (_, matched) in self.patterns.iter().filter(|(pattern, _)| is_match(pattern)) {
-            matched.store(true, Ordering::Relaxed);
+        for (_, has_matched) in self.patterns.iter().filter(|(pattern, _)| is_match(pattern)) {
+            has_matched.store(true, Ordering::Relaxed);
             is_excluded = true;
         }
         if is_excluded {
@@ -247,6 +260,7 @@ impl ExcludePatterns {
 
         let is_system_folder = || {
             SYSTEM_FOLDERS.iter().any(|text| match text.split_once('/') {
+                // An entry such as "*.photoslibrary/resources" must also match the name of the parent folder.
                 Some((folder, child)) => {
                     let parent = Path::new(path.as_ref())
                         .parent()
@@ -281,7 +295,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn skips_service_folders_hidden_files_and_excluded_paths() {
+    fn skips_system_folders_hidden_files_and_excluded_paths() {
         let patterns = [
             "*.CR2",
             "old/*/small",
@@ -333,7 +347,13 @@ mod tests {
             skipped.add(reason, example);
         }
         let lines: Vec<_> = skipped.summary_lines().collect();
-        let service = "skipped: 1 folder of a NAS, sync or system program: @eaDir";
-        assert_eq!(lines, ["skipped: 2 files that are not images, such as a.txt", service]);
+        let system_folder_line = "skipped: 1 folder of a NAS, sync or system program: @eaDir";
+        assert_eq!(
+            lines,
+            [
+                "skipped: 2 files that are not images, such as a.txt",
+                system_folder_line
+            ]
+        );
     }
 }

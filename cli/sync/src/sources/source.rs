@@ -24,7 +24,8 @@ pub(crate) enum Source {
     Folder(PathBuf),
     Files(Vec<PathBuf>),
     Bucket(StoreLocation),
-    /// The URLs, and the canonical path of the file that lists them.
+    /// The URLs, and the canonical path of the file that lists them. The path is `None` if the URLs came from the
+    /// command line or from a pipe.
     Urls(Vec<String>, Option<PathBuf>),
 }
 
@@ -34,8 +35,8 @@ impl Source {
         if let Some(list) = list {
             let text = std::fs::read_to_string(list).map_err(SyncError::read_error(list))?;
             let urls = parse_urls(&text).map_err(|reason| SyncError::Usage(format!("{}: {reason}", list.display())))?;
-            // A path such as /dev/stdin is the same for every pipe, so it cannot identify the list from one run to the
-            // next.
+            // The list's path identifies its sync state in later runs. Keep the path only for a regular file, because
+            // a path such as /dev/stdin is the same for every pipe.
             let file = list
                 .canonicalize()
                 .ok()
@@ -96,16 +97,17 @@ impl Source {
             Self::Folder(folder) => Some(canonicalize(folder)),
             Self::Files(files) => {
                 let mut folders = files.iter().map(|file| canonical_parent(file));
-                let first = folders.next()?;
-                folders.all(|other| other == first).then_some(first)
+                let first_folder = folders.next()?;
+                folders.all(|folder| folder == first_folder).then_some(first_folder)
             }
-            // Two servers may each have a bucket of this name.
+            // Two S3 servers may each have a bucket of this name, so include a custom endpoint in the location:
+            // "s3://photos" becomes "ENDPOINT/photos".
             Self::Bucket(url) => Some(match custom_endpoint() {
                 Some(server) => url.to_string().replacen("s3:/", &server, 1).into(),
                 None => url.to_string().into(),
             }),
             Self::Urls(_, Some(list)) => Some(list.clone()),
-            // All URLs from the command line share one sync state.
+            // All URLs from the command line share one sync state, under this placeholder location.
             Self::Urls(_, None) => Some("https://".into()),
         }
     }
@@ -138,7 +140,8 @@ impl Source {
                 let mut listing = Listing::default();
                 let objects = store.list().await?;
                 let url = url.to_string();
-                if objects.is_empty() && url.trim_start_matches("s3://").contains('/') {
+                let has_key_prefix = url.trim_start_matches("s3://").contains('/');
+                if objects.is_empty() && has_key_prefix {
                     let reason = "name a folder of the bucket, not a single object";
                     return Err(SyncError::Failed(format!(
                         "there are no objects below {url}/: {reason}"
@@ -206,7 +209,8 @@ fn add_object(listing: &mut Listing, selection: &FileSelection, bucket: &str, ob
         ..SourceFile::default()
     };
     if object.has_unsupported_key() {
-        // `path_id` would normalize `a//b` to `a/b`.
+        // A key such as `a//b` cannot be downloaded. Build its ID with `url_id`, because `path_id` would normalize it
+        // to `a/b`, which may be the ID of another object.
         let id = url_id(&selection.prefix, key);
         listing.ignored.push(id.clone());
         if stat.bytes > 0 && kind::classify_name(name) != FileKind::Other {
@@ -229,7 +233,12 @@ fn is_url(path: &Path) -> bool {
 
 /// Parses one URL per line, ignoring empty lines and lines that start with '#'.
 fn parse_urls(text: &str) -> Result<Vec<String>, String> {
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).enumerate();
+    const BYTE_ORDER_MARK: char = '\u{feff}';
+    let lines = text
+        .trim_start_matches(BYTE_ORDER_MARK)
+        .lines()
+        .map(str::trim)
+        .enumerate();
     let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
     let url = |(index, line): (usize, &str)| {
         if is_url(Path::new(line)) {

@@ -19,7 +19,8 @@ use crate::kind::{FileKind, classify_bytes};
 const MAX_DOWNLOAD_BYTES: usize = 128 << 20;
 /// The timeout for downloading one image. A download that times out is not retried.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(300);
-/// A download is aborted if it falls more than `GRACE_PERIOD` behind a rate of `MIN_BYTES_PER_SECOND`.
+/// Slow downloads are aborted. A download may take `GRACE_PERIOD`, plus one second for every `MIN_BYTES_PER_SECOND`
+/// bytes that it has received so far.
 const GRACE_PERIOD: Duration = Duration::from_secs(20);
 const MIN_BYTES_PER_SECOND: usize = 4 << 10;
 /// The maximum number of retries after transient errors.
@@ -36,7 +37,8 @@ pub(crate) struct WebClient {
     grace_period: Duration,
 }
 
-/// A failed download. Messages do not contain the URL, so that the summary can group identical failures.
+/// A failed download. Messages do not contain the URL, so that the summary at the end of the run can group failures
+/// with the same message.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FetchError {
     /// Another attempt may succeed.
@@ -90,7 +92,7 @@ impl WebClient {
             let mut retry_delay = INITIAL_RETRY_DELAY * (1 << attempt);
             let result = timeout(
                 self.download_timeout,
-                self.attempt(url.clone(), previous_stat, &mut retry_delay),
+                self.download_once(url.clone(), previous_stat, &mut retry_delay),
             )
             .await;
             match result.map_err(timeout_error).flatten() {
@@ -104,7 +106,7 @@ impl WebClient {
     }
 
     /// Makes one attempt, and increases `retry_delay` if the server sends `Retry-After`.
-    async fn attempt(
+    async fn download_once(
         &self,
         url: Url,
         previous_stat: Option<FileStat>,
@@ -113,14 +115,17 @@ impl WebClient {
         let mut headers = HeaderMap::from_iter([(header::ACCEPT, HeaderValue::from_static("image/*, */*;q=0.5"))]);
         if let Some(stat) = previous_stat.filter(|stat| stat.mtime_nanos > 0) {
             let time = httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_nanos(stat.mtime_nanos));
-            headers.extend(HeaderValue::try_from(time).map(|time| (header::IF_MODIFIED_SINCE, time)));
+            if let Ok(value) = HeaderValue::try_from(time) {
+                headers.insert(header::IF_MODIFIED_SINCE, value);
+            }
         }
 
         let mut response = self.http.get(url.clone(), &headers).await?;
-        // Do not trust a 304 after a redirect: the URL may have redirected to a different file last time.
-        let host_to_query = Position::BeforeHost..Position::AfterQuery;
-        if response.status() == StatusCode::NOT_MODIFIED && response.url()[host_to_query.clone()] != url[host_to_query]
-        {
+        // Do not trust a 304 after a redirect: the URL may have redirected to a different file last time. Repeat
+        // the request without the condition. A redirect that only changes the scheme does not count.
+        let was_redirected = response.url()[Position::BeforeHost..Position::AfterQuery]
+            != url[Position::BeforeHost..Position::AfterQuery];
+        if response.status() == StatusCode::NOT_MODIFIED && was_redirected {
             headers.remove(header::IF_MODIFIED_SINCE);
             response = self.http.get(url, &headers).await?;
         }
@@ -131,8 +136,8 @@ impl WebClient {
         match response.status() {
             StatusCode::NOT_MODIFIED if previous_stat.is_some() => Ok(None),
             status if status.is_success() => {
-                // Download in a separate task, so that time the caller spends waiting for the cluster does not count
-                // against the web server.
+                // The caller may stop polling this future while it waits for the Omma cluster, which would make the
+                // download look too slow. So read the body in a separate task, which the `JoinSet` aborts on drop.
                 let mut task = JoinSet::from_iter([read_image(response, self.grace_period)]);
                 let result = task.join_next().await.and_then(Result::ok);
                 result
@@ -186,7 +191,8 @@ async fn read_image(mut response: Response, grace_period: Duration) -> Result<(B
     let bytes = read_body(&mut response, grace_period).await?;
     // Many servers respond to a missing image with an HTML page and status 200.
     if classify_bytes(&bytes) == FileKind::Other {
-        // This header is removed when a response is decompressed, so any remaining encoding is unsupported.
+        // The HTTP client removes `Content-Encoding` when it decompresses a body. If the header is still there, the
+        // body is compressed in a format that the client does not support.
         if let Some(coding) = header_value(&response, header::CONTENT_ENCODING).filter(|coding| *coding != "identity") {
             return Err(FetchError::Permanent(format!(
                 "has the Content-Encoding {coding:?}, which is not supported"

@@ -22,8 +22,8 @@ pub(crate) struct IndexedFile {
     pub(crate) digest: blake3::Hash,
     /// Whether the next run must read the file even if its size and modification time are unchanged.
     pub(crate) must_reread: bool,
-    /// Whether the image is assumed to have expired, because it has disappeared from a collection whose images can
-    /// expire.
+    /// Whether the image is assumed to have expired, because it has disappeared from a collection that deletes images
+    /// at their expiration time.
     pub(crate) is_expired: bool,
     /// Whether the file has been renamed. Its attributes were copied to the new ID, so those under this ID may be
     /// stale.
@@ -46,13 +46,14 @@ impl IndexedFile {
         !self.must_reread && !self.is_renamed
     }
 
-    /// Sets `must_reread` if the file was modified shortly before `now`, in nanoseconds since the Unix epoch.
-    pub(crate) fn require_reread_if_recent(mut self, now: u64) -> Self {
-        self.must_reread |= self.stat.mtime_nanos.saturating_add(MTIME_RESOLUTION_NANOS) > now;
+    /// Sets `must_reread` if the file was modified shortly before `now_nanos`, in nanoseconds since the Unix epoch.
+    /// Such a file could be written again without getting a new modification time, and the change would go unnoticed.
+    pub(crate) fn require_reread_if_recent(mut self, now_nanos: u64) -> Self {
+        self.must_reread |= self.stat.mtime_nanos.saturating_add(MTIME_RESOLUTION_NANOS) > now_nanos;
         self
     }
 
-    /// Formats the entry as `SIZE TIME DIGEST ID`. Each of the first three may be followed by a flag.
+    /// Formats the entry as `SIZE TIME DIGEST ID`. The size, time and digest may each end in a one-character flag.
     pub(crate) fn serialize(&self, id: &str) -> String {
         let Self {
             stat,

@@ -1,6 +1,10 @@
 //! A write-ahead journal of uploads, which makes it safe to kill a run at any time.
 //!
-//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed. It is only
+//! saved after the uploads, so each upload is first appended to this journal. After a crash, the next run asks the
+//! server which of the journaled uploads were stored.
+//!
+//! The journal also keeps a copy of the record of each *replaced image*: a stored image that an upload overwrites.
 
 use std::collections::HashMap;
 use std::io::Write;
@@ -24,8 +28,9 @@ type ReplacedImage = (FileStat, Image);
 /// An append-only file next to the sync state.
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
+    /// The journal's path, or `None` if the sync state is not saved to disk.
     pub(crate) file: Option<PathBuf>,
-    /// Uploads that got no response, and may or may not have been stored.
+    /// Uploads that got no response, and may or may not have been stored, with their image IDs.
     pub(crate) unacknowledged: Vec<(String, IndexedFile)>,
     /// Replaced images, by content digest. If their content turns up under a new ID, the file was renamed, and the new
     /// image inherits the attributes that are saved here.
@@ -33,10 +38,10 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    /// Reads the journal that belongs to the sync state at `state_path`. Blocks.
+    /// Reads the journal that belongs to the sync state at `state_path`. Performs blocking I/O.
     pub(crate) fn open(state_path: Option<&Path>) -> Self {
         let file = state_path.map(|state_path| state_path.with_extension("sent"));
-        // A killed run may have left an incomplete UTF-8 sequence.
+        // A killed run may have left an incomplete UTF-8 sequence, so read bytes and convert them lossily.
         let bytes = file
             .as_ref()
             .and_then(|file| std::fs::read(file).ok())
@@ -73,12 +78,12 @@ impl Journal {
         let _ = tokio::task::spawn_blocking(append).await;
     }
 
-    fn insert_replaced(&self, replaced: ReplacedImage) {
+    fn insert_replaced(&self, (stat, image): ReplacedImage) {
         self.replaced
             .lock()
-            .entry(replaced.1.content_digest.clone())
+            .entry(image.content_digest.clone())
             .or_default()
-            .push(replaced);
+            .push((stat, image));
     }
 
     /// Returns the replaced images with this content digest, oldest first.
@@ -100,6 +105,7 @@ impl Journal {
     }
 }
 
+/// Formats a line `replaced SIZE TIME BASE64_PROTOBUF` for each replaced image, and then a line for each upload.
 fn serialize<'a>(uploads: &[(String, IndexedFile)], replaced: impl Iterator<Item = &'a ReplacedImage>) -> String {
     let line = |(FileStat { bytes, mtime_nanos }, image): &ReplacedImage| {
         format!(

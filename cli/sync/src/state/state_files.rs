@@ -1,7 +1,9 @@
 //! Locates and manages the sync state files in the cache folder. There is one for each combination of collection,
 //! indexed folder and ID prefix.
 //!
-//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed. Its *journal*
+//! is a file next to it that logs the uploads in progress. An image's ID is the *ID prefix* (`--prefix`) followed by
+//! the file's path in the indexed folder.
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -28,17 +30,18 @@ pub(crate) fn state_folder(collection: &Collection) -> Option<PathBuf> {
     Some(
         omma_common::cache::folder()?
             .join("indexed")
-            .join(file_name(key.as_bytes())),
+            .join(hashed_name(key.as_bytes())),
     )
 }
 
 /// Returns the path of a sync state, or `None` if there is no cache folder.
 pub(crate) fn state_file_path(collection: &Collection, folder: &Path, prefix: &str) -> Option<PathBuf> {
     let key = [prefix.as_bytes(), b"\n", folder.as_os_str().as_encoded_bytes()].concat();
-    Some(state_folder(collection)?.join(file_name(&key)))
+    Some(state_folder(collection)?.join(hashed_name(&key)))
 }
 
-fn file_name(key: &[u8]) -> String {
+/// Derives a file name from the first 32 hexadecimal digits of the hash of `key`.
+fn hashed_name(key: &[u8]) -> String {
     blake3::hash(key).to_hex()[..32].to_owned()
 }
 
@@ -75,7 +78,7 @@ pub(crate) fn write_atomically(file: &Path, text: &str) -> std::io::Result<()> {
 pub(crate) fn lock_state_folder(state_path: &Path) -> std::io::Result<File> {
     std::fs::create_dir_all(state_path.parent().unwrap_or(Path::new(".")))?;
     let lock = File::create(state_path.with_file_name(".lock"))?;
-    // Some network drives do not support locks.
+    // Continue without the lock if locking fails, because some network drives do not support it.
     let _ = lock.lock();
     Ok(lock)
 }
@@ -103,7 +106,8 @@ fn read_header(state_path: &Path) -> Option<(String, PathBuf)> {
     ))
 }
 
-/// Returns the ID prefix and path of each folder that this machine has indexed into a collection. Blocks.
+/// Returns the ID prefix and path of each folder that this machine has indexed into a collection.
+/// Performs blocking I/O.
 pub(crate) fn indexed_folders(collection: &Collection) -> Vec<(String, PathBuf)> {
     list_state_files(state_folder(collection).as_deref())
         .iter()
@@ -112,16 +116,18 @@ pub(crate) fn indexed_folders(collection: &Collection) -> Vec<(String, PathBuf)>
 }
 
 /// Returns the IDs that start with `prefix`, and their digests, from all of the collection's sync states except
-/// `state_path`. If one of them is damaged, returns its path as the error. Blocks.
+/// `state_path`. If one of them is damaged, returns its path as the error. Performs blocking I/O.
 pub(crate) fn images_of_other_folders(
     state_path: &Path,
     prefix: &str,
 ) -> Result<HashSet<(String, blake3::Hash)>, PathBuf> {
+    // Two sync states can only contain the same ID if one's ID prefix starts with the other's.
     let may_overlap = |file: &PathBuf| {
         file.file_stem() != state_path.file_stem()
-            && read_header(file).is_none_or(|(other, _)| other.starts_with(prefix) || prefix.starts_with(&other))
+            && read_header(file)
+                .is_none_or(|(other_prefix, _)| other_prefix.starts_with(prefix) || prefix.starts_with(&other_prefix))
     };
-    let others: Vec<_> = list_state_files(state_path.parent())
+    let other_state_files: Vec<_> = list_state_files(state_path.parent())
         .into_iter()
         .filter(may_overlap)
         .collect();
@@ -130,11 +136,11 @@ pub(crate) fn images_of_other_folders(
     let is_damaged = |file: &&PathBuf| {
         file.extension().is_none() && !std::fs::read_to_string(file).is_ok_and(|text| has_valid_checksum(&text))
     };
-    if let Some(damaged) = others.iter().find(is_damaged) {
+    if let Some(damaged) = other_state_files.iter().find(is_damaged) {
         return Err(damaged.clone());
     }
 
-    let images = others
+    let images = other_state_files
         .iter()
         .flat_map(|file| read_lines(file))
         .filter_map(|line| IndexedFile::parse(&line));
@@ -145,7 +151,7 @@ pub(crate) fn images_of_other_folders(
 }
 
 /// Returns the previously indexed folder that contains `source`, so that its files can keep their IDs. Returns `None`
-/// if there is no such folder, or the source has its own sync state. Blocks.
+/// if there is no such folder, or the source has its own sync state. Performs blocking I/O.
 pub(crate) fn find_base_folder(collection: &Collection, source: &Source, prefix: &str) -> Option<PathBuf> {
     let folder = source.common_folder()?;
     let base = SyncState::nearest_indexed_ancestor(collection, &folder, prefix)?;
@@ -163,7 +169,7 @@ pub(crate) fn find_base_folder(collection: &Collection, source: &Source, prefix:
 }
 
 /// Returns the ID prefix that earlier runs used for `source` or a parent folder, if it differs from `prefix`. Returns
-/// `None` if `source` has also been indexed with `prefix`. Blocks.
+/// `None` if `source` has also been indexed with `prefix`. Performs blocking I/O.
 pub(crate) fn previous_prefix(collection: &Collection, source: &Source, prefix: &str) -> Option<String> {
     // URLs from the command line have no folder that links them to earlier runs.
     let folder = source
@@ -171,6 +177,9 @@ pub(crate) fn previous_prefix(collection: &Collection, source: &Source, prefix: 
         .or_else(|| source.location().filter(|_| source.has_complete_listing()))?;
     let state_path = state_file_path(collection, &folder, prefix).filter(|state_path| !state_path.exists())?;
 
+    // Returns `(folder depth, modification time, ID prefix)` if the sync state at `other_path` has a different prefix
+    // and covers the source. That requires its folder to contain the source, or to have been moved to the source's
+    // path. A moved folder gets a depth of 0, so that it ranks last.
     let to_candidate = |other_path: PathBuf| {
         let (old_prefix, old_folder) = read_header(&other_path).filter(|(old_prefix, _)| old_prefix != prefix)?;
         let (covers_source, depth) = if folder.starts_with(&old_folder) {
@@ -199,25 +208,25 @@ pub(crate) fn previous_prefix(collection: &Collection, source: &Source, prefix: 
 /// unchanged.
 ///
 /// The guess only selects the ID prefix. The sync state is not transferred, because `folder` could be a partial copy,
-/// and pruning it would then delete the images of all other files.
+/// and `--prune` would then delete the images of all files that were not copied.
 fn looks_moved_to(sync_state: &SyncState, prefix: &str, folder: &Path) -> bool {
     let stat = |id: &str| read_stat(&folder.join(id.strip_prefix(prefix)?));
-    let unchanged = sync_state
+    let unchanged_count = sync_state
         .indexed
         .iter()
         .filter(|(id, file)| stat(id) == Some(file.stat))
         .count();
-    unchanged > 0
-        && unchanged * 2
-            >= sync_state
-                .indexed
-                .keys()
-                .filter(|id| container_id(id).is_none())
-                .count()
+    // Frames, pages and archive members have IDs, but are not files of their own.
+    let file_count = sync_state
+        .indexed
+        .keys()
+        .filter(|id| container_id(id).is_none())
+        .count();
+    unchanged_count > 0 && unchanged_count * 2 >= file_count
 }
 
 /// Transfers the sync states of the folder `from`, which need not exist, to the folder `to`. Returns whether there were
-/// any. Blocks.
+/// any. Performs blocking I/O.
 pub(crate) fn transfer_sync_states(collection: &Collection, from: &Path, to: &Path) -> std::io::Result<bool> {
     // Resolve only the parent, because `from` may now be a link to the new location.
     let canonical = std::path::absolute(canonical_parent(from).join(from.file_name().unwrap_or_default()))?;

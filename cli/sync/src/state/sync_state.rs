@@ -8,7 +8,8 @@
 //! A folder owns an image if the image's ID and digest are listed only in that folder's sync state. By default, a run
 //! only replaces or deletes images that its folder owns.
 //!
-//! A *container* is a video, an archive or a multi-page file, and the images in it are its *parts*.
+//! A *container* is a video, an archive or a multi-page file, and the images in it are its *parts*. A *run* is one
+//! invocation of `omma index`. A *pass* lists the folder and uploads its changes once; with `--watch`, a run has many.
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -33,7 +34,7 @@ use crate::sources::listing::SourceFile;
 /// The first line of the file. Files of other versions are ignored. Increase the version when downscaling changes,
 /// because that changes the digests.
 const HEADER: &str = "omma indexed 2";
-/// Starts each line that describes a container.
+/// Starts each line that describes a container. The file format uses the word "video" for all kinds of containers.
 const CONTAINER_TAG: &str = "video ";
 /// Starts the third line, which holds the ID prefix.
 pub(crate) const PREFIX_TAG: &str = "prefix ";
@@ -47,15 +48,17 @@ const CHECKSUM_TAG: &str = "checksum ";
 pub(crate) struct SyncState {
     /// Receives a warning if another folder's sync state is damaged.
     pub(crate) observer: Option<Arc<dyn Observer>>,
+    /// The path of the sync state file, or `None` if the state is only kept in memory.
     file: Option<PathBuf>,
     /// The indexed folder, or an empty path if there is none.
     folder: PathBuf,
+    /// The prefix of all image IDs from this folder.
     prefix: String,
     /// The collection's digest when all recorded images were last known to be stored. Empty if unknown.
     collection_digest: Vec<u8>,
     /// The indexed files and container parts, by image ID.
     pub(crate) indexed: HashMap<String, IndexedFile>,
-    /// The collection's expiry attribute. Empty if its images never expire.
+    /// The attribute that holds each image's expiration time. Empty if the collection's images never expire.
     pub(crate) expiry_attribute: String,
     /// The size, modification time and part count of each container that was read completely.
     containers: HashMap<String, (FileStat, u64)>,
@@ -67,13 +70,15 @@ pub(crate) struct SyncState {
     pub(crate) journal: Journal,
     /// The IDs and digests in other folders' sync states, loaded on first use. `None` if one of these sync states is
     /// damaged.
-    other_folders: OnceCell<Option<HashSet<(String, blake3::Hash)>>>,
+    other_folder_images: OnceCell<Option<HashSet<(String, blake3::Hash)>>>,
 }
 
+/// Maps a container's ID to the ID and content digest of each of its parts.
 pub(crate) type PartsByContainer = HashMap<String, Vec<(String, blake3::Hash)>>;
 
 impl SyncState {
-    /// Loads the sync state of `folder` for `collection`. Returns an empty sync state if `folder` is `None`. Blocks.
+    /// Loads the sync state of `folder` for `collection`. Returns an empty sync state if `folder` is `None`.
+    /// Performs blocking I/O.
     pub(crate) fn open(collection: &Collection, folder: Option<&Path>, prefix: &str) -> Self {
         let file = folder.and_then(|folder| state_file_path(collection, folder, prefix));
         let folder = folder.unwrap_or(Path::new("")).to_owned();
@@ -90,21 +95,24 @@ impl SyncState {
     }
 
     /// Merges the changes that other runs have saved, keeping this run's unsaved changes. Returns the collection digest
-    /// in the file, or `None` if the file is unchanged or unreadable. Blocks.
+    /// in the file, or `None` if the file is unchanged or unreadable. Performs blocking I/O.
     fn reload(&mut self) -> Option<Vec<u8>> {
         let file = self.file.as_ref()?;
-        let state_file_stat = read_stat(file).filter(|stat| Some(*stat) != self.state_file_stat)?;
-        let mut saved = parse(&std::fs::read_to_string(file).ok()?)?;
+        let state_file_stat = read_stat(file)?;
+        if self.state_file_stat == Some(state_file_stat) {
+            return None;
+        }
+        let mut saved_state = parse(&std::fs::read_to_string(file).ok()?)?;
 
-        saved.indexed.retain(|id, _| !self.dirty_ids.contains(id));
-        saved
+        saved_state.indexed.retain(|id, _| !self.dirty_ids.contains(id));
+        saved_state
             .indexed
             .extend(self.indexed.extract_if(|id, _| self.dirty_ids.contains(id)));
-        saved.containers.extend(self.containers.drain());
-        self.indexed = saved.indexed;
-        self.containers = saved.containers;
+        saved_state.containers.extend(self.containers.drain());
+        self.indexed = saved_state.indexed;
+        self.containers = saved_state.containers;
         self.state_file_stat = Some(state_file_stat);
-        Some(saved.collection_digest)
+        Some(saved_state.collection_digest)
     }
 
     /// Adds or replaces files.
@@ -126,20 +134,21 @@ impl SyncState {
     /// Prepares the sync state for a pass. Looks up which unacknowledged uploads of an interrupted run were stored.
     pub(crate) async fn begin_pass(&mut self, omma: &Omma, collection: &Collection) -> Result<(), ClientError> {
         self.expiry_attribute.clone_from(&collection.expiry_attribute);
-        self.other_folders = OnceCell::new();
+        self.other_folder_images = OnceCell::new();
         if self.reload().is_some() {
+            // A concurrent run has saved entries that this run has not verified, so mark the digest as unknown.
             self.collection_digest.clear();
         }
 
         for uploads in self.journal.unacknowledged.clone().chunks(MAX_LOOKUP_IMAGES) {
             let ids: HashSet<String> = uploads.iter().map(|(id, _)| id.clone()).collect();
             let ids = ids.into_iter().collect();
-            let stored = images_by_id(
+            let stored_images = images_by_id(
                 omma.batch_get_images(&collection.name, ids, &ReadOptions::default())
                     .await?,
             );
             let is_stored = |(id, file): &&(String, IndexedFile)| {
-                stored
+                stored_images
                     .get(id)
                     .is_some_and(|image| image.content_digest == file.digest.as_bytes())
             };
@@ -184,14 +193,14 @@ impl SyncState {
             };
             tokio::task::spawn_blocking(move || images_of_other_folders(&path, &prefix).inspect_err(warn).ok())
         };
-        // Reading only fails while the runtime shuts down.
-        let other_folders = self
-            .other_folders
+        // The blocking task only fails while the runtime shuts down. That is treated like a damaged sync state.
+        let other_folder_images = self
+            .other_folder_images
             .get_or_try_init(read)
             .await
             .ok()
             .and_then(Option::as_ref);
-        other_folders.is_none_or(|other_folders| other_folders.contains(&(id.to_owned(), digest)))
+        other_folder_images.is_none_or(|other_folder_images| other_folder_images.contains(&(id.to_owned(), digest)))
     }
 
     /// Returns the IDs and digests of the parts of all completely indexed containers.
@@ -212,6 +221,7 @@ impl SyncState {
             }
         }
 
+        // Drop the containers for which some parts are missing or outdated.
         parts.retain(|container, parts| {
             self.containers
                 .get(container)
@@ -225,7 +235,7 @@ impl SyncState {
         self.containers.get(id).map(|(_, count)| *count)
     }
 
-    /// Returns whether a container is recorded and unchanged.
+    /// Returns whether a container is recorded and unchanged. An unknown modification time (0) counts as a change.
     pub(crate) fn is_container_unchanged(&self, container: &SourceFile) -> bool {
         container.stat.mtime_nanos != 0
             && self
@@ -242,7 +252,8 @@ impl SyncState {
             .or_else(|| self.containers.get(id).map(|(stat, _)| *stat))
     }
 
-    /// Returns the recorded digest of a file, if the file is unchanged.
+    /// Returns the recorded digest of a file, if the file is unchanged. An unknown modification time (0) counts as a
+    /// change.
     pub(crate) fn digest_if_unchanged(&self, file: &SourceFile) -> Option<blake3::Hash> {
         let indexed = self.indexed.get(&file.id)?;
         (indexed.stat == file.stat && indexed.stat.mtime_nanos != 0 && indexed.is_reliable()).then_some(indexed.digest)
@@ -273,7 +284,7 @@ impl SyncState {
     }
 
     /// Returns the numbers of all files, renamed files, and files that must be read again. A pass that stores nothing
-    /// compares these counts to decide whether the sync state must be saved.
+    /// compares these counts before and after applying its results, to decide whether the sync state must be saved.
     pub(crate) fn entry_counts(&self) -> [usize; 3] {
         let count = |predicate: fn(&&IndexedFile) -> bool| self.indexed.values().filter(predicate).count();
         [
@@ -290,6 +301,7 @@ impl SyncState {
 
     /// Moves the results of a pass into the sync state.
     pub(crate) fn apply_results(&mut self, results: &mut PassResults) {
+        // Conflicts are files that were not uploaded because their IDs may belong to another folder.
         self.forget(results.deleted_parts.iter().chain(&results.conflicts));
         let now = unix_nanos(SystemTime::now());
         self.insert_entries(
@@ -316,7 +328,8 @@ impl SyncState {
         }
     }
 
-    /// Merges the sync state of the folder's previous path into this one, and deletes the old sync state. Blocks.
+    /// Merges the sync state of the folder's previous path into this one, and deletes the old sync state.
+    /// Performs blocking I/O.
     pub(crate) fn merge(&mut self, mut old_state: Self) -> std::io::Result<()> {
         old_state.indexed.retain(|id, _| !self.indexed.contains_key(id));
         self.insert_entries(old_state.indexed);
@@ -329,14 +342,16 @@ impl SyncState {
         let unknown_collection_digest = Vec::new();
         self.save(unknown_collection_digest)?;
 
+        // Delete the old files: `write_atomically` removes a file if the text is empty.
         for file in old_state.file.iter().chain(&old_state.journal.file) {
             write_atomically(file, "")?;
         }
         Ok(())
     }
 
-    /// The journal keeps the attributes of replaced images, so that a renamed file can inherit them. This drops all of
-    /// them except those for which `is_needed` returns `true`, given the old file's size and modification time.
+    /// Keeps only those overwritten images in the journal for which `is_needed` returns `true`, given the old file's
+    /// size and modification time. The journal saves overwritten images because the old file may turn up under a new
+    /// name, and then gets its attributes back.
     pub(crate) fn retain_replaced_images(&mut self, is_needed: impl Fn(FileStat) -> bool) {
         self.journal.retain_replaced_images(is_needed);
     }
@@ -351,7 +366,7 @@ impl SyncState {
         }
     }
 
-    /// Removes images that no longer exist or belong to another folder.
+    /// Removes the entries of images that no longer exist or belong to another folder.
     pub(crate) fn forget<'a>(&mut self, ids: impl IntoIterator<Item = &'a String>) {
         for id in ids {
             self.indexed.remove(id);
@@ -362,7 +377,7 @@ impl SyncState {
     }
 
     /// Saves the sync state. `collection_digest` must be empty unless the collection is known to contain all recorded
-    /// images. Blocks.
+    /// images. Performs blocking I/O.
     pub(crate) fn save(&mut self, collection_digest: Vec<u8>) -> std::io::Result<()> {
         self.collection_digest = collection_digest;
         let Some(file) = self.file.clone() else { return Ok(()) };
@@ -372,6 +387,7 @@ impl SyncState {
 
         let _lock = lock_state_folder(&file)?;
         if self.reload().is_some() {
+            // A concurrent run has saved entries that this run has not verified, so mark the digest as unknown.
             self.collection_digest.clear();
         }
         write_atomically(&file, &self.serialize())?;
@@ -419,11 +435,14 @@ fn parse_container_line(line: &str) -> Option<(String, (FileStat, u64))> {
 
 fn parse(text: &str) -> Option<SyncState> {
     let (digest, lines) = text.strip_prefix(HEADER)?.strip_prefix('\n')?.split_once('\n')?;
-    let byte = |index: usize| u8::from_str_radix(digest.get(index..index + 2)?, 16).ok();
-    let collection_digest = (0..digest.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>();
+    let parse_hex_byte = |index: usize| u8::from_str_radix(digest.get(index..index + 2)?, 16).ok();
+    let collection_digest = (0..digest.len())
+        .step_by(2)
+        .map(parse_hex_byte)
+        .collect::<Option<Vec<u8>>>();
     Some(SyncState {
-        // Dropping the digest of a damaged sync state makes the next run verify the remaining entries and save it
-        // again.
+        // If the checksum is wrong, treat the collection digest as unknown. The entries that can still be parsed are
+        // then verified against the collection, and the sync state is saved again.
         collection_digest: collection_digest
             .filter(|_| has_valid_checksum(text))
             .unwrap_or_default(),

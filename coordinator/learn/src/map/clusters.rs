@@ -1,4 +1,4 @@
-//! Clusters the points of a map agglomeratively, with Ward linkage.
+//! Clusters the points of a 2D map of embeddings agglomeratively, with Ward linkage.
 //!
 //! The initial clusters are the occupied cells of a grid rather than single points, which bounds the cost.
 
@@ -9,7 +9,7 @@ use super::{Point, squared_distance};
 
 /// The number of grid cells along each side of the unit square.
 const GRID_SIDE: f32 = 32.0;
-/// The maximum number of clusters. Each one gets a label, and more labels would crowd the map.
+/// The maximum number of clusters. The map displays a name for each cluster, and more names would crowd it.
 const MAX_CLUSTERS: usize = 32;
 
 struct PointCluster {
@@ -47,6 +47,7 @@ pub(super) fn assign_clusters(positions: &[Point]) -> Vec<usize> {
         .map(|members| PointCluster::new(members, positions))
         .collect();
 
+    // A common rule of thumb: `n` points form about `sqrt(n / 2)` clusters.
     let target_count = (positions.len() / 2).isqrt().clamp(1, MAX_CLUSTERS);
     while clusters.len() > target_count {
         let Some((first, second)) = cheapest_merge(&clusters) else {

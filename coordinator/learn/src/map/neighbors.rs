@@ -15,7 +15,7 @@ pub(super) struct Neighbor {
 }
 
 /// Returns up to `k` neighbors for each embedding, in ascending order of cosine distance. No embedding is its own
-/// neighbor. `projected` has one column for each embedding.
+/// neighbor. `projected` holds the PCA projection of each embedding as a column.
 pub(super) fn build_knn_graph(embeddings: &[Vec<f32>], projected: &Matrix, k: usize) -> Vec<Vec<Neighbor>> {
     let squared_norms: Vec<f32> = projected.column_iter().map(|column| column.norm_squared()).collect();
     let candidate_count = OVERSAMPLING * k;
@@ -29,12 +29,12 @@ pub(super) fn build_knn_graph(embeddings: &[Vec<f32>], projected: &Matrix, k: us
         let dot_products = pairwise_dot_products(projected, &batch);
 
         for (query, query_products) in (batch_start..).zip(dot_products.column_iter()) {
-            // Rank by squared Euclidean distance. The query's squared norm is left out, as it does not affect the
-            // order.
+            // Rank each point `p` by its squared Euclidean distance to the query `q`, which is `|p|² - 2 p·q + |q|²`.
+            // The last term is the same for all points, so it is left out.
             let distances = query_products
                 .iter()
                 .zip(&squared_norms)
-                .map(|(product, norm)| norm - 2.0 * product);
+                .map(|(product, squared_norm)| squared_norm - 2.0 * product);
             candidates.clear();
             candidates.extend(
                 distances

@@ -10,7 +10,7 @@ use rand::rngs::SmallRng;
 use super::neighbors::Neighbor;
 use super::{Point, squared_distance};
 
-/// The number of neighbors of a point. It corresponds to `n_neighbors = 15`, which includes the point itself.
+/// The number of neighbors of a point. It matches umap-learn's `n_neighbors = 15`, which counts the point itself.
 pub(super) const NEIGHBOR_COUNT: usize = 14;
 /// The parameter `a` of the output similarity `1 / (1 + a d^(2b))` at distance `d`, fitted for `min_dist = 0.1`.
 const CURVE_A: f32 = 1.577;
@@ -29,6 +29,8 @@ const GRADIENT_CLIP: f32 = 4.0;
 const BANDWIDTH_SEARCH_STEPS: usize = 20;
 /// Added to squared distances in the repulsive gradient, to avoid a division by zero.
 const REPULSION_EPSILON: f32 = 0.001;
+/// The lower bound on squared distances in the attractive gradient, to avoid a division by zero.
+const MIN_SQUARED_DISTANCE: f32 = 1e-12;
 
 /// A directed edge of the fuzzy neighbor graph.
 struct Edge {
@@ -41,7 +43,8 @@ struct Edge {
 impl Edge {
     /// Returns whether the edge is sampled in an epoch. The fraction of the epochs that sample it equals its weight.
     fn is_sampled_in(&self, epoch: usize) -> bool {
-        (self.weight * (epoch + 1) as f32) as u32 > (self.weight * epoch as f32) as u32
+        let sample_count_after = |epoch_count: usize| (self.weight * epoch_count as f32) as u32;
+        sample_count_after(epoch + 1) > sample_count_after(epoch)
     }
 }
 
@@ -71,7 +74,7 @@ pub(super) fn optimize_layout(positions: &mut [Point], knn_graph: &[Vec<Neighbor
 
 /// Returns the step that moves `point` toward `neighbor`.
 fn attractive_gradient(point: Point, neighbor: Point) -> Point {
-    let distance_squared = squared_distance(point, neighbor).max(1e-12);
+    let distance_squared = squared_distance(point, neighbor).max(MIN_SQUARED_DISTANCE);
     let power = distance_squared.powf(CURVE_B);
     let coefficient = -2.0 * CURVE_A * CURVE_B * power / distance_squared / (1.0 + CURVE_A * power);
     clipped_gradient(point, neighbor, coefficient)
@@ -125,7 +128,7 @@ fn membership_strengths(neighbors: &[Neighbor]) -> Vec<f32> {
     let strengths = |sigma: f32| distances().map(move |distance| (-(distance - rho).max(0.0) / sigma).exp());
     let target_sum = (neighbors.len() as f32 + 1.0).log2();
 
-    // Bisect on a logarithmic scale.
+    // The sum of the strengths grows with `sigma`, so find `sigma` by bisection, on a logarithmic scale.
     let mut low = 1e-5_f32;
     let mut high = 10.0;
     for _ in 0..BANDWIDTH_SEARCH_STEPS {

@@ -15,7 +15,7 @@ static PROVIDER: CryptoProvider = CryptoProvider {
 
 /// Installs the crypto provider. Must be called before any token is validated.
 pub(super) fn install() {
-    // Fails if it is installed already.
+    // This only fails if a provider is already installed, which is expected when the key set is reloaded.
     let _ = PROVIDER.install_default();
 }
 

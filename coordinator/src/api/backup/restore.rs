@@ -1,4 +1,5 @@
-//! Restores a backup: first the collection with its subscriptions, and then the images.
+//! Restores a backup: first the collection with its subscriptions (saved queries that are matched against new
+//! images), and then the images.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -23,10 +24,12 @@ use crate::validate;
 
 /// The maximum number of images in one `RestoreImages` request.
 const MAX_IMAGES: usize = 256;
-/// Extra space for the IDs of restored subscriptions, which were not counted when the subscriptions were created.
+/// How far the subscriptions in a backup may exceed [`MAX_SUBSCRIPTION_BYTES`]. They include their IDs, which did not
+/// count against that limit when the subscriptions were created.
 const SUBSCRIPTION_ID_ALLOWANCE_BYTES: usize = 64 << 10;
 
-pub(crate) async fn collection(
+/// Creates a collection and its subscriptions from the metadata of a backup.
+pub(crate) async fn restore_collection(
     context: Context,
     request: pb::RestoreCollectionRequest,
 ) -> Result<pb::RestoreCollectionResponse, ApiError> {
@@ -48,6 +51,7 @@ pub(crate) async fn collection(
     check_backup_collection(&backup)?;
 
     // A caller with limited access restores into its own tenant, regardless of who created the backup.
+    // `resolve_collection` replaces the empty string with that tenant.
     let tenant = if context.caller.has_all_collections() {
         backup.tenant.clone()
     } else {
@@ -63,6 +67,7 @@ pub(crate) async fn collection(
         entry: Box::pin(define::resolve_collection(&context, "metadata.collection.", backup)).await?,
         ..Default::default()
     };
+    // Check that the settings `default_field` and `embedding_field` name vector fields of the collection.
     definition.default_field("metadata.collection.default_field")?;
     if !definition.entry.embedding_field.is_empty() {
         definition.vector_field("metadata.collection.embedding_field", &definition.entry.embedding_field)?;
@@ -103,10 +108,11 @@ pub(crate) async fn collection(
         .map_err(|rejection| restore_error(rejection, &map, &definition))?
         .collection;
 
-    if let Some(current) = map.collection_by_uid(collection.uid)
-        && let Some(newest) = map.subscriptions(collection.uid).last()
+    // Tell the shard groups about the restored subscriptions, so that all later upserts are matched against them.
+    if let Some(restored_collection) = map.collection_by_uid(collection.uid)
+        && let Some(newest_subscription) = map.subscriptions(collection.uid).last()
     {
-        manage::notify_shard_groups(&context, current, newest.id).await?;
+        manage::notify_shard_groups(&context, restored_collection, newest_subscription.id).await?;
     }
     Ok(pb::RestoreCollectionResponse {
         collection: Some(collection),
@@ -162,13 +168,14 @@ fn restore_error(rejection: MetadataRejection, map: &ClusterMap, definition: &Co
             let message = format!("collection {name:?} {problem}: delete that, or restore under another name");
             ApiError::new(Reason::SubscriptionExists, message).with_metadata("collection", name)
         }
-        // This error does not mention a subscription, so the name is left empty.
+        // The last argument is the name of a subscription, which the message for this rejection does not use.
         (MetadataRejection::TooManySubscriptions, _) => manage::subscription_error(rejection, definition, ""),
         _ => creation_error(rejection, name),
     }
 }
 
-pub(crate) async fn images(
+/// Validates a batch of images from a backup, and writes each image to the shard group that owns its ID.
+pub(crate) async fn restore_images(
     context: Context,
     collection: Arc<Collection>,
     request: Arc<pb::RestoreImagesRequest>,
@@ -209,8 +216,9 @@ pub(crate) async fn images(
                 };
                 send_to_leader(cluster, group, deadline, request)
             });
-        // On a retry, groups that have already written their records replay their response. Other errors, including an
-        // unknown outcome, are wrapped in `Ok` so that they are not retried.
+        // `SlotsMoved` means that resharding has assigned some of the IDs to another group, so the whole batch is sent
+        // again. That is safe: a group that has already written its records recognizes the request ID, and returns its
+        // saved response. All other errors are wrapped in `Ok`, so that `retry_if_moved` does not retry them.
         match try_join_all(writes).await {
             Err(error) if error.reason == Reason::SlotsMoved => Err(error),
             result => Ok(result),

@@ -55,6 +55,7 @@ pub(crate) async fn begin(
     request: Arc<pb::BeginBackupRequest>,
 ) -> Result<pb::BeginBackupResponse, ApiError> {
     let group_ids = &request.group_ids;
+    // Images are partitioned by hash slot, so a cluster cannot have more shard groups than slots.
     validate::at_most(
         "group_ids",
         ["has", "entries"],
@@ -88,8 +89,9 @@ async fn try_begin(
         ));
     }
 
-    // Read the metadata before taking the snapshots. A field that the metadata lists as ready is then guaranteed to be
-    // complete in all snapshots. The metadata can be large, so each client reads one copy at a time.
+    // Read the metadata before taking the snapshots. If the metadata says that a field's backfill has finished, all
+    // snapshots then contain its values. The metadata can be large, so the permit limits each client to one such read
+    // at a time.
     let permit = context
         .coordinator
         .limiters
@@ -113,11 +115,13 @@ async fn try_begin(
         .filter(|id| group_ids.is_empty() || group_ids.contains(id));
     let group_backups = try_join_all(groups.map(|group| begin_group_backup(context, collection, group))).await?;
 
+    // Check that neither resharding nor a schema change happened while the snapshots were being taken.
     let map_after = map_without_moves(context).await?;
     if map_before.last_move_id != map_after.last_move_id {
         return Err(resharding_error());
     }
-    // Only the header's field list is compared, so its group ID does not matter.
+    // `has_same_fields` takes the earlier fields in the form of a request header. It ignores the header's group ID, so
+    // `METADATA_GROUP` is only a placeholder.
     if !map_after
         .collection_by_uid(uid)
         .ok_or_else(not_found)?
@@ -192,7 +196,8 @@ async fn begin_group_backup(
     })
 }
 
-/// Returns the scope of a `ReadBackup` request: the collection of its snapshot, even if an alias has been switched.
+/// Returns the collection for which a `ReadBackup` request must be authorized. It is identified by the token's UID,
+/// because an alias may point to another collection by now. An invalid token gives the UID 0, which means unset.
 pub(crate) fn scope_of_read_request(request: &pb::ReadBackupRequest) -> Scope<'_> {
     Scope::new(
         &request.collection,
@@ -200,6 +205,8 @@ pub(crate) fn scope_of_read_request(request: &pb::ReadBackupRequest) -> Scope<'_
     )
 }
 
+/// Reads one page of images from a snapshot. The page token is the internal document ID of the previous page's last
+/// image.
 pub(crate) async fn read(
     context: Context,
     collection: Arc<Collection>,
@@ -236,7 +243,8 @@ pub(crate) async fn read(
         .await
         .map_err(|failure| failure.error)?;
 
-    let next_page_token = if page.last_doc == 0 {
+    let is_last_page = page.last_doc == 0;
+    let next_page_token = if is_last_page {
         String::new()
     } else {
         page.last_doc.to_string()

@@ -1,4 +1,4 @@
-//! Handlers for cluster administration: status, nodes, replica and slot moves, and models.
+//! Handlers for cluster administration: status, nodes, models, and the progress of rebalancing and resharding.
 
 pub(super) mod models;
 mod moves;
@@ -19,9 +19,9 @@ pub(crate) async fn cluster_status(
     Ok(pb::GetClusterStatusResponse {
         cluster_id: map.cluster_id.clone(),
         epoch: map.epoch,
-        nodes: status::nodes(&map, &responses),
+        nodes: status::node_statuses(&map, &responses),
         encoder_nodes: status::encoder_nodes(&responses),
-        groups: status::groups(&map, &responses),
+        groups: status::group_statuses(&map, &responses),
         vector_space: map.encoder_space.clone(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         moves_paused: map.moves_paused,

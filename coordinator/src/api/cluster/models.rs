@@ -1,5 +1,8 @@
 //! Handlers for models. The coordinator forwards uploaded files to one shard node, from which the others fetch them. A
 //! model is registered in the metadata once the nodes have loaded it.
+//!
+//! Loading a model determines its *vector space*: a digest of its weights and preprocessing, and its dimension. Two
+//! models with the same vector space are the same model.
 
 use std::collections::BTreeSet;
 
@@ -69,7 +72,7 @@ pub(crate) async fn load(context: Context, request: pb::LoadModelRequest) -> Res
         vector_space: None,
     };
     let addresses = node_addresses(&map);
-    if let Some(registered_model) = find_registered(&map.models, &model)? {
+    if let Some(registered_model) = find_registered_model(&map.models, &model)? {
         let count = addresses.len() as u32;
         return Ok(pb::LoadModelResponse {
             model: Some(registered_model),
@@ -92,8 +95,9 @@ pub(crate) async fn load(context: Context, request: pb::LoadModelRequest) -> Res
         return Ok(progress);
     }
 
+    // Now that the vector space is known, check again whether the model is already registered.
     model.vector_space = space;
-    if let Some(registered_model) = find_registered(&map.models, &model)? {
+    if let Some(registered_model) = find_registered_model(&map.models, &model)? {
         return Ok(pb::LoadModelResponse {
             model: Some(registered_model),
             ..progress
@@ -101,7 +105,8 @@ pub(crate) async fn load(context: Context, request: pb::LoadModelRequest) -> Res
     }
     match propose(&context, None, Command::PutModel(model.clone())).await? {
         Ok(_) => progress.model = Some(model),
-        // A concurrent request has just registered a conflicting model. The client's next request reports which one.
+        // A concurrent request has just registered a conflicting model. Return the progress without a model, so that
+        // the client repeats its request. `find_registered_model` then reports the conflict.
         Err(MetadataRejection::ModelExists) => {}
         Err(MetadataRejection::TooManyModels) => return Err(too_many_models()),
         Err(rejection) => return Err(generic_rejection_error(rejection)),
@@ -139,7 +144,8 @@ pub(crate) async fn delete_unused(context: &Context, fields: &[pb::Field]) {
     let names: BTreeSet<&String> = fields.iter().map(|field| &field.model).collect();
     for name in names {
         if context.caller.has_all_collections() && !name.is_empty() {
-            // A rejection means that the model is in use. After an error, `omma model delete` can still remove it.
+            // Ignore the result. The metadata group rejects the command if the model is still in use. If the command
+            // fails for another reason, the model remains until a user runs `omma model delete`.
             let command = Command::DeleteModel(node::DeleteModel { name: name.clone() });
             let _ = propose(context, None, command).await;
         }
@@ -153,11 +159,12 @@ fn is_rejection(failure: &NodeRequestError) -> bool {
 
 /// Returns the registered model that equals `candidate`, or `None` if it may be new. Models are compared by vector
 /// space, or by their files if `candidate` has not been loaded yet. Fails on a name conflict.
-fn find_registered(models: &[pb::Model], candidate: &pb::Model) -> Result<Option<pb::Model>, ApiError> {
+fn find_registered_model(models: &[pb::Model], candidate: &pb::Model) -> Result<Option<pb::Model>, ApiError> {
     let conflict =
         |message: String, name: &str| Err(ApiError::new(Reason::ModelExists, message).with_metadata("model", name));
     let is_same = |model: &&pb::Model| match &candidate.vector_space {
         Some(_) => model.vector_space == candidate.vector_space,
+        // Models without files, such as built-in models, can only be told apart by their names.
         None => model.files == candidate.files && (!candidate.files.is_empty() || model.name == candidate.name),
     };
 
@@ -191,13 +198,16 @@ fn summarize_progress(
     responses: Vec<Result<node::PrepareModelResponse, NodeRequestError>>,
 ) -> Result<(pb::LoadModelResponse, Option<pb::VectorSpace>), ApiError> {
     let total_nodes = responses.len() as u32;
-    let mut node_count = 0;
+    let mut reachable_count = 0;
     let mut spaces = Vec::new();
     for response in responses {
         match response {
             Ok(response) => {
-                node_count += 1;
-                spaces.extend(response.vector_space);
+                reachable_count += 1;
+                // A node only reports the vector space once it has finished loading the model.
+                if let Some(space) = response.vector_space {
+                    spaces.push(space);
+                }
             }
             Err(failure) if is_rejection(&failure) => return Err(failure.error),
             Err(_) => {}
@@ -209,11 +219,11 @@ fn summarize_progress(
         return Err(ApiError::new(Reason::UnusableModel, message));
     }
     let loaded_count = spaces.len() as u32;
-    let is_done = loaded_count == node_count && 2 * loaded_count > total_nodes;
+    let is_done = loaded_count == reachable_count && 2 * loaded_count > total_nodes;
     let progress = pb::LoadModelResponse {
         model: None,
         loaded_count,
-        node_count,
+        node_count: reachable_count,
     };
     let space = if is_done { spaces.pop() } else { None };
     Ok((progress, space))
@@ -232,6 +242,7 @@ mod tests {
 
     #[test]
     fn a_model_is_loaded_once_all_reachable_nodes_and_a_majority_have_it() {
+        // Each string describes one node: a kind of failure, the ID of the loaded vector space, or "" if still loading.
         let response = |id: &&str| match *id {
             "down" => Err(ApiError::new(Reason::NodeUnreachable, "").into()),
             "slow" => Err(ApiError::new(Reason::DeadlineExceeded, "").into()),
@@ -267,7 +278,7 @@ mod tests {
         };
         let models = [model("default", "d", &[]), model("one", "1", &["f"])];
         let lookup = |candidate| {
-            find_registered(&models, &candidate)
+            find_registered_model(&models, &candidate)
                 .map(|model| model.map(|model| model.name))
                 .map_err(|error| error.message)
         };
@@ -286,7 +297,7 @@ mod tests {
         assert!(lookup(model("one", "2", &["g"])).unwrap_err().contains("another name"));
         let full_list = vec![model("one", "1", &["f"]); MAX_MODELS];
         assert_eq!(
-            find_registered(&full_list, &model("two", "", &["g"]))
+            find_registered_model(&full_list, &model("two", "", &["g"]))
                 .unwrap_err()
                 .reason,
             Reason::QuotaExceeded

@@ -41,13 +41,15 @@ fn replica_move_progress(
     let old_replicas = || group.replicas.iter().filter_map(status);
     let total = old_replicas().map(|status| status.image_count).max().unwrap_or(0);
     let committed_index = old_replicas().map(|status| status.committed_index).max().unwrap_or(0);
+    // While the new replica is installing a snapshot, it reports its progress in `received_count`.
     let done = new_replica
         .map_or(0, |status| status.image_count.max(status.received_count))
         .min(total);
 
     let phase = match new_replica {
         None => pb::MovePhase::Waiting,
-        // A replica has no digest until it has received the whole snapshot.
+        // A replica only reports the digest of its data once it has received the whole snapshot. After that, it still
+        // has to catch up with the log.
         Some(status)
             if status.digest.is_empty() || status.applied_index + MAX_LAG_ENTRIES < committed_index || done < total =>
         {
@@ -83,36 +85,40 @@ fn slot_move_progress(
     active_move: &SlotMove,
     now: SystemTime,
 ) -> pb::SlotMove {
-    let states = |group: GroupId| {
+    let replica_states = |group: GroupId| {
         let replicas = map.replicas(group).iter().filter_map(move |id| responses.get(id));
         replicas
             .flat_map(|response| &response.replicas)
             .filter(move |replica| replica.group_id == group)
     };
-    let latest_state = |group| {
-        let moves = states(group)
+    // Returns the state of this move on the group's most advanced replica. Both the log index of the move's latest step
+    // and the number of copied images grow as the move proceeds.
+    let latest_move_state = |group| {
+        let moves = replica_states(group)
             .filter_map(|replica| replica.slot_move.as_ref())
             .filter(|state| state.move_id == active_move.move_id);
         moves.max_by_key(|state| state.step_index.max(state.copied_count))
     };
-    let source = latest_state(active_move.from_group_id);
-    let target = latest_state(active_move.to_group_id);
+    let source = latest_move_state(active_move.from_group_id);
+    let target = latest_move_state(active_move.to_group_id);
 
     // Estimate the number of images to move from the share of the source's slots, because images are spread evenly over
     // slots. Once the copy is complete, the exact count replaces this estimate.
-    let source_image_count = states(active_move.from_group_id)
+    let source_image_count = replica_states(active_move.from_group_id)
         .filter_map(|replica| replica.status.as_ref())
         .map(|status| status.image_count)
         .max();
-    let source_slots = map
+    let source_slot_count = map
         .groups
         .get(&active_move.from_group_id)
         .map_or(0, |group| slot_count(&group.slots));
-    let slots = slot_count(&active_move.slots);
-    let copied = target.map_or(0, |state| state.copied_count);
-    let estimated_total =
-        source_image_count.unwrap_or(0) * u64::from(slots) / u64::from(source_slots.max(slots).max(1));
+    let moving_slot_count = slot_count(&active_move.slots);
+    let copied_images = target.map_or(0, |state| state.copied_count);
+    let estimated_total = source_image_count.unwrap_or(0) * u64::from(moving_slot_count)
+        / u64::from(source_slot_count.max(moving_slot_count).max(1));
 
+    // After the copy, the source group freezes the slots, which blocks writes to them. The cluster map then assigns the
+    // slots to the target group (`switched`), and finally the source group deletes its images (`Clearing`).
     let phase = match (active_move.switched, source.map(StoredSlotMove::state)) {
         (_, Some(SlotState::Frozen)) => pb::SlotMovePhase::Switching,
         (true, _) => pb::SlotMovePhase::Clearing,
@@ -120,15 +126,19 @@ fn slot_move_progress(
         (false, None) => pb::SlotMovePhase::Waiting,
     };
     let is_copied = matches!(phase, pb::SlotMovePhase::Clearing | pb::SlotMovePhase::Switching);
-    let total = if is_copied { copied } else { estimated_total.max(copied) };
-    let [elapsed, remaining] = estimate_times(active_move.begin_time, now, copied, total);
+    let total = if is_copied {
+        copied_images
+    } else {
+        estimated_total.max(copied_images)
+    };
+    let [elapsed, remaining] = estimate_times(active_move.begin_time, now, copied_images, total);
     pb::SlotMove {
         move_id: active_move.move_id,
         from_group_id: active_move.from_group_id,
         to_group_id: active_move.to_group_id,
-        slot_count: slots,
+        slot_count: moving_slot_count,
         phase: phase.into(),
-        done: copied,
+        done: copied_images,
         total,
         elapsed,
         remaining,
@@ -144,9 +154,11 @@ fn estimate_times(
 ) -> [Option<prost_types::Duration>; 2] {
     let elapsed = start_time.and_then(|start_time| now.duration_since(start_time.try_into().ok()?).ok());
     let remaining_images = total.saturating_sub(done) as f64;
-    let remaining = elapsed
-        .filter(|_| done > 0)
-        .map(|elapsed| elapsed.mul_f64(remaining_images / done as f64));
+    let remaining = if done > 0 {
+        elapsed.map(|elapsed| elapsed.mul_f64(remaining_images / done as f64))
+    } else {
+        None
+    };
     [elapsed, remaining].map(|time| time?.try_into().ok())
 }
 
@@ -216,7 +228,9 @@ mod tests {
 
     fn progress_with(new_replica: Option<node::GetNodeStatusResponse>) -> pb::Move {
         let mut responses = NodeStatuses::from([(1, response(400, 0, 5000, true)), (2, response(400, 0, 4999, true))]);
-        responses.extend(new_replica.map(|status| (3, status)));
+        if let Some(status) = new_replica {
+            responses.insert(3, status);
+        }
         let mut moves = replica_moves(&map(), &responses, SystemTime::UNIX_EPOCH + Duration::from_secs(30));
         assert_eq!(moves.len(), 1);
         moves.remove(0)
@@ -265,12 +279,12 @@ mod tests {
             switched,
             begin_time,
         };
-        let status_with = |group_id, state: SlotState, copied| {
+        let status_with = |group_id, state: SlotState, copied_images| {
             let mut node_status = response(400, 0, 9, true);
             let stored_move = StoredSlotMove {
                 move_id: 4,
                 state: state.into(),
-                copied_count: copied,
+                copied_count: copied_images,
                 ..Default::default()
             };
             node_status.replicas[0].group_id = group_id;
@@ -285,10 +299,10 @@ mod tests {
             progress_with(&map, NodeStatuses::new()).phase(),
             pb::SlotMovePhase::Waiting
         );
-        let responses = |state, copied| {
+        let responses = |state, copied_images| {
             NodeStatuses::from([
                 (1, status_with(2, state, 0)),
-                (2, status_with(1, SlotState::Arriving, copied)),
+                (2, status_with(1, SlotState::Arriving, copied_images)),
             ])
         };
         let progress = progress_with(&map, responses(SlotState::Leaving, 25));

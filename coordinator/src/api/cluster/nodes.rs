@@ -1,5 +1,6 @@
-//! Handlers that drain and remove nodes, and change the number of shard groups. Both cause moves of replicas or hash
-//! slots, which further handlers list, pause and resume.
+//! Handlers that drain and remove nodes, and change the number of shard groups. Draining moves replicas to other
+//! nodes. Changing the group count moves hash slots, the partitions of the image IDs, to other groups. This module also
+//! has the handlers that list, pause and resume both kinds of moves.
 
 use std::time::SystemTime;
 
@@ -23,8 +24,11 @@ use crate::reads::pages;
 /// The maximum length of a node address: a host name of up to 253 bytes, and a port.
 const MAX_NODE_NAME_BYTES: usize = 260;
 
-/// Checks the length of a node ID or address, which later error messages include.
-fn check_node(node: &str) -> Result<(), ApiError> {
+/// An ID that no node has.
+const INVALID_NODE_ID: NodeId = 0;
+
+/// Checks the length of a node ID or address. Error messages quote the value, so its length must be bounded.
+fn check_node_name(node: &str) -> Result<(), ApiError> {
     match node.len() {
         0 => Err(ApiError::invalid_field("node", "must be a node's ID or address")),
         length if length > MAX_NODE_NAME_BYTES => {
@@ -44,12 +48,12 @@ async fn change_node(
     node: &str,
     build_command: impl Fn(NodeId) -> Command,
 ) -> Result<NodeId, ApiError> {
-    check_node(node)?;
-    // The node may have joined a moment ago.
+    check_node_name(node)?;
+    // Bypass the cached cluster map, because the node may have joined a moment ago.
     let map = context.cluster().fresh_map(context.deadline).await?;
-    // If the node is unknown, this may be a retry of its removal. Propose the command anyway, with the invalid ID 0, so
-    // that the metadata group can recognize the retry.
-    let node_id = map.find_node(node).unwrap_or(0);
+    // If the node is unknown, this may be a retry of its removal. Propose the command anyway, so that the metadata
+    // group can recognize the retry by its `identity`, and return the result of the first attempt.
+    let node_id = map.find_node(node).unwrap_or(INVALID_NODE_ID);
 
     let outcome = propose(context, Some(&identity), build_command(node_id)).await?;
     let outcome = outcome.map_err(|rejection| node_error(rejection, &map, node_id, node))?;
@@ -73,15 +77,15 @@ fn node_error(rejection: MetadataRejection, map: &ClusterMap, node_id: NodeId, n
     let error = match rejection {
         MetadataRejection::NodeNotFound => return unknown_node(node),
         MetadataRejection::TooFewNodes => {
-            let needed = map.groups.values().map(|group| group.replicas.len()).max().unwrap_or(0);
+            let required_node_count = map.groups.values().map(|group| group.replicas.len()).max().unwrap_or(0);
             let other_nodes = map.nodes.values().filter(|other| other.node_id != node_id);
             let remaining = other_nodes.filter(|other| other.state() == NodeState::Active).count();
             let message = format!(
-                "shard groups have {needed} replicas, so {needed} nodes are needed; without {node} there would be \
-                 {remaining}: add a node first"
+                "shard groups have {required_node_count} replicas, so {required_node_count} nodes are needed; \
+                 without {node} there would be {remaining}: add a node first"
             );
             ApiError::new(Reason::TooFewNodes, message)
-                .with_metadata("needed", needed)
+                .with_metadata("needed", required_node_count)
                 .with_metadata("left", remaining)
         }
         MetadataRejection::NodeInUse => {
@@ -187,9 +191,9 @@ pub(crate) async fn list_moves(
     context: Context,
     request: pb::ListMovesRequest,
 ) -> Result<pb::ListMovesResponse, ApiError> {
-    let size = pages::validate_page_size(request.page_size)?;
+    let page_size = pages::validate_page_size(request.page_size)?;
     let token = pages::decode_token(&request.page_token)?;
-    let after: Option<GroupId> = match std::str::from_utf8(&token).map(str::parse) {
+    let after_group_id: Option<GroupId> = match std::str::from_utf8(&token).map(str::parse) {
         _ if token.is_empty() => None,
         Ok(Ok(group)) => Some(group),
         _ => {
@@ -203,7 +207,8 @@ pub(crate) async fn list_moves(
     let map = context.cluster().fresh_map(context.deadline).await?;
     let responses = status::fetch_node_statuses(context.cluster(), &map, None).await;
     let now = SystemTime::now();
-    let slot_moves = if after.is_none() {
+    // Only replica moves are paginated. The first page has all slot moves.
+    let slot_moves = if after_group_id.is_none() {
         moves::slot_moves(&map, &responses, now)
     } else {
         Vec::new()
@@ -212,8 +217,8 @@ pub(crate) async fn list_moves(
     let replica_moves = moves::replica_moves(&map, &responses, now);
     let mut remaining = replica_moves
         .into_iter()
-        .filter(|replica_move| after.is_none_or(|after| replica_move.group_id > after));
-    let moves: Vec<_> = remaining.by_ref().take(size).collect();
+        .filter(|replica_move| after_group_id.is_none_or(|after_group_id| replica_move.group_id > after_group_id));
+    let moves: Vec<_> = remaining.by_ref().take(page_size).collect();
     let next_page_token = match (remaining.next(), moves.last()) {
         (Some(_), Some(last)) => pages::encode_token(last.group_id.to_string().as_bytes()),
         _ => String::new(),
@@ -268,10 +273,10 @@ mod tests {
     }
 
     #[test]
-    fn errors_shorten_long_names() {
+    fn an_overlong_node_name_is_rejected_with_a_short_error() {
         let longest = format!("{}:65535", "x".repeat(253));
-        assert!(check_node(&longest).is_ok() && check_node("").is_err());
-        let error = check_node(&"x".repeat(1 << 20)).unwrap_err();
+        assert!(check_node_name(&longest).is_ok() && check_node_name("").is_err());
+        let error = check_node_name(&"x".repeat(1 << 20)).unwrap_err();
         assert!(error.to_string().len() < 200, "{error}");
     }
 

@@ -1,4 +1,6 @@
 //! Collects status reports from all nodes. The cluster status and the statistics of a collection are derived from them.
+//!
+//! A digest is a checksum of stored data. The digest of a collection is the wrapping sum of its digests in all groups.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,6 +17,9 @@ use crate::cluster_map::{ClusterCache, ClusterMap};
 
 /// How long to wait for a node's status.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The value of `leader_node_id` if no leader is known.
+const NO_LEADER: NodeId = 0;
 
 /// The status of each reachable node.
 pub(crate) type NodeStatuses = BTreeMap<NodeId, GetNodeStatusResponse>;
@@ -38,7 +43,7 @@ pub(crate) async fn fetch_node_statuses(
 }
 
 /// Returns the status of every node in the map, including unreachable ones.
-pub(crate) fn nodes(map: &ClusterMap, responses: &NodeStatuses) -> Vec<NodeStatus> {
+pub(crate) fn node_statuses(map: &ClusterMap, responses: &NodeStatuses) -> Vec<NodeStatus> {
     let node = |(&node_id, node): (&NodeId, &Node)| {
         let report = responses.get(&node_id).and_then(|response| response.node.clone());
         NodeStatus {
@@ -54,7 +59,7 @@ pub(crate) fn nodes(map: &ClusterMap, responses: &NodeStatuses) -> Vec<NodeStatu
     map.nodes.iter().map(node).collect()
 }
 
-/// Returns the encoder nodes that any shard node knows, sorted by name.
+/// Returns the encoder nodes that any shard node knows, sorted by name. They run models, but store no data.
 pub(crate) fn encoder_nodes(responses: &NodeStatuses) -> Vec<EncoderNodeStatus> {
     let unique_nodes: BTreeMap<_, _> = responses
         .values()
@@ -65,23 +70,24 @@ pub(crate) fn encoder_nodes(responses: &NodeStatuses) -> Vec<EncoderNodeStatus> 
 }
 
 /// Returns the status of the metadata group, followed by that of each shard group.
-pub(crate) fn groups(map: &ClusterMap, responses: &NodeStatuses) -> Vec<GroupStatus> {
+pub(crate) fn group_statuses(map: &ClusterMap, responses: &NodeStatuses) -> Vec<GroupStatus> {
     std::iter::once(METADATA_GROUP)
         .chain(map.groups.keys().copied())
-        .map(|id| group(map, responses, id))
+        .map(|id| group_status(map, responses, id))
         .collect()
 }
 
-fn group(map: &ClusterMap, responses: &NodeStatuses, group_id: GroupId) -> GroupStatus {
+fn group_status(map: &ClusterMap, responses: &NodeStatuses, group_id: GroupId) -> GroupStatus {
     let mut term = 0;
-    let mut leader_node_id = 0;
+    let mut leader_node_id = NO_LEADER;
     let mut replicas = Vec::new();
     for &node_id in map.replicas(group_id) {
         let report = responses
             .get(&node_id)
             .and_then(|response| response.replicas.iter().find(|replica| replica.group_id == group_id));
+        // Replicas may disagree about the leader. Use the report with the highest Raft term.
         if let Some(state) = report
-            && (state.term > term || (state.term == term && leader_node_id == 0))
+            && (state.term > term || (state.term == term && leader_node_id == NO_LEADER))
         {
             term = state.term;
             leader_node_id = state.leader_node_id;
@@ -114,7 +120,8 @@ pub(crate) fn sync_state(replicas: &[ReplicaStatus]) -> SyncState {
             return SyncState::Diverged;
         }
     }
-    match digests.len() {
+    let distinct_index_count = digests.len();
+    match distinct_index_count {
         0 => SyncState::Unspecified,
         1 => SyncState::InSync,
         _ => SyncState::CatchingUp,
@@ -137,9 +144,10 @@ pub(crate) fn with_statistics(
     let mut digest = Some(0u128);
     let mut fields = collection.fields.clone();
     // For each field, the sum of the groups' recalls weighted by image count. `None` if a group has not measured it.
-    let mut recalls = vec![Some(0.0); fields.len()];
+    let mut recall_sums = vec![Some(0.0); fields.len()];
 
-    // Skip groups that own no hash slots. They are being added or removed, and other groups also have their images.
+    // Skip groups that own no hash slots (partitions of the image IDs). Resharding is filling or emptying such a group,
+    // and the group that owns the slots has the same images, which would be counted twice.
     for (&group, _) in map.groups.iter().filter(|(_, group)| !group.slots.is_empty()) {
         // Prefer the node that claims to be the leader, then the cached leader, and then the most up-to-date replica.
         let candidates = map.replicas(group).iter().filter_map(|id| {
@@ -149,12 +157,9 @@ pub(crate) fn with_statistics(
                 .iter()
                 .find(|replica| replica.group_id == group)?;
             let applied_index = state.status.as_ref().map_or(0, |state| state.applied_index);
-            Some((
-                state.leader_node_id == *id,
-                cached_leader(group) == Some(*id),
-                applied_index,
-                id,
-            ))
+            let claims_leadership = state.leader_node_id == *id;
+            let is_cached_leader = cached_leader(group) == Some(*id);
+            Some((claims_leadership, is_cached_leader, applied_index, id))
         });
         let (is_leader, .., node) = candidates.max().ok_or_else(|| {
             let message = format!("no replica of shard group {group} reported its image count");
@@ -170,14 +175,15 @@ pub(crate) fn with_statistics(
         image_count += group_stats.image_count;
         thumbnail_bytes += group_stats.thumbnail_bytes;
         memory_bytes += group_stats.memory_bytes;
-        for (field, sum) in fields.iter_mut().zip(&mut recalls) {
+        for (field, sum) in fields.iter_mut().zip(&mut recall_sums) {
             let field_image_count = *group_stats.field_counts.get(&field.id).unwrap_or(&0);
             *field.image_count.get_or_insert(0) += field_image_count;
-            let recall = group_stats
-                .recalls
-                .get(&field.id)
-                .copied()
-                .or((field_image_count == 0).then_some(0.0));
+            let recall = match group_stats.recalls.get(&field.id) {
+                Some(recall) => Some(*recall),
+                // A group without values for the field has nothing to measure, and adds nothing to the sum.
+                None if field_image_count == 0 => Some(0.0),
+                None => None,
+            };
             *sum = sum
                 .zip(recall)
                 .map(|(sum, recall)| sum + f64::from(recall) * field_image_count as f64);
@@ -189,9 +195,10 @@ pub(crate) fn with_statistics(
                 .ok()
                 .map(u128::from_le_bytes),
         };
-        digest = digest
-            .zip(group_digest.filter(|_| is_leader))
-            .map(|(sum, digest)| sum.wrapping_add(digest));
+        digest = match (digest, group_digest) {
+            (Some(sum), Some(group_digest)) if is_leader => Some(sum.wrapping_add(group_digest)),
+            _ => None,
+        };
     }
 
     let digest = digest.map(|sum| sum.to_le_bytes().to_vec()).unwrap_or_default();
@@ -204,7 +211,7 @@ pub(crate) fn with_statistics(
         ))
     };
     Ok(Collection {
-        recalls: fields.iter().zip(recalls).filter_map(mean_recall).collect(),
+        recalls: fields.iter().zip(recall_sums).filter_map(mean_recall).collect(),
         image_count: Some(image_count),
         thumbnail_bytes: Some(thumbnail_bytes),
         memory_bytes: Some(memory_bytes),
@@ -304,11 +311,11 @@ mod tests {
     #[test]
     fn the_newest_term_determines_the_leader_and_unreachable_nodes_are_listed() {
         let responses = NodeStatuses::from([(1, response(4, 1, 10)), (2, response(5, 2, 12))]);
-        let group = &groups(&map(), &responses)[1];
+        let group = &group_statuses(&map(), &responses)[1];
         assert_eq!((group.term, group.leader_node_id, group.slot_count), (5, 2, 4096));
         assert!(group.replicas.iter().all(|replica| replica.reachable));
         let partial_responses = NodeStatuses::from([(1, response(4, 2, 10))]);
-        let nodes = nodes(&map(), &partial_responses);
+        let nodes = node_statuses(&map(), &partial_responses);
         assert_eq!(
             nodes
                 .iter()
@@ -317,8 +324,8 @@ mod tests {
             [(1, true), (2, false)]
         );
         assert_eq!((nodes[0].version.as_str(), nodes[1].zone.as_str()), ("v", "z"));
-        assert!(!groups(&map(), &partial_responses)[1].replicas[1].reachable);
-        assert_eq!(groups(&map(), &partial_responses)[0].group_id, METADATA_GROUP);
+        assert!(!group_statuses(&map(), &partial_responses)[1].replicas[1].reachable);
+        assert_eq!(group_statuses(&map(), &partial_responses)[0].group_id, METADATA_GROUP);
     }
 
     #[test]

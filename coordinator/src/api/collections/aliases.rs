@@ -48,8 +48,10 @@ pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
         match propose(&context, Some(&identity), command).await? {
             Ok(applied_command) => {
                 refresh_map(&context).await;
+                // If this request is a retry, the first attempt has already changed the alias. Report the collection
+                // that the alias pointed to before that attempt.
                 let previous_collection = match applied_command.original_command {
-                    Some(Command::SetAlias(first)) => first.previous_collection,
+                    Some(Command::SetAlias(first_attempt)) => first_attempt.previous_collection,
                     _ => previous_collection,
                 };
                 return Ok(pb::SetAliasResponse {
@@ -57,8 +59,9 @@ pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
                     previous_collection,
                 });
             }
-            // The alias was changed concurrently, so access must be checked again.
+            // Another request has changed the alias since it was read. Retry, to check access to its new collection.
             Err(MetadataRejection::StaleEpoch) => {}
+            // A collection already has the name that was requested for the alias.
             Err(rejection @ MetadataRejection::CollectionExists) => return Err(collection_error(rejection, &name)),
             Err(rejection) => return Err(collection_error(rejection, &collection)),
         }
@@ -71,6 +74,7 @@ pub(crate) async fn get(context: Context, request: pb::GetAliasRequest) -> Resul
 
     let map = context.cluster().fresh_map(context.deadline).await?;
     let collection = map.aliases.get(&name).cloned();
+    // Check access before reporting a missing alias, so that unauthorized callers cannot learn which aliases exist.
     context
         .caller
         .authorize_collection(collection.as_ref().unwrap_or(&name), &name)?;
@@ -114,7 +118,7 @@ pub(crate) async fn delete(
                 refresh_map(&context).await;
                 return Ok(pb::DeleteAliasResponse {});
             }
-            // The alias was changed concurrently, so access must be checked again.
+            // Another request has changed the alias since it was read. Retry, to check access to its new collection.
             Err(MetadataRejection::StaleEpoch) => {}
             Err(MetadataRejection::AliasNotFound) => return Err(not_found(name)),
             Err(rejection) => return Err(collection_error(rejection, &name)),

@@ -39,7 +39,8 @@ impl FieldResolver {
         Ok(Self { map, sources })
     }
 
-    /// Validates and completes a new field of `collection`. `path` is the prefix for field paths in errors.
+    /// Validates a new field of `collection`, and fills in its defaults. `path` locates the definition in the request,
+    /// for error messages, such as `fields[0].`.
     pub(crate) fn resolve(
         &self,
         path: &str,
@@ -76,8 +77,9 @@ pub(super) fn check_tenant(context: &Context, path: &str, tenant: &str) -> Resul
     Ok(())
 }
 
-/// Validates and completes a new collection. If it has no vector field, one is added for its `vector_space`, or else
-/// for the cluster's default model. `path` is the prefix for field paths in errors.
+/// Validates a new collection, and fills in its defaults. If it has no vector field, one is added for its
+/// `vector_space` (the ID and dimension of an embedding model), or else for the cluster's default model. `path` locates
+/// the definition in the request, for error messages.
 pub(crate) async fn resolve_collection(
     context: &Context,
     path: &str,
@@ -96,11 +98,11 @@ pub(crate) async fn resolve_collection(
         MAX_FIELDS,
     )?;
 
-    match context.caller.default_tenant_for(&definition.name) {
-        default_tenant if definition.tenant.is_empty() || definition.tenant == default_tenant => {
-            definition.tenant = default_tenant.to_owned()
-        }
-        _ => check_tenant(context, &format!("{path}tenant"), &definition.tenant)?,
+    let default_tenant = context.caller.default_tenant_for(&definition.name);
+    if definition.tenant.is_empty() || definition.tenant == default_tenant {
+        definition.tenant = default_tenant.to_owned();
+    } else {
+        check_tenant(context, &format!("{path}tenant"), &definition.tenant)?;
     }
 
     let resolver = FieldResolver::fetch(context, &definition.fields).await?;
@@ -109,22 +111,24 @@ pub(crate) async fn resolve_collection(
         .enumerate()
         .map(|(index, field)| (format!("{path}fields[{index}]."), field))
         .collect();
+    // A field that names no source holds embeddings too, unless its model is an OCR model.
     let is_vector = |field: &pb::Field| {
         ["", source::MODEL, source::CLIENT_SUPPLIED].contains(&field.source.as_str())
             && !uses_ocr_model(&resolver.map, field)
     };
     if !requested_fields.iter().any(|(_, field)| is_vector(field)) {
-        let no_model = || {
+        let no_model_error = || {
             ApiError::new(
                 Reason::NoEncoder,
                 "the cluster has no model: give the collection a vector_space",
             )
         };
+        // `encoder_space` belongs to the default model. Use its variant that embeds the whole image, without cropping.
         let space = definition
             .vector_space
             .take()
             .or_else(|| resolver.map.encoder_space.as_ref().map(uncropped_space))
-            .ok_or_else(no_model)?;
+            .ok_or_else(no_model_error)?;
         let field = pb::Field {
             vector_space: Some(space),
             ..Default::default()
@@ -136,13 +140,15 @@ pub(crate) async fn resolve_collection(
         let field = resolver.resolve(&path, field, &definition)?;
         if Schema::from(&definition)
             .user_fields()
-            .any(|earlier| earlier.name == field.name || earlier.computes_same_values_as(&field))
+            .any(|earlier_field| earlier_field.name == field.name || earlier_field.computes_same_values_as(&field))
         {
             return Err(ApiError::invalid_field(
                 path.trim_end_matches('.'),
                 "has the same name or model as an earlier field",
             ));
         }
+        // The first vector field becomes the default for searches (`default_field`), and receives the embeddings that
+        // clients send without a field name (`embedding_field`).
         if definition.default_field.is_empty() && field.kind() == pb::FieldKind::Vector {
             definition.default_field.clone_from(&field.name);
             definition.embedding_field.clone_from(&field.name);

@@ -9,7 +9,7 @@ use prost_types::Timestamp;
 use crate::context::Context;
 use crate::reads::count::count_images;
 use crate::router::GroupReader;
-use crate::scatter::freshness::Freshness;
+use crate::scatter::read_consistency::ReadConsistency;
 
 /// 0001-01-01, the earliest time that an attribute can have.
 const EARLIEST_TIME: Timestamp = Timestamp {
@@ -39,10 +39,12 @@ pub(super) async fn check_new_attribute(context: &Context, name: &str, attribute
     let reader = GroupReader {
         context,
         collection,
-        freshness: &Freshness::linearizable(),
+        read_consistency: &ReadConsistency::linearizable(),
     };
-    let is_not_a_time = all_of([exists(attribute), not(at_least(attribute, timestamp(EARLIEST_TIME)))]);
-    let image_count = count_images(reader, Some(&is_not_a_time)).await?.image_count;
+    // Filters cannot test a value's type. However, every timestamp is at least `EARLIEST_TIME`, and values of other
+    // types never match that comparison.
+    let non_timestamp_filter = all_of([exists(attribute), not(at_least(attribute, timestamp(EARLIEST_TIME)))]);
+    let image_count = count_images(reader, Some(&non_timestamp_filter)).await?.image_count;
     if image_count == 0 {
         return Ok(());
     }

@@ -1,4 +1,7 @@
 //! Adds fields to collections, and drops them.
+//!
+//! A field holds one value for each image, such as an embedding or OCR text. Some fields expose their values to filters
+//! as attributes, which share a namespace with the key-value attributes that users set on images.
 
 use std::time::SystemTime;
 
@@ -22,7 +25,7 @@ use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
 use crate::reads::count::count_images;
 use crate::router::GroupReader;
-use crate::scatter::freshness::Freshness;
+use crate::scatter::read_consistency::ReadConsistency;
 use crate::validate::{self, filter};
 
 pub(crate) async fn add(context: Context, request: pb::AddFieldRequest) -> Result<pb::AddFieldResponse, ApiError> {
@@ -63,7 +66,10 @@ pub(super) async fn add_with_identity(
     })
 }
 
-/// Rejects a field whose name collides with an existing attribute, or whose label attribute no image has.
+/// Rejects a new field if stored images already have an attribute with a name that the field would expose.
+///
+/// A field that detects mislabeled images reads the labels from an attribute. It is also rejected if no image has that
+/// attribute.
 async fn check_attributes(context: &Context, collection: &Collection, field: &pb::Field) -> Result<(), ApiError> {
     let names: Vec<&String> = collection.schema().view(field).attribute_names().collect();
     if names.is_empty() || collection.schema().field_by_name(&field.name).is_some() {
@@ -72,7 +78,7 @@ async fn check_attributes(context: &Context, collection: &Collection, field: &pb
     let reader = GroupReader {
         context,
         collection,
-        freshness: &Freshness::linearizable(),
+        read_consistency: &ReadConsistency::linearizable(),
     };
     let count_matching = async |filter| Ok::<_, ApiError>(count_images(reader, Some(&filter)).await?.image_count);
     if !field.label_attribute().is_empty() && count_matching(exists(field.label_attribute())).await? == 0 {
@@ -84,9 +90,9 @@ async fn check_attributes(context: &Context, collection: &Collection, field: &pb
 
     match count_matching(any_of(names.into_iter().map(exists))).await? {
         0 => Ok(()),
-        images => Err(ApiError::invalid_field(
+        image_count => Err(ApiError::invalid_field(
             "field.name",
-            format!("is already an attribute of {images} images: choose another name"),
+            format!("is already an attribute of {image_count} images: choose another name"),
         )),
     }
 }
@@ -102,14 +108,14 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
     validate::resource_name("field", &field)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
     let collection = map.collection(&name);
-    let existing = collection.and_then(|collection| collection.schema().field_by_name(&field));
-    if let (Some(collection), Some(existing)) = (collection, existing)
-        && is_used_by_subscription_filter(&context, &map, collection, existing).await?
+    let existing_field = collection.and_then(|collection| collection.schema().field_by_name(&field));
+    if let (Some(collection), Some(existing_field)) = (collection, existing_field)
+        && is_used_by_subscription_filter(&context, &map, collection, existing_field).await?
     {
         return Err(collection_error(node::MetadataRejection::FieldNeeded, &name));
     }
 
-    let dropped_field = existing.map(|field| field.definition().clone());
+    let dropped_field = existing_field.map(|field| field.definition().clone());
     let command = node::DropField {
         collection: name.clone(),
         field,
@@ -121,6 +127,7 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
     // Notify the shard groups of the new schema. Until they know it, filters and etags still include the dropped field.
     // Errors are ignored, because an unreachable group later catches up from the metadata.
     if let Some(collection) = context.cluster().map().await?.collection_by_uid(outcome.collection.uid) {
+        // Use at most half of the remaining time, so that an unreachable group cannot make the request time out.
         let notify_context = context.with_deadline(context.deadline.capped_at(context.deadline.remaining() / 2));
         let no_subscription_id = 0;
         let _ = notify_shard_groups(&notify_context, collection, no_subscription_id).await;
@@ -130,7 +137,7 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
     })
 }
 
-/// Whether the filter of a subscription refers to one of the field's attributes.
+/// Whether the filter of a subscription (a saved query for new images) refers to one of the field's attributes.
 async fn is_used_by_subscription_filter(
     context: &Context,
     map: &ClusterMap,

@@ -16,7 +16,7 @@ use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;
 use crate::context::Context;
 use crate::router::GroupReader;
-use crate::scatter::freshness::Freshness;
+use crate::scatter::read_consistency::ReadConsistency;
 use crate::validate;
 
 const DEFAULT_FIELD_NAME: &str = "learned";
@@ -47,7 +47,7 @@ pub(crate) async fn learn(
         .ok_or_else(|| unknown_collection(&request.collection))?;
     let input = resolve_input_field(collection, &request.input)?;
 
-    let freshness = Freshness::linearizable();
+    let read_consistency = ReadConsistency::linearizable();
     let overloaded = || {
         ApiError::new(
             Reason::Overloaded,
@@ -64,14 +64,15 @@ pub(crate) async fn learn(
     let reader = GroupReader {
         context: &context,
         collection,
-        freshness: &freshness,
+        read_consistency: &read_consistency,
     };
     let (classes, mut response) = Box::pin(labels::read_classes(reader, input, &request)).await?;
 
-    let all_classes = request.all_classes;
+    // Whether the labels cover every class that the collection will ever contain.
+    let is_closed_set = request.all_classes;
     // The task holds the permit, because it keeps running even if the request is cancelled.
     let training_task =
-        tokio::task::spawn_blocking(move || (omma_learn::learn_projection(&classes, all_classes), permit));
+        tokio::task::spawn_blocking(move || (omma_learn::learn_projection(&classes, is_closed_set), permit));
     let (outcome, _) = training_task
         .await
         .map_err(|error| ApiError::new(Reason::Internal, format!("learning has failed: {error}")))?;
@@ -80,7 +81,9 @@ pub(crate) async fn learn(
         outcome.selected.as_ref().and_then(|model| model.evaluation.method),
     ));
 
-    if let Some(model) = outcome.selected.filter(|_| !request.dry_run) {
+    if let Some(model) = outcome.selected
+        && !request.dry_run
+    {
         let projection = projection_settings(&model);
         let name = if request.name.is_empty() {
             choose_field_name(collection, &model.weights)
@@ -118,6 +121,8 @@ pub(crate) async fn learn(
     Ok(response)
 }
 
+/// Returns the vector field whose embeddings are to be projected. An empty `name` selects the collection's default
+/// field or, if the default field is itself a projection, the field that it is computed from.
 fn resolve_input_field<'a>(collection: &'a Collection, name: &str) -> Result<FieldView<'a>, ApiError> {
     let input = if name.is_empty() {
         collection.default_field("input")?.base_field()
@@ -148,7 +153,11 @@ fn resolve_input_field<'a>(collection: &'a Collection, name: &str) -> Result<Fie
 }
 
 /// Returns the weights of a learned projection, with a score calibration that is derived from its evaluation.
+///
+/// The typical score of unrelated images is the mean score between images of different classes. The threshold for a
+/// match lies halfway between that score and the mean score between images of the same class.
 fn projection_settings(model: &SelectedModel) -> pb::ProjectionSettings {
+    // Prefer the metrics on held-out images of the training classes, and fall back to those on held-out classes.
     let quality = model
         .evaluation
         .known_classes

@@ -51,6 +51,7 @@ pub(crate) async fn create(
         ));
     }
 
+    // A new collection has no images, so its fields need no backfill.
     for field in &mut fields {
         field.set_state(pb::FieldState::Ready);
     }
@@ -111,12 +112,12 @@ pub(crate) async fn list(
     request: pb::ListCollectionsRequest,
 ) -> Result<pb::ListCollectionsResponse, ApiError> {
     let size = pages::validate_page_size(request.page_size)?;
-    let after = pages::decode_token(&request.page_token)?;
+    let after_name = pages::decode_token(&request.page_token)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
 
     let is_listed = |collection: &&Arc<Collection>| {
         !collection.is_deleting
-            && collection.entry.name.as_bytes() > &after[..]
+            && collection.entry.name.as_bytes() > &after_name[..]
             && context.caller.can_access(&collection.entry.name)
     };
     let mut entries = map
@@ -168,6 +169,7 @@ pub(crate) async fn update(
     } = request;
     validate::target_recall("target_recall", target_recall)?;
     validate::text_attributes("text_attributes", &values)?;
+    // `None` leaves the setting unchanged. An empty list only replaces it if `clear_text_attributes` is set.
     let text_attributes = (clear_text_attributes || !values.is_empty()).then_some(pb::StringList { values });
     if let Some(attribute) = expiry_attribute.as_deref().filter(|attribute| !attribute.is_empty()) {
         expiry::check_new_attribute(&context, &name, attribute).await?;
@@ -189,6 +191,8 @@ pub(crate) async fn update(
     })
 }
 
+/// Deletes a collection in three steps: marks it as being deleted in the metadata, drops its images in every shard
+/// group, and removes it from the metadata.
 pub(crate) async fn delete(
     context: Context,
     request: pb::DeleteCollectionRequest,
@@ -198,11 +202,11 @@ pub(crate) async fn delete(
     validate::resource_name("collection", &name)?;
 
     let cluster_id = context.cluster().map().await?.cluster_id.clone();
-    let mark = Command::MarkCollectionDeleting(node::MarkCollectionDeleting {
+    let mark_command = Command::MarkCollectionDeleting(node::MarkCollectionDeleting {
         name: name.clone(),
         time: Some(SystemTime::now().into()),
     });
-    let collection = match propose(&context, Some(&identity), mark).await? {
+    let collection = match propose(&context, Some(&identity), mark_command).await? {
         // On a retry, this is the collection that the first attempt marked.
         Ok(AppliedCommand { collection: entry, .. }) => Collection {
             entry,
@@ -221,7 +225,8 @@ pub(crate) async fn delete(
     };
 
     drop_in_all_groups(&context, &collection).await?;
-    // A short timeout suffices: the next poll updates the cache anyway, and the groups already reject requests.
+    // Remove the collection from the cached cluster map, but do not wait long. If the refresh times out, the periodic
+    // poll updates the cache. Until then, the shard groups reject requests for the collection.
     refresh_map(&context.with_deadline(context.deadline.capped_at(Duration::from_secs(1)))).await;
     Ok(pb::DeleteCollectionResponse {})
 }
@@ -245,8 +250,8 @@ async fn has_alias_error(context: &Context, name: &str) -> ApiError {
         .with_metadata("alias", alias)
 }
 
-/// Drops the collection in all shard groups, and then removes it from the metadata. This includes groups that are added
-/// in the meantime, because they may have received some of its images.
+/// Drops the collection in all shard groups, and then removes it from the metadata. The collection is also dropped in
+/// groups that are added in the meantime, because resharding may have moved some of its images to them.
 async fn drop_in_all_groups(context: &Context, collection: &Collection) -> Result<(), ApiError> {
     let cluster = context.cluster();
     let deadline = context.deadline;
@@ -284,7 +289,8 @@ async fn drop_in_all_groups(context: &Context, collection: &Collection) -> Resul
                 return Ok(());
             }
             Err(MetadataRejection::CollectionNotFound) => return Ok(()),
-            // Groups were added, so they need another round. The deadline bounds the loop.
+            // A group with an ID above `last_group_id` has been added. Repeat, to drop the collection there too. The
+            // request's deadline bounds the loop.
             Err(MetadataRejection::StaleEpoch) => {}
             Err(rejection) => return Err(collection_error(rejection, &collection.entry.name)),
         }
@@ -296,7 +302,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rejections_have_codes() {
+    fn metadata_rejections_map_to_api_error_reasons() {
         for (rejection, reason) in [
             (MetadataRejection::CollectionExists, Reason::CollectionExists),
             (MetadataRejection::CollectionNotFound, Reason::CollectionNotFound),

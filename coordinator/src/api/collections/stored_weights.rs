@@ -1,5 +1,7 @@
-//! Reads the stored weights of a projection, tags or map field from the shard nodes. The cluster metadata only has
-//! their digest.
+//! Reads the weights of a field from the shard nodes. The cluster metadata only has the digest of the weights.
+//!
+//! Three kinds of fields compute their values from an image's embedding and a matrix of weights: learned linear
+//! projections, tags (zero-shot classification), and maps (positions in a 2D layout).
 
 use std::sync::Arc;
 

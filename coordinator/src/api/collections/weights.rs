@@ -1,7 +1,8 @@
 //! Computes the weights of a new tags or map field, unless the request provides them.
 //!
 //! A tags field classifies images, and its weights are the text embeddings of the tag names. A map field places images
-//! on a 2D map, and its weights describe the map's layout.
+//! on a 2D map, and its weights describe the map's layout. Both are computed from the embeddings in another field,
+//! which is called their input. A field's `source` says which of these kinds it is.
 
 mod map;
 
@@ -14,7 +15,7 @@ use super::stored_weights;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::router::GroupReader;
-use crate::scatter::freshness::Freshness;
+use crate::scatter::read_consistency::ReadConsistency;
 use crate::{search, validate};
 
 /// Fills in the weights of a tags or map field. Other fields are returned unchanged.
@@ -30,7 +31,7 @@ pub(super) async fn compute_if_missing(
     let input = validate::check_tags_or_map_settings("field.", &field, collection.schema())?;
 
     // If the field already exists, reuse its weights. Recomputed weights would differ slightly, and repeating the
-    // request would then fail with a conflict.
+    // request would then fail with a conflict. A field without an explicit name is named after its source.
     let name = if field.name.is_empty() {
         &field.source
     } else {
@@ -53,7 +54,7 @@ pub(super) async fn compute_if_missing(
     let reader = GroupReader {
         context,
         collection,
-        freshness: &Freshness::linearizable(),
+        read_consistency: &ReadConsistency::linearizable(),
     };
     if field.source == source::TAGS {
         let tags = field.tags.get_or_insert_default();
@@ -67,7 +68,8 @@ pub(super) async fn compute_if_missing(
     Ok(field)
 }
 
-/// Whether a request without weights asks for the `existing` field.
+/// Whether the `requested` definition, which has no weights yet, describes the same field as `existing`. The class
+/// names that are compared are the names of the tags, or of the map's clusters.
 fn matches_existing(requested: &pb::Field, existing: &pb::Field) -> bool {
     let names = requested.class_names();
     let names_match = names.is_empty()
@@ -77,8 +79,8 @@ fn matches_existing(requested: &pb::Field, existing: &pb::Field) -> bool {
     requested.source == existing.source && names_match && !sets_min_score
 }
 
-/// Returns the value of `TagSettings.embeddings`. It has the layout of a projection: a center vector, which is zero
-/// here, followed by one row with the embedding of each name.
+/// Returns the value of `TagSettings.embeddings`. It uses the format of a linear projection `matrix * (x - mean)`: the
+/// mean, which is zero here, followed by the matrix, whose rows are the embeddings of the names.
 async fn embed_tags(reader: GroupReader<'_>, input: FieldView<'_>, names: &[String]) -> Result<pb::Weights, ApiError> {
     if names.is_empty() {
         return Err(ApiError::invalid_field(
@@ -101,11 +103,16 @@ async fn embed_tags(reader: GroupReader<'_>, input: FieldView<'_>, names: &[Stri
     Ok(pb::Weights::new(to_bytes(&matrix)))
 }
 
-/// Returns the lowest score at which a tag or cluster name is assigned. It is below the match threshold of a search,
-/// because the name must also outscore all other candidates.
+/// Returns the lowest score at which a tag or cluster name is assigned. It lies halfway between the model's typical
+/// score for unrelated images and the score at which a text search counts an image as a match. It can be more lenient
+/// than a search, because a name must also outscore all other names. If the model has no such calibration, any score
+/// is accepted.
 fn default_min_score(reader: GroupReader<'_>, input: FieldView) -> f32 {
-    let text_scale = reader.context.cluster().calibration(input).text_queries;
-    text_scale.map_or(-1.0, |scale| scale.unrelated_score.midpoint(scale.match_threshold))
+    const MIN_COSINE_SIMILARITY: f32 = -1.0;
+    match reader.context.cluster().calibration(input).text_queries {
+        Some(scale) => scale.unrelated_score.midpoint(scale.match_threshold),
+        None => MIN_COSINE_SIMILARITY,
+    }
 }
 
 /// Embeds each name like a text query on `input`. The result is `None` for a name with a word that is outside the
@@ -149,6 +156,7 @@ async fn embed_names(
         .collect()
 }
 
+/// Whether the model of `input` can embed text. This is assumed if no node has loaded the model yet.
 fn supports_text(reader: GroupReader<'_>, input: FieldView) -> bool {
     input.has_model()
         && reader

@@ -1,4 +1,7 @@
 //! Stores a user's decisions about duplicates: which images to keep, to hide, or to treat as distinct.
+//!
+//! A hidden image stays stored, but searches show its *kept copy* instead: a visible image of the same duplicate group.
+//! A duplicate group is a set of images that are duplicates of each other. It can span several shard groups.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -20,7 +23,7 @@ use crate::context::Context;
 use crate::reads::get;
 use crate::router::moves::{ANY_EPOCH, partition_by_group, retry_if_moved};
 use crate::router::{GroupReader, to_outcome_unknown};
-use crate::scatter::freshness::Freshness;
+use crate::scatter::read_consistency::ReadConsistency;
 use crate::validate;
 
 /// The change for each image ID, with the name of the request field that listed it.
@@ -39,7 +42,7 @@ pub(crate) async fn decide(
     let reader = GroupReader {
         context,
         collection,
-        freshness: &Freshness::linearizable(),
+        read_consistency: &ReadConsistency::linearizable(),
     };
     let ids: Vec<_> = changes.keys().cloned().collect();
     let images = get::images(reader, &ids, &[DUPLICATES]).await?;
@@ -55,6 +58,7 @@ pub(crate) async fn decide(
             },
         );
     }
+    // Choose a kept copy for each image that is being hidden. `all_changes` moves to a blocking thread and back.
     for group in member::read_groups(reader, &affected_groups, &[FILE_ATTRIBUTES])
         .await?
         .into_values()
@@ -71,9 +75,10 @@ pub(crate) async fn decide(
             .map_err(no_kept_copy)?;
     }
 
-    // Hiding an image can imply changes to other images, which then need a different kept copy to be shown in their
-    // place. These changes get a newly generated request ID. A retry finds them already applied and omits them, so
-    // under the client's ID it would look like a different request.
+    // If a newly hidden image was the kept copy of other images, those images have been assigned a new kept copy.
+    // Write such implied changes separately, under a generated request ID. If the client retries, they are already
+    // applied and are not computed again. Had they been part of the client's write, the retry would reuse its request
+    // ID with different content.
     let (requested_changes, implied_changes): (Vec<_>, Vec<_>) = all_changes
         .into_values()
         .partition(|change| changes.contains_key(&change.id));
@@ -91,8 +96,9 @@ pub(crate) async fn decide(
     })
 }
 
-/// Writes `changes` to their shard groups. Returns the entries for the session token: the applied log index of each
-/// shard group, and the cluster map's epoch under the ID of the metadata group.
+/// Writes `changes` to their shard groups. Returns the entries for the session token, with which the client can read
+/// its own writes: the applied log index of each shard group, and the cluster map's epoch (version), which the token
+/// stores under the ID of the metadata group.
 async fn store(
     reader: GroupReader<'_>,
     write_id: &WriteId,
@@ -119,7 +125,7 @@ async fn store(
         log_indexes.push((METADATA_GROUP, map.epoch));
         Ok(log_indexes)
     };
-    // If one group fails, others may still have applied their changes.
+    // If one group fails, others may still have applied their changes, so report the outcome as unknown.
     retry_if_moved(context, ANY_EPOCH, send)
         .await
         .map_err(to_outcome_unknown)
@@ -130,6 +136,7 @@ fn parse_changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiEr
         decision: Some(decision.into()),
         ..DuplicateChange::default()
     };
+    // Each entry has the name of a request field, the image IDs in that field, and the change to apply to them.
     let mut lists = vec![
         ("keep", &request.keep, change_to(Decision::Kept)),
         ("hide", &request.hide, change_to(Decision::Hidden)),

@@ -1,5 +1,5 @@
-//! Lists duplicate groups. Each group has one representative image, so a page of groups is read by listing a page of
-//! representatives, and then reading the other members of their groups.
+//! Lists groups of duplicate images. Each group has one representative: the image with which all other members were
+//! compared. A page of groups is read by listing a page of representatives, and then reading the other members.
 
 use std::sync::Arc;
 
@@ -22,13 +22,14 @@ use crate::reads::count::count;
 use crate::reads::list::{self, Page};
 use crate::reads::pages;
 use crate::router::GroupReader;
-use crate::scatter::freshness::Freshness;
+use crate::scatter::read_consistency::ReadConsistency;
 
 /// The number of groups on a page.
 const DEFAULT_PAGE_SIZE: i32 = 100;
 const MAX_PAGE_SIZE: i32 = 200;
 
-const ALL_KINDS: [DuplicateKind; 4] = [
+/// The kinds of duplicates that can occur in a group.
+const GROUP_KINDS: [DuplicateKind; 4] = [
     DuplicateKind::Identical,
     DuplicateKind::SameImage,
     DuplicateKind::PartOf,
@@ -42,6 +43,7 @@ pub(crate) async fn list(
 ) -> Result<pb::ListDuplicatesResponse, ApiError> {
     let requested_kind = DuplicateKind::try_from(request.kind)
         .map_err(|_| ApiError::invalid_field("kind", "is not a valid duplicate kind"))?;
+    // By default, list copies and crops, but not similar shots of the same scene.
     let is_requested = |kind| {
         if requested_kind == DuplicateKind::Unspecified {
             is_copy(kind)
@@ -49,7 +51,8 @@ pub(crate) async fn list(
             kind == requested_kind
         }
     };
-    if !ALL_KINDS.into_iter().any(is_requested) {
+    // The only kind that never forms a group is the relation between a camera's RAW file and the image made from it.
+    if !GROUP_KINDS.into_iter().any(is_requested) {
         return Err(ApiError::invalid_field(
             "kind",
             "never occurs in a group: a raw file and its developed image are not duplicates",
@@ -61,7 +64,7 @@ pub(crate) async fn list(
         collection: request.collection.clone(),
         filter: Some(is_in(
             MEMBER_KINDS_ATTRIBUTE,
-            ALL_KINDS
+            GROUP_KINDS
                 .into_iter()
                 .filter(|kind| is_requested(*kind))
                 .map(|kind| string(kind_name(kind))),
@@ -81,11 +84,13 @@ pub(crate) async fn list(
     let reader = GroupReader {
         context: &context,
         collection: &collection,
-        freshness: &Freshness::linearizable(),
+        read_consistency: &ReadConsistency::linearizable(),
     };
     let ids = representatives.iter().filter_map(Member::group_id).cloned().collect();
     let members = member::read_groups(reader, &ids, &[ATTRIBUTES, FILE_ATTRIBUTES]).await?;
 
+    // Identical documents or videos form one group for each page or frame. Only the group of the first page is listed,
+    // unless the request sets `include_parts`.
     let should_list = |group: &pb::DuplicateGroup| {
         group
             .images
@@ -95,9 +100,9 @@ pub(crate) async fn list(
             && (request.include_parts || !is_implied_by_first_page(group))
     };
     let mut groups = Vec::new();
-    let mut bytes = 0;
+    let mut page_bytes = 0;
     for representative in &representatives {
-        if bytes > MAX_PAGE_BYTES {
+        if page_bytes > MAX_PAGE_BYTES {
             break;
         }
         let Some(images) = representative.group_id().and_then(|id| members.get(id)) else {
@@ -106,18 +111,20 @@ pub(crate) async fn list(
 
         let expiry_attribute = collection.entry.expiry_attribute.clone();
         let build = move |members: &[Member]| build_group(members, &expiry_attribute);
-        // Check the group again, because members may have left it since the detection job ran. Also, a representative
-        // that is being renamed exists under two IDs. Comparing the IDs ensures that its group is only listed once.
+        // Members may have left the group since the detection job ran, so `should_list` checks that it still has a
+        // requested kind. A representative that is being renamed briefly exists under its old and its new ID. Only one
+        // of them equals `group_id`, so the group is listed once.
         if let Some(group) = member::with_decoded_members(&context, images.clone(), build).await?
             && group.group_id == representative.id
             && should_list(&group)
         {
-            bytes += group.encoded_len();
+            page_bytes += group.encoded_len();
             groups.push(group);
         }
     }
 
-    if (pages::truncate_to_fit(&mut groups, MAX_PAGE_BYTES) || bytes > MAX_PAGE_BYTES)
+    // If the size limit cut this page short, the next page must start after the last group that is returned.
+    if (pages::truncate_to_fit(&mut groups, MAX_PAGE_BYTES) || page_bytes > MAX_PAGE_BYTES)
         && let Some(last) = groups.last()
     {
         next_page_token = list::token_after(&list_request, &collection, last.group_id.as_bytes());
@@ -134,6 +141,7 @@ pub(crate) async fn list(
     })
 }
 
+/// Counts the duplicates of each kind in the collection, and how many of them users have hidden from searches.
 async fn count_by_kind(reader: GroupReader<'_>) -> Result<Vec<pb::DuplicateKindCount>, ApiError> {
     let attributes = [KIND_ATTRIBUTE.to_owned()];
     // An identical video or document counts once, not once for each frame or page.
@@ -142,12 +150,18 @@ async fn count_by_kind(reader: GroupReader<'_>) -> Result<Vec<pb::DuplicateKindC
         equals(KIND_ATTRIBUTE, string(kind_name(DuplicateKind::Identical))),
     ]);
     let filter_for = |attribute| all_of([exists(attribute), not(later_pages.clone())]);
-    let all_counts = count(reader, Some(&filter_for(KIND_ATTRIBUTE)), &attributes, ALL_KINDS.len()).await?;
+    let all_counts = count(
+        reader,
+        Some(&filter_for(KIND_ATTRIBUTE)),
+        &attributes,
+        GROUP_KINDS.len(),
+    )
+    .await?;
     let hidden_counts = count(
         reader,
         Some(&filter_for(HIDDEN_ATTRIBUTE)),
         &attributes,
-        ALL_KINDS.len(),
+        GROUP_KINDS.len(),
     )
     .await?;
 
@@ -162,5 +176,5 @@ async fn count_by_kind(reader: GroupReader<'_>) -> Result<Vec<pb::DuplicateKindC
         image_count: count_for(&all_counts, kind),
         hidden_count: count_for(&hidden_counts, kind),
     };
-    Ok(ALL_KINDS.map(count).into())
+    Ok(GROUP_KINDS.map(count).into())
 }

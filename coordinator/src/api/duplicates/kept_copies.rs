@@ -1,4 +1,4 @@
-//! Chooses the kept copy of each hidden duplicate: the visible image that is shown in its place.
+//! Chooses the kept copy of each duplicate that a user hides from searches: the visible image that is shown instead.
 //!
 //! A hidden image refers to its kept copy by content key, which all images with the same bytes share. An orphan is an
 //! image that is marked as hidden, but has no visible kept copy. Searches treat orphans as visible.
@@ -11,6 +11,9 @@ use omma_proto::internal::v1::DuplicateChange;
 use omma_proto::v1::Decision;
 
 use super::member::Member;
+
+/// The value of `kept_copy_key` for an image that has no kept copy.
+const NO_KEPT_COPY: i64 = 0;
 
 /// Extends `changes`, so that each hidden image in `group` refers to a visible kept copy. This may add changes for
 /// other members.
@@ -43,10 +46,10 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
             .any(|member| member.state.decision() == Decision::Hidden && member.content_key() == Some(content_key))
     };
     for member in &updated_group {
-        // An orphan needs a kept copy if it has just been hidden and has none yet (0), or if its kept copy has just
+        // An orphan needs a kept copy if it has just been hidden and has none yet, or if its kept copy has just
         // been hidden. If its kept copy has left the group instead, the image simply becomes visible again.
         let needs_kept_copy = member.is_orphan(&updated_group)
-            && (member.state.kept_copy_key == 0 || is_hidden(member.state.kept_copy_key));
+            && (member.state.kept_copy_key == NO_KEPT_COPY || is_hidden(member.state.kept_copy_key));
         if !needs_kept_copy {
             continue;
         }
@@ -54,7 +57,7 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
         let kept_copy = updated_group
             .iter()
             .filter(|other| other.visible_content_key().is_some())
-            .min_by_key(|other| rank(other, member))
+            .min_by_key(|other| kept_copy_sort_key(other, member))
             .and_then(Member::visible_content_key)
             .ok_or_else(|| member.id.clone())?;
         let change = changes
@@ -70,8 +73,9 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
 /// 1. The candidate's file still exists.
 /// 2. It has the same bytes as the hidden image.
 /// 3. The user chose to keep it.
-/// 4. It is the group's representative, or is most similar to the representative.
-fn rank(candidate: &Member, hidden_image: &Member) -> impl Ord + use<> {
+/// 4. It is the group's representative (the image with which all members were compared), or is most similar to it.
+fn kept_copy_sort_key(candidate: &Member, hidden_image: &Member) -> impl Ord + use<> {
+    // The representative has no relation, and `None` sorts first. The kinds are numbered from most to least similar.
     let kind = candidate
         .state
         .membership

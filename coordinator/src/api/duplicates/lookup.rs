@@ -18,7 +18,7 @@ use crate::reads::get;
 use crate::reads::list::{self, Page};
 use crate::router::GroupReader;
 use crate::router::moves::{ANY_EPOCH, retry_if_moved};
-use crate::scatter::freshness::Freshness;
+use crate::scatter::read_consistency::ReadConsistency;
 use crate::validate;
 
 /// The number of images that one page of a comparison checks.
@@ -46,11 +46,12 @@ pub(crate) async fn search_duplicates(
             let reader = GroupReader {
                 context: &context,
                 collection: &collection,
-                freshness: &Freshness::linearizable(),
+                read_consistency: &ReadConsistency::linearizable(),
             };
             let image = get::image(reader, id, &compared_fields(collection.schema())).await?;
             MatchImagesRequest {
                 images: vec![image],
+                // The image is in the searched collection, and must not be reported as its own duplicate.
                 are_stored: true,
                 ..Default::default()
             }
@@ -82,8 +83,8 @@ pub(crate) async fn compare_collections(
     let (reference_uid, page_token) = decode_token(&request)?;
     let scope = Scope::new(&request.reference, reference_uid);
     context.authorize(&scope)?;
-    // Refresh the map, so that the reference is up to date. The automatic retry after a stale cache entry only applies
-    // to the request's main collection.
+    // Refresh the cached cluster map before looking up the reference collection. A request is retried automatically if
+    // the cached definition of `collection` turns out to be stale, but there is no such retry for the reference.
     context.cluster().fresh_map(context.deadline).await?;
     let reference = context.collection(scope).await?;
 
@@ -123,7 +124,8 @@ pub(crate) async fn compare_collections(
     })
 }
 
-/// Encodes a page token from the reference's name, its UID, and `list_token`, the position in the main collection.
+/// Encodes a page token from the reference's name, its UID, and `list_token`, the position in the collection whose
+/// images are being checked. The UID keeps later pages on the same reference, even if an alias is switched.
 fn encode_token(request: &pb::CompareCollectionsRequest, reference: &Collection, list_token: &str) -> String {
     if list_token.is_empty() {
         String::new()
@@ -159,7 +161,8 @@ fn compared_fields(schema: Schema) -> Vec<FieldId> {
     [THUMBNAIL, FILE_ATTRIBUTES].into_iter().chain(vectors).collect()
 }
 
-/// Converts an image from the `source` schema to the field IDs of the `target` schema, matching fields by vector space.
+/// Converts an image from the `source` schema to the field IDs of the `target` schema. Two vector fields correspond if
+/// they have the same vector space, which means that their embeddings come from the same model.
 fn remap_fields(target: Schema, mut image: GroupImage, source: Schema) -> GroupImage {
     let values = std::mem::take(&mut image.values);
     for target_field in target.all_fields() {
@@ -192,6 +195,7 @@ async fn match_images(
     match_request: MatchImagesRequest,
 ) -> Result<Vec<pb::DuplicatesOfImage>, ApiError> {
     let send = |map: Arc<ClusterMap>| {
+        // Pick a random group by routing a random image ID.
         let group = map.group_for_image(&uuid::Uuid::new_v4().to_string());
         let request = MatchImagesRequest {
             header: Some(collection.request_header(group)),

@@ -1,5 +1,5 @@
-//! Reads the members of duplicate groups. A member can be hidden, in which case it refers to its kept copy: the visible
-//! member that is shown in its place.
+//! Reads the members of groups of duplicate images. A user can hide a member from searches. It then refers to its kept
+//! copy: the visible member that is shown in its place.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::ControlFlow;
@@ -29,11 +29,12 @@ use crate::router::GroupReader;
 pub(super) struct Member {
     pub(super) id: String,
     pub(super) content_digest: Bytes,
+    /// The image's group, and the user's decision to keep or hide the image.
     pub(super) state: DuplicateState,
     /// The user's attributes. They are only compared for equality and may be large, so each value is replaced by its
     /// digest. Timestamps are the exception, because expiry times must be ordered.
     pub(super) attributes: Attributes,
-    /// The file metadata, including the internal `evidence.*` measurements.
+    /// The file metadata, including the internal `evidence.*` attributes that help to tell an original from a copy.
     pub(super) file_attributes: Attributes,
 }
 
@@ -54,7 +55,8 @@ impl Member {
         }
 
         let mut state = state::read(&values);
-        // Only a forged value, such as one from a modified backup, can exceed these limits.
+        // Bound the lists of the user's "not duplicates" decisions (`separations`) and of verified copies. Omma never
+        // writes longer lists, but a modified backup could contain them.
         state.separations.truncate(MAX_SEPARATIONS);
         if let Some(membership) = &mut state.membership {
             membership.unedited_copies.truncate(MAX_UNEDITED_COPIES);
@@ -80,7 +82,10 @@ impl Member {
 
     /// Returns the content key if the image is not hidden, and can therefore serve as a kept copy.
     pub(super) fn visible_content_key(&self) -> Option<i64> {
-        self.content_key().filter(|_| self.state.decision() != Decision::Hidden)
+        if self.state.decision() == Decision::Hidden {
+            return None;
+        }
+        self.content_key()
     }
 
     /// Returns whether the image is marked as hidden, but has no visible kept copy in `group`. Searches treat such an
@@ -116,7 +121,8 @@ pub(super) async fn read_groups(
                         .to_owned(),
                 )
                 .or_default();
-            // Allow twice the maximum group size. While a folder is being renamed, each image exists under two IDs.
+            // Allow twice the maximum group size. Image IDs are often file paths, and while a client is syncing a
+            // renamed folder, each image exists under both its old and its new ID.
             if group.len() < 2 * MAX_DUPLICATE_GROUP_SIZE {
                 group.push(image);
             }

@@ -28,6 +28,7 @@ use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::router::to_outcome_unknown;
 
+/// Starts the background job that finds the duplicates in a collection, and returns the job.
 pub(crate) async fn find(
     context: Context,
     collection: Arc<Collection>,
@@ -43,6 +44,7 @@ pub(crate) async fn find(
     let job_id = outcome
         .map_err(|rejection| collection_error(rejection, &request.collection))?
         .job_id;
+    // The job has started. If reading it fails, the error must not suggest that the request had no effect.
     Ok(pb::FindDuplicatesResponse {
         job: Some(jobs::read(&context, job_id).await.map_err(to_outcome_unknown)?),
     })

@@ -1,7 +1,10 @@
 //! Builds the public form of a duplicate group, with a verdict (keep, redundant or review) for each image.
 //!
-//! Each group has one representative, and every other member has a relation to it. Images with the same bytes share a
-//! content key. A hidden image refers to its kept copy, the visible image that is shown in its place, by that key.
+//! Each group has one representative, with which every other member was compared. A member's *relation* is the result
+//! of that comparison, such as "identical" or "a crop". The representative is thus the member without a relation.
+//!
+//! Images with the same bytes share a *content key*. An image that a user has hidden from searches stores the content
+//! key of its *kept copy*, the visible image that is shown in its place.
 
 use std::collections::HashMap;
 
@@ -42,7 +45,7 @@ pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<
     }
 
     let mut has_representative = false;
-    let mut first_id_by_content = HashMap::new();
+    let mut best_id_by_content = HashMap::new();
     let mut images = Vec::new();
     for (candidate, mut image) in ranked_images {
         let Candidate {
@@ -53,7 +56,8 @@ pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<
         } = candidate;
         image.relation = membership.relation.clone();
         if image.relation.is_none() {
-            // While the representative is being renamed, it exists twice. Report the second one as a copy.
+            // While the representative is being renamed, it exists under its old and its new ID. Report the
+            // lower-ranked of these images as an identical copy.
             if has_representative {
                 image.relation = Some(Relation {
                     kind: DuplicateKind::Identical.into(),
@@ -64,7 +68,7 @@ pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<
         }
         link_identical(
             &mut image,
-            first_id_by_content.entry(membership.content_key).or_insert(&member.id),
+            best_id_by_content.entry(membership.content_key).or_insert(&member.id),
         );
 
         image.file_attributes = member.file_attributes.clone();
@@ -79,39 +83,40 @@ pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<
                 .map(|id| (*id).clone())
                 .unwrap_or_default();
         }
+        // If the image is not redundant, the only reason not to keep it is the user's decision to hide it.
         if !image.keep && image.verdict() != Verdict::Redundant {
             image.set_reason(KeepReason::Decided);
         }
         images.push(image);
     }
 
+    // The representative sorts first, because it has no relation. Its ID is also the ID of the group.
     images.sort_by_cached_key(|image| (image.relation.as_ref().map(Relation::kind), image.id.clone()));
-    let group_id = images
-        .first()
-        .filter(|first| first.relation.is_none() && images.len() > 1)?
-        .id
-        .clone();
+    if !has_representative || images.len() < 2 {
+        return None;
+    }
+    let group_id = images.first()?.id.clone();
     Some(DuplicateGroup { group_id, images })
 }
 
-/// Marks `image` as identical to `first_id`, the best image with the same bytes. Of several identical images, only the
+/// Marks `image` as identical to `best_id`, the best image with the same bytes. Of several identical images, only the
 /// best one thus reports its relation to the representative.
-fn link_identical(image: &mut DuplicateImage, first_id: &String) {
+fn link_identical(image: &mut DuplicateImage, best_id: &String) {
     if let Some(relation) = &mut image.relation
         && relation.kind() != DuplicateKind::Identical
-        && *first_id != image.id
+        && *best_id != image.id
     {
         *relation = Relation {
             kind: DuplicateKind::Identical.into(),
             transform: std::mem::take(&mut relation.transform),
             ..Relation::default()
         };
-        image.identical_to.clone_from(first_id);
+        image.identical_to.clone_from(best_id);
     }
 }
 
-/// Returns whether a group consists of a page or frame, other than the first, of identical documents or videos. Such a
-/// group adds no information, because the first pages of the same files also form a group.
+/// Returns whether a group only repeats what another group reports. Each page of a document or frame of a video is a
+/// separate image, so identical files form one group for each page. The groups after the first page add no information.
 pub(super) fn is_implied_by_first_page(group: &DuplicateGroup) -> bool {
     let is_identical = |image: &DuplicateImage| {
         image

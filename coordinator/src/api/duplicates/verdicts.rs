@@ -3,8 +3,9 @@
 //! Users delete redundant images, so the rules are conservative. Images are visited from best to worst. An image is
 //! only redundant if a better image is kept, was compared with it directly, and has all of its content and metadata.
 //!
-//! Each group has one representative. Every other member stores its relation to the representative, such as being a
-//! crop of it. An unaltered copy differs from an image only in size and compression.
+//! Each group has one representative, with which every other member was compared. A member's relation is the result of
+//! that comparison, such as being a crop. An unedited copy differs from an image only in size and compression. Images
+//! with the same bytes share a content key. A hidden image is one that a user has hidden from searches.
 
 mod file_name;
 mod pair;
@@ -93,7 +94,8 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Whether the image shows something that the group's representative does not.
+    /// Whether the image shows something that the group's representative does not: it is another shot of the scene, or
+    /// the representative is a crop of it (`is_whole`).
     fn has_extra_content(&self) -> bool {
         let relation = self.membership.relation.as_ref();
         relation.is_some_and(|relation| relation.kind() == DuplicateKind::SimilarShot || relation.is_whole)
@@ -110,8 +112,10 @@ impl<'a> Candidate<'a> {
         let id = self.member.id.as_str();
         let relation = self.membership.relation.as_ref();
         let kind = relation.map_or(DuplicateKind::Identical, Relation::kind);
+        // The ID of an image inside a document, video or archive has a fragment, as in `report.pdf#page=2`.
         let is_in_container = id.contains('#');
 
+        // The criteria are compared in order, and `false` sorts before `true`.
         let drawbacks = [
             !self.is_available(),
             self.decision != Decision::Kept,
@@ -119,13 +123,14 @@ impl<'a> Candidate<'a> {
             self.file().flag(SYMLINK_FLAG),
             is_in_container,
         ];
-        // Unaltered copies rank equally, so the one with the most metadata is kept even if it is not the
+        // Unedited copies rank equally, so the one with the most metadata is kept even if it is not the
         // representative.
         let alteration = if relation.is_none_or(is_unedited_copy) {
             DuplicateKind::Identical
         } else {
             kind
         };
+        // Higher values are better. A file that other images link to is preferred, as deleting it could break a link.
         let merits = (
             self.quality.pixel_count,
             self.shares_file,
@@ -133,6 +138,7 @@ impl<'a> Candidate<'a> {
             metadata_item_count(self.file()) + self.member.attributes.len(),
             self.quality.jpeg_quality,
         );
+        // Prefer a file in a permanent folder, whose name has more descriptive words and no mark such as "copy".
         let naming = (
             self.name.is_in_temporary_folder,
             Reverse(self.name.term_count()),
@@ -157,21 +163,23 @@ fn file_key(member: &Member) -> Option<impl Eq + std::hash::Hash> {
 }
 
 /// Maps each content key to the keys of images that were verified to differ from it only in size and compression.
-struct UnalteredCopies(HashMap<i64, BTreeSet<i64>>);
+struct UneditedCopies(HashMap<i64, BTreeSet<i64>>);
 
-impl UnalteredCopies {
+impl UneditedCopies {
     fn new(group: &[Candidate<'_>]) -> Self {
         let representative = group.iter().find(|candidate| candidate.membership.relation.is_none());
 
         let mut copies = HashMap::<i64, BTreeSet<i64>>::new();
         for candidate in group {
             let content_key = candidate.content_key();
-            let mut others = candidate.membership.unedited_copies.clone();
-            if candidate.membership.relation.as_ref().is_some_and(is_unedited_copy) {
-                others.extend(representative.map(Candidate::content_key));
+            let mut copy_keys = candidate.membership.unedited_copies.clone();
+            if candidate.membership.relation.as_ref().is_some_and(is_unedited_copy)
+                && let Some(representative) = representative
+            {
+                copy_keys.push(representative.content_key());
             }
 
-            for other in others.into_iter().filter(|other| *other != content_key) {
+            for other in copy_keys.into_iter().filter(|other| *other != content_key) {
                 copies.entry(content_key).or_default().insert(other);
                 copies.entry(other).or_default().insert(content_key);
             }
@@ -189,12 +197,12 @@ impl UnalteredCopies {
 struct RankedCandidate<'g, 'a> {
     candidate: &'g Candidate<'a>,
     rank: usize,
-    /// Whether an unaltered copy is clearly better than this image, for example because this image is upscaled.
+    /// Whether an unedited copy is clearly better than this image, for example because this image is upscaled.
     is_inferior: bool,
 }
 
 /// Sorts the group from the best image to the worst.
-fn rank<'g, 'a>(group: &'g [Candidate<'a>], copies: &UnalteredCopies) -> Vec<RankedCandidate<'g, 'a>> {
+fn rank<'g, 'a>(group: &'g [Candidate<'a>], copies: &UneditedCopies) -> Vec<RankedCandidate<'g, 'a>> {
     let mut best_quality = HashMap::<i64, FileQuality>::new();
     for candidate in group.iter().filter(|candidate| candidate.is_available()) {
         let best = best_quality.entry(candidate.content_key()).or_insert(candidate.quality);
@@ -203,10 +211,10 @@ fn rank<'g, 'a>(group: &'g [Candidate<'a>], copies: &UnalteredCopies) -> Vec<Ran
 
     let mut sorted_candidates = Vec::new();
     for candidate in group {
-        let mut others = copies
+        let mut copy_qualities = copies
             .get(candidate.content_key())
             .filter_map(|other| best_quality.get(other));
-        let is_inferior = others.any(|other| other.advantage_over(&candidate.quality).is_some());
+        let is_inferior = copy_qualities.any(|other| other.advantage_over(&candidate.quality).is_some());
         sorted_candidates.push((candidate, is_inferior));
     }
     sorted_candidates.sort_by_cached_key(|(candidate, is_inferior)| candidate.sort_key(*is_inferior));
@@ -224,7 +232,7 @@ fn rank<'g, 'a>(group: &'g [Candidate<'a>], copies: &UnalteredCopies) -> Vec<Ran
 
 /// Returns the candidates from the best to the worst, each with a [`DuplicateImage`] that has its ID and its verdict.
 pub(super) fn assign_verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Candidate<'a>, DuplicateImage)> {
-    let copies = UnalteredCopies::new(group);
+    let copies = UneditedCopies::new(group);
     let mut kept_by_content = HashMap::<i64, Vec<RankedCandidate<'g, 'a>>>::new();
     let mut best_kept = None;
     let mut results = Vec::new();
@@ -239,18 +247,18 @@ pub(super) fn assign_verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Ca
                 .take(MAX_COMPARISONS)
         };
         // An inferior image can only make its byte-identical copies redundant, unless the user chose to keep it.
-        let unaltered_copies = copies
+        let unedited_copies = copies
             .get(candidate.content_key())
             .flat_map(|content_key| kept_with_content(*content_key))
             .filter(|kept| !kept.is_inferior || kept.candidate.decision == Decision::Kept);
         let mut replacements: Vec<RankedCandidate<'g, 'a>> = kept_with_content(candidate.content_key())
-            .chain(unaltered_copies)
+            .chain(unedited_copies)
             .copied()
             .collect();
         replacements.sort_unstable_by_key(|kept| kept.rank);
         replacements.truncate(MAX_COMPARISONS);
 
-        let mut image = verdict(candidate, &replacements, best_kept);
+        let mut image = decide_verdict(candidate, &replacements, best_kept);
         image.id = candidate.member.id.clone();
 
         if image.verdict() != Verdict::Redundant && candidate.is_available() {
@@ -264,9 +272,9 @@ pub(super) fn assign_verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Ca
     results
 }
 
-/// Returns the verdict for one image. `replacements` are its unaltered copies that are kept, and `best_kept` is the
+/// Returns the verdict for one image. `replacements` are its unedited copies that are kept, and `best_kept` is the
 /// best kept copy of any kind.
-fn verdict(
+fn decide_verdict(
     candidate: &Candidate<'_>,
     replacements: &[RankedCandidate<'_, '_>],
     best_kept: Option<&Candidate<'_>>,
@@ -279,6 +287,7 @@ fn verdict(
         return keep;
     }
 
+    // The image is redundant if any replacement makes it so. Otherwise, use the comparison with the best replacement.
     let mut comparisons = replacements.iter().map(|kept| pair::compare(candidate, kept.candidate));
     if let Some(first_comparison) = comparisons.next() {
         if first_comparison.verdict() == Verdict::Redundant {
@@ -289,6 +298,7 @@ fn verdict(
             .unwrap_or(first_comparison);
     }
 
+    // No kept image can replace this one. Keep it if it shows something extra, or if it is the best available image.
     if candidate.is_available() && (candidate.has_extra_content() || best_kept.is_none()) {
         return keep;
     }
@@ -297,6 +307,7 @@ fn verdict(
             reason: reason_to_prefer_representative(candidate).into(),
             ..pair::review_verdict(kept, ReviewReason::Edited)
         },
+        // This image is hidden or its file is missing, and no other copy is available either.
         None => DuplicateImage {
             verdict: Verdict::Review.into(),
             review_reason: ReviewReason::LastCopy.into(),
@@ -305,7 +316,7 @@ fn verdict(
     }
 }
 
-/// Returns why the representative is preferred to an altered copy.
+/// Returns why the representative is preferred to an edited, cropped or damaged copy.
 fn reason_to_prefer_representative(candidate: &Candidate<'_>) -> KeepReason {
     if candidate.file().has_trait("damage") {
         return KeepReason::NotDamaged;

@@ -1,4 +1,7 @@
 //! Deletes images by ID.
+//!
+//! Each ID hashes to a slot, and is sent to the shard group that owns the slot. If resharding has moved the slot to
+//! another group, the ID is sent again in another round, with a newer cluster map.
 
 use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
@@ -25,18 +28,18 @@ pub(crate) async fn delete_images(
 ) -> Result<pb::DeleteImagesResponse, ApiError> {
     validate::image_ids(&request.ids)?;
     let write_id = WriteId::new(&context, &request.collection, &request.request_id)?;
-    let mut pending = request.ids.clone();
-    pending.sort_unstable();
-    pending.dedup();
-    validate::etags(&request.if_match, &pending)?;
+    let mut pending_ids = request.ids.clone();
+    pending_ids.sort_unstable();
+    pending_ids.dedup();
+    validate::etags(&request.if_match, &pending_ids)?;
 
     let context = &context;
     let collection = &collection;
     let request = &request;
     let write_id = &write_id;
-    let send = |map: Arc<ClusterMap>, pending| {
+    let send = |map: Arc<ClusterMap>, pending_ids| {
         join_all(
-            partition_by_group(&map, pending, String::as_str)
+            partition_by_group(&map, pending_ids, String::as_str)
                 .into_iter()
                 .map(|(group, ids)| async move {
                     let header = Some(write_id.request_header(collection, group));
@@ -59,40 +62,49 @@ pub(crate) async fn delete_images(
 
     let mut deleted_count = 0;
     let mut session = Session::default();
-    let mut maybe_applied = false;
+    let mut may_have_deleted = false;
     let mut collection_uid = collection.entry.uid;
-    follow_moves(context, ANY_EPOCH, pending, send, |round| {
+    follow_moves(context, ANY_EPOCH, pending_ids, send, |round| {
         let Round {
             results,
             epoch,
             should_retry,
         } = round;
+        // The session token lets the client read its own writes. It records the log index of each shard group's write
+        // and, under the ID of the metadata group, the epoch (version) of the cluster map that routed the writes.
         session.require(METADATA_GROUP, epoch);
-        // If one group fails, others may have deleted their images, or may still do so.
-        let is_ambiguous = |error: &ApiError| may_have_taken_effect(error.reason);
-        maybe_applied |= results.iter().any(|(_, response)| match response {
+        // If one group fails, others may have deleted their images, or may still do so. The error must then say that
+        // the outcome is unknown, rather than that nothing was deleted.
+        let is_outcome_unknown = |error: &ApiError| may_have_taken_effect(error.reason);
+        may_have_deleted |= results.iter().any(|(_, response)| match response {
             Ok(_) => true,
-            Err(error) => is_ambiguous(error),
+            Err(error) => is_outcome_unknown(error),
         });
 
-        let mut pending = Vec::new();
+        let mut pending_ids = Vec::new();
         for ((group, ids), response) in results {
             match response {
                 Ok(response) => {
                     deleted_count += response.deleted_count;
-                    // The UIDs differ if this is a retry and the alias has been switched since the first attempt. In
-                    // that case, report the collection of the first attempt.
+                    // If the client is retrying a request, the group returns its saved response. The request may name
+                    // an alias that pointed to another collection back then. Report that original collection.
                     if response.collection_uid != collection.entry.uid {
                         collection_uid = response.collection_uid;
                     }
                     session.require(group, response.applied_index);
                 }
-                Err(error) if should_retry && is_slots_moved_error(&error) => pending.extend(ids),
-                Err(error) if maybe_applied && !is_ambiguous(&error) => return Break(Err(to_outcome_unknown(error))),
+                Err(error) if should_retry && is_slots_moved_error(&error) => pending_ids.extend(ids),
+                Err(error) if may_have_deleted && !is_outcome_unknown(&error) => {
+                    return Break(Err(to_outcome_unknown(error)));
+                }
                 Err(error) => return Break(Err(error)),
             }
         }
-        if should_retry { Continue(pending) } else { Break(Ok(())) }
+        if should_retry {
+            Continue(pending_ids)
+        } else {
+            Break(Ok(()))
+        }
     })
     .await?;
 

@@ -63,15 +63,15 @@ struct Ingest {
     destination: Arc<Destination>,
     /// The name of the current collection in the audit log.
     collection_name: Arc<str>,
-    /// The collections for which a successful write has been logged. Only existing collections are added, which bounds
-    /// the set.
+    /// The collections for which the audit log already has a successful write from this stream. A write can only
+    /// succeed in an existing collection, so a client cannot grow this set without bound.
     audited_collections: BTreeSet<Arc<str>>,
     /// The collections that had a write with an unknown outcome, and the reason, for the audit log.
     unknown_outcomes: BTreeMap<Arc<str>, &'static str>,
     timeout: RequestTimeout,
     connection: Option<ConnectInfo>,
     writes: JoinSet<Result<WriteOutput, ApiError>>,
-    /// The image that each task writes.
+    /// The image that each task in `writes` is writing, by task ID.
     pending: HashMap<Id, PendingImage>,
     /// For each image ID with running writes, the completion signal of the latest one.
     newest_writes: HashMap<String, PreviousWrite>,
@@ -87,18 +87,19 @@ struct Ingest {
     /// No messages are read until this time, because too much of the client's data was rejected.
     paused_until: Instant,
     span: tracing::Span,
-    started: Instant,
+    started_at: Instant,
     completed_count: u64,
 }
 
 /// An image in flight, with enough information to respond even if its task panics.
 #[derive(Default)]
 struct PendingImage {
+    /// The client's sequence number, which the response repeats.
     sequence: u64,
     collection: Arc<str>,
     id: String,
     bytes: usize,
-    started: Option<Instant>,
+    started_at: Option<Instant>,
     _memory: Option<QuotaGuard>,
 }
 
@@ -130,7 +131,7 @@ pub(crate) fn open(api: &Api, request: Request<Streaming<pb::IngestImagesRequest
         paused_until: now,
         // The server's span, which lives as long as the stream.
         span: tracing::Span::current(),
-        started: now,
+        started_at: now,
         completed_count: 0,
     };
 
@@ -206,8 +207,10 @@ impl Ingest {
     /// of the stream.
     async fn next_response(&mut self, idle_timeout: Duration) -> Result<Option<pb::IngestImagesResponse>, ApiError> {
         loop {
-            if let Some(end) = self.end_result.as_ref().filter(|_| self.writes.is_empty()) {
-                return end.clone().map(|()| None);
+            if let Some(end_result) = &self.end_result
+                && self.writes.is_empty()
+            {
+                return end_result.clone().map(|()| None);
             }
 
             let pause = self.paused_until.saturating_duration_since(Instant::now());
@@ -257,7 +260,7 @@ impl Ingest {
         }
         if let Some(destination) = self.destination.new_if_changed(&message) {
             // Set these before the checks, so that the audit log names the collection that was denied.
-            self.collection_name = self.context.audited_name(destination.scope()).into();
+            self.collection_name = self.context.collection_name_for_audit(destination.scope()).into();
             self.destination = Arc::new(destination);
             self.context.authorize(&self.destination.scope())?;
             validate::resource_name("collection", &self.destination.name)?;
@@ -270,8 +273,9 @@ impl Ingest {
             collection: self.collection_name.clone(),
             id: message.image.as_ref().map(|image| image.id.clone()).unwrap_or_default(),
             bytes,
-            started: Some(Instant::now()),
-            // Memory was available before the message was read. If another stream has taken it since, proceed anyway.
+            started_at: Some(Instant::now()),
+            // The reservation can fail if another stream has taken the memory since `has_capacity` checked it. The
+            // message has already been read, so the image is then written without a reservation.
             _memory: context
                 .coordinator
                 .limiters
@@ -308,6 +312,7 @@ impl Ingest {
 
     fn audit(&self, collection: &str, outcome: &str) {
         let address = self.connection.as_ref().map(|info| info.address);
+        // Dropping the event writes it to the audit log.
         drop(AuditEvent {
             caller_name: self.context.caller.name.as_deref(),
             address,
@@ -349,14 +354,15 @@ impl Ingest {
             collection,
             id,
             bytes,
-            started,
+            started_at,
             ..
         } = self.pending.remove(&task).unwrap_or_default();
         self.pending_bytes -= bytes;
 
-        let latency = started.map(|started| started.elapsed()).unwrap_or_default();
+        let latency = started_at.map(|started_at| started_at.elapsed()).unwrap_or_default();
         self.window = adjust_window(self.window, self.context.coordinator.limits.ingest_window, latency);
-        // Keep the entry if a later write of the same ID is still running.
+        // Forget this image ID if its newest write has ended, which closes that write's channel. If the channel is
+        // still open, a later write of the same ID is running, and further writes must wait for it.
         if self
             .newest_writes
             .get_mut(&id)
@@ -371,12 +377,13 @@ impl Ingest {
             write_result.map_err(|error| self.timeout.add_limit_to_error(error)),
         );
         let error = response.result.as_ref().and_then(|result| result.error.as_ref());
+        // Throttle a client that sends large invalid images, by not reading from its stream for a while.
         let wait = self
             .context
-            .rejection_delay(error.and_then(|error| RejectionCost::from_code(error.code.into(), bytes)));
+            .record_rejection(error.and_then(|error| RejectionCost::from_code(error.code.into(), bytes)));
         self.paused_until = self.paused_until.max(Instant::now() + wait);
 
-        // A stored image proves that the collection exists.
+        // Write one audit entry for each collection, when the first image has been stored in it.
         if error.is_none() && self.audited_collections.insert(collection.clone()) {
             self.audit(&collection, "OK");
         }
@@ -398,7 +405,7 @@ impl Ingest {
 impl Drop for Ingest {
     fn drop(&mut self) {
         static END_LOG_LIMIT: LogLimit = LogLimit::new();
-        let millis = self.started.elapsed().as_secs_f64() * 1e3;
+        let millis = self.started_at.elapsed().as_secs_f64() * 1e3;
         let completed_count = self.completed_count;
         let pending_count = self.writes.len();
         if let Some(LogPermit { skipped }) = END_LOG_LIMIT.try_acquire() {
@@ -413,6 +420,7 @@ impl Drop for Ingest {
                 unknown_outcomes.insert(collection.clone(), CANCELLED);
             }
         }
+        // Skip the collections for which the audit log already shows that this stream wrote to them.
         unknown_outcomes.retain(|name, _| !self.audited_collections.contains(name));
         for (collection, outcome) in &unknown_outcomes {
             self.audit(collection, outcome);

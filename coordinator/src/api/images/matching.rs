@@ -1,5 +1,9 @@
 //! Deletes or updates images by filter. Each request starts a background job, and waits briefly for it to finish. Most
 //! jobs finish within that time.
+//!
+//! A wrong filter can destroy data, so filters that probably match more than intended are rejected. Responses also
+//! help to explain too few matches: `unknown_attributes` lists the attributes in the filter that no image has, and
+//! `missing_counts` tells, for each field in the filter (such as OCR text), how many images have no value for it.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -25,7 +29,7 @@ use crate::context::Context;
 use crate::reads::count::{count_images, missing_counts};
 use crate::reads::unknown_attributes;
 use crate::router::{GroupReader, to_outcome_unknown};
-use crate::scatter::freshness::Freshness;
+use crate::scatter::read_consistency::ReadConsistency;
 use crate::validate::{filter, mistyped, updates};
 
 /// The longest time that a request waits for its job to finish.
@@ -36,30 +40,32 @@ pub(crate) async fn delete_matching_images(
     collection: Arc<Collection>,
     request: Arc<pb::DeleteMatchingImagesRequest>,
 ) -> Result<pb::DeleteMatchingImagesResponse, ApiError> {
-    let missing_filter =
+    let missing_filter_error =
         || ApiError::invalid_field("filter", "must be set: to delete all images, delete the collection");
-    let job_filter = &filter::validate_for_write("filter", request.filter.as_ref())?.ok_or_else(missing_filter)?;
+    let job_filter =
+        &filter::validate_for_write("filter", request.filter.as_ref())?.ok_or_else(missing_filter_error)?;
     reject_unsafe_filter(collection.schema(), job_filter)?;
     let identity = request_identity(&context, &*request, &request.request_id)?;
 
-    let freshness = Freshness::linearizable();
+    let read_consistency = ReadConsistency::linearizable();
     let reader = GroupReader {
         context: &context,
         collection: &collection,
-        freshness: &freshness,
+        read_consistency: &read_consistency,
     };
     if !request.allow_unknown_attributes {
+        // Unlike an update, a deletion sets no attributes.
         let is_set_by_job = |_: &str| false;
         check_negated_conditions(reader, job_filter, is_set_by_job).await?;
     }
     let missing_counts = missing_counts(reader, Some(job_filter)).await?;
 
-    let start = Command::StartDeletion(StartDeletion {
+    let start_command = Command::StartDeletion(StartDeletion {
         collection_uid: collection.entry.uid,
         filter: Some(job_filter.clone()),
         time: Some(SystemTime::now().into()),
     });
-    let outcome = propose(&context, Some(&identity), start)
+    let outcome = propose(&context, Some(&identity), start_command)
         .await?
         .map_err(|rejection| collection_error(rejection, &request.collection))?;
 
@@ -67,8 +73,8 @@ pub(crate) async fn delete_matching_images(
     let job = wait_briefly(&context, outcome.job_id)
         .await
         .map_err(to_outcome_unknown)?;
-    let unmatched_filter = Some(job_filter).filter(|_| job.state() == JobState::Done && job.done_count == 0);
-    let unknown_attributes = unknown_attributes::find_unknown(reader, unmatched_filter.as_slice()).await;
+    let filter_without_matches = has_matched_nothing(&job).then_some(job_filter);
+    let unknown_attributes = unknown_attributes::find_unknown(reader, filter_without_matches.as_slice()).await;
     Ok(pb::DeleteMatchingImagesResponse {
         job: Some(job),
         collection_uid: outcome.collection.uid,
@@ -84,7 +90,8 @@ pub(crate) async fn update_matching_images(
 ) -> Result<pb::UpdateMatchingImagesResponse, ApiError> {
     let job_filter = filter::validate_for_write("filter", request.filter.as_ref())?;
     let limits = &context.coordinator.limits;
-    if job_filter.is_some() == request.all_images {
+    let has_exactly_one_selector = job_filter.is_some() != request.all_images;
+    if !has_exactly_one_selector {
         return Err(ApiError::invalid_field(
             "filter",
             "or all_images must be set, but only one of them",
@@ -101,7 +108,7 @@ pub(crate) async fn update_matching_images(
     let reader = GroupReader {
         context: &context,
         collection: &collection,
-        freshness: &Freshness::linearizable(),
+        read_consistency: &ReadConsistency::linearizable(),
     };
     if let Some(job_filter) = &job_filter {
         reject_unsafe_filter(collection.schema(), job_filter)?;
@@ -116,22 +123,24 @@ pub(crate) async fn update_matching_images(
         update: Some(update),
         limits: Some(updates::attribute_limits(limits)),
     };
-    let start = Command::StartUpdate(StartUpdate {
+    let start_command = Command::StartUpdate(StartUpdate {
         collection_uid: collection.entry.uid,
         update: update.encode_to_vec().into(),
         time: Some(SystemTime::now().into()),
     });
-    let outcome = propose(&context, Some(&identity), start)
+    let outcome = propose(&context, Some(&identity), start_command)
         .await?
         .map_err(|rejection| collection_error(rejection, &request.collection))?;
 
     let job = wait_briefly(&context, outcome.job_id)
         .await
         .map_err(to_outcome_unknown)?;
-    let unmatched_filter = job_filter
-        .as_ref()
-        .filter(|_| job.state() == JobState::Done && job.done_count == 0);
-    let unknown_attributes = unknown_attributes::find_unknown(reader, unmatched_filter.as_slice()).await;
+    let filter_without_matches = if has_matched_nothing(&job) {
+        job_filter.as_ref()
+    } else {
+        None
+    };
+    let unknown_attributes = unknown_attributes::find_unknown(reader, filter_without_matches.as_slice()).await;
     Ok(pb::UpdateMatchingImagesResponse {
         job: Some(job),
         collection_uid: outcome.collection.uid,
@@ -140,6 +149,13 @@ pub(crate) async fn update_matching_images(
     })
 }
 
+/// Returns whether the job has finished without changing any image.
+fn has_matched_nothing(job: &pb::Job) -> bool {
+    job.state() == JobState::Done && job.done_count == 0
+}
+
+/// Polls the job while it is queued or running, and returns its latest state. Waits for at most [`MAX_WAIT`], and for
+/// at most half of the request's remaining time.
 async fn wait_briefly(context: &Context, job_id: u64) -> Result<pb::Job, ApiError> {
     let deadline = context
         .deadline
@@ -156,8 +172,9 @@ async fn wait_briefly(context: &Context, job_id: u64) -> Result<pb::Job, ApiErro
 
 /// Rejects a filter that may match other images than its author expects.
 fn reject_unsafe_filter(schema: Schema, job_filter: &pb::Filter) -> Result<(), ApiError> {
-    // A duplicate is only hidden while the copy that was kept in its place exists. Deleting or changing that copy makes
-    // the duplicate visible, so a job on the visible images would change its own set of matches.
+    // Users can hide a duplicate image from results in favor of a better copy. The duplicate only stays hidden while
+    // that copy exists. A job that deletes or changes the images that are not hidden would therefore make their
+    // duplicates visible, and then match those duplicates too.
     if negates_hidden(job_filter) {
         let problem = format!(
             "has {HIDDEN_ATTRIBUTE} inside a negation, and the job itself could change which images are hidden: \
@@ -165,6 +182,9 @@ fn reject_unsafe_filter(schema: Schema, job_filter: &pb::Filter) -> Result<(), A
         );
         return Err(ApiError::invalid_field("filter", problem));
     }
+
+    // The attributes that duplicate detection writes are a snapshot of its last run. They still mark an image as a
+    // duplicate after all other copies have been deleted, so the filter could match the only remaining copy.
     if let Some(name) = filter::find_attribute(job_filter, is_job_result) {
         let problem = format!(
             "has {name}, which matches even the last image of a group: hide the copies, and filter by `{HIDDEN_ATTRIBUTE} = true`"
@@ -203,6 +223,7 @@ async fn check_negated_conditions(
     let count =
         async |job_filter: &pb::Filter| Ok::<_, ApiError>(count_images(reader, Some(job_filter)).await?.image_count);
 
+    // In a filter expression, `id` means the image ID, but the author may have meant an attribute with that name.
     let negates_ids = filter::leaf_conditions(job_filter)
         .into_iter()
         .any(|(condition, is_negated)| is_negated && matches!(condition, Condition::Ids(_)));
@@ -212,6 +233,7 @@ async fn check_negated_conditions(
         return Err(ApiError::invalid_field("filter", problem));
     }
 
+    // For example, `year != '2024'` also matches images whose year is the number 2024.
     for (attribute, type_mismatch) in mistyped::negated_type_checks(job_filter) {
         if count(&all_of([job_filter.clone(), type_mismatch])).await? > 0 {
             let problem = format!(
@@ -222,6 +244,7 @@ async fn check_negated_conditions(
         }
     }
 
+    // An attribute that no image has is probably misspelled. The mistake is harmless if the filter matches nothing.
     for attribute in &filter::negated_attributes(job_filter) {
         if is_set_by_job(attribute) || count(&exists(attribute)).await? > 0 || count(job_filter).await? == 0 {
             continue;

@@ -1,4 +1,7 @@
 //! Gets, lists and counts stored images.
+//!
+//! An [`ImageSelection`] says which large, optional parts of an image to return. One of them is the rename token, an
+//! opaque value that a client upserts under a new ID to rename the image.
 
 use std::sync::Arc;
 
@@ -20,6 +23,7 @@ use crate::validate::{self, filter};
 const MAX_COUNTED_ATTRIBUTES: usize = 16;
 /// The default for `max_values`, the number of distinct values that are returned for each attribute.
 const DEFAULT_MAX_VALUES: usize = 100;
+/// The highest `max_values` that a request may set.
 const MAX_VALUES: usize = 1000;
 
 pub(crate) async fn get_image(
@@ -28,7 +32,7 @@ pub(crate) async fn get_image(
     request: Arc<pb::GetImageRequest>,
 ) -> Result<pb::GetImageResponse, ApiError> {
     validate::image_id("id", &request.id)?;
-    let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
+    let read_consistency = validate::read_consistency(request.consistency, &request.session_tokens)?;
 
     let selection = ImageSelection {
         embeddings: request.include_embeddings,
@@ -38,7 +42,7 @@ pub(crate) async fn get_image(
     let reader = GroupReader {
         context: &context,
         collection: &collection,
-        freshness: &freshness,
+        read_consistency: &read_consistency,
     };
     let image = get::image(reader, &request.id, &selection.field_ids(collection.schema())).await?;
     Ok(pb::GetImageResponse {
@@ -52,7 +56,7 @@ pub(crate) async fn batch_get_images(
     request: Arc<pb::BatchGetImagesRequest>,
 ) -> Result<pb::BatchGetImagesResponse, ApiError> {
     validate::image_ids(&request.ids)?;
-    let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
+    let read_consistency = validate::read_consistency(request.consistency, &request.session_tokens)?;
 
     let selection = ImageSelection {
         embeddings: request.include_embeddings,
@@ -62,7 +66,7 @@ pub(crate) async fn batch_get_images(
     let reader = GroupReader {
         context: &context,
         collection: &collection,
-        freshness: &freshness,
+        read_consistency: &read_consistency,
     };
     let includes_blobs = selection.embeddings || selection.thumbnail || selection.rename_token;
     let batch_size = if includes_blobs {
@@ -73,16 +77,17 @@ pub(crate) async fn batch_get_images(
     let field_ids = selection.field_ids(collection.schema());
 
     let mut images = Vec::new();
-    let mut bytes = 0;
+    let mut page_bytes = 0;
     for (batch_index, ids) in request.ids.chunks(batch_size).enumerate() {
         let mut stored_images = get::images(reader, ids, &field_ids).await?.into_iter().peekable();
         for (offset, id) in ids.iter().enumerate() {
+            // The images arrive in the order of `ids`, but IDs that do not exist are left out.
             let Some(image) = stored_images.next_if(|image| image.id == *id) else {
                 continue;
             };
-            let (overhead, image) = decode_image(&context, &collection, selection, image)?;
-            bytes += overhead + pages::encoded_size(&image);
-            if bytes > MAX_PAGE_BYTES && !images.is_empty() {
+            let (overhead_bytes, image) = decode_image(&context, &collection, selection, image)?;
+            page_bytes += overhead_bytes + pages::encoded_size(&image);
+            if page_bytes > MAX_PAGE_BYTES && !images.is_empty() {
                 return Ok(pb::BatchGetImagesResponse {
                     images,
                     remaining_ids: request.ids[batch_index * batch_size + offset..].to_vec(),
@@ -97,16 +102,17 @@ pub(crate) async fn batch_get_images(
     })
 }
 
-/// Converts a stored image to its public form, and reserves memory for the decoded values. Also returns the image's
-/// [`pages::decoding_overhead`].
+/// Converts a stored image to its public form, and reserves memory for the decoded values. Returns
+/// `(overhead_bytes, image)`. The overhead counts toward the page size limit in addition to the image's encoded size,
+/// because attributes take more memory once they are decoded.
 fn decode_image(
     context: &Context,
     collection: &Collection,
     selection: ImageSelection,
     image: GroupImage,
 ) -> Result<(usize, pb::Image), ApiError> {
-    let overhead = pages::reserve_decoding_overhead(context, &image.values)?;
-    Ok((overhead, selection.build_image(&collection.entry, image)))
+    let overhead_bytes = pages::reserve_decoding_overhead(context, &image.values)?;
+    Ok((overhead_bytes, selection.build_image(&collection.entry, image)))
 }
 
 pub(crate) async fn list_images(
@@ -129,7 +135,7 @@ pub(crate) async fn list_images(
 
     let images = images
         .into_iter()
-        .map(|image| Ok(decode_image(&context, &collection, selection, image)?.1))
+        .map(|image| decode_image(&context, &collection, selection, image).map(|(_overhead_bytes, image)| image))
         .collect::<Result<_, ApiError>>()?;
     Ok(pb::ListImagesResponse {
         images,
@@ -145,7 +151,7 @@ pub(crate) async fn count_images(
     collection: Arc<Collection>,
     request: Arc<pb::CountImagesRequest>,
 ) -> Result<pb::CountImagesResponse, ApiError> {
-    let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
+    let read_consistency = validate::read_consistency(request.consistency, &request.session_tokens)?;
     let filter = filter::validate("filter", request.filter.as_ref())?;
     let attribute_count = request.attributes.len();
     validate::at_most(
@@ -170,7 +176,7 @@ pub(crate) async fn count_images(
     let reader = GroupReader {
         context: &context,
         collection: &collection,
-        freshness: &freshness,
+        read_consistency: &read_consistency,
     };
     let period = pb::Period::try_from(request.period).map_err(|unknown| {
         ApiError::invalid_field("period", format!("is {}, which this server does not know", unknown.0))
@@ -180,8 +186,9 @@ pub(crate) async fn count_images(
         attribute.truncated |= pages::truncate_to_fit(&mut attribute.values, MAX_PAGE_BYTES / attribute_count);
     }
 
-    let unmatched_filter = filter.as_ref().filter(|_| counts.image_count == 0);
-    let hints = unknown_attributes::find_hints(reader, unmatched_filter.as_slice()).await;
+    // If nothing matches, report likely causes: attributes that no image has, or whose values have another type.
+    let filter_without_matches = if counts.image_count == 0 { filter.as_ref() } else { None };
+    let hints = unknown_attributes::find_hints(reader, filter_without_matches.as_slice()).await;
     Ok(pb::CountImagesResponse {
         unknown_attributes: hints.unknown,
         mistyped_attributes: hints.mistyped,

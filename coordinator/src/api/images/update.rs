@@ -28,6 +28,7 @@ pub(crate) async fn update_attributes(
     let valid_updates = updates::validate(&request.updates, &collection, &context.coordinator.limits)?;
 
     let limits = Some(updates::attribute_limits(&context.coordinator.limits));
+    // Shard nodes receive attribute updates through the same internal RPC as upserts.
     let build_request = |updates| node::UpsertImagesRequest {
         updates,
         limits,

@@ -1,5 +1,8 @@
 //! Upserts images. A request is split into batches by size and by shard group, which are sent concurrently. Each batch
 //! is retried with the same request ID until its outcome is known.
+//!
+//! An image ID hashes to a slot, and the cluster map says which shard group (a Raft group) owns each slot. Resharding
+//! moves slots between groups, and raises the map's epoch, the version of its routing information.
 
 pub(super) mod replay;
 
@@ -42,6 +45,7 @@ pub(crate) async fn upsert_images(
     let mut images = request.images.clone();
     let mut response = match validate::images(&mut images, &collection, limits) {
         Ok(()) => write_images(&context, &collection, &images, &write_id).await?,
+        // The request may be a retry that was still valid at its first attempt. If so, return the saved results.
         Err(rejection) => {
             replay::replay_or_reject(&context, &collection, &request.images, &write_id, rejection).await?
         }
@@ -53,6 +57,8 @@ pub(crate) async fn upsert_images(
             .take()
             .map(|error| with_field_path(error, &format!("images[{i}]")));
     }
+
+    // Throttle clients that send large invalid images, by delaying the response.
     let errors = response.results.iter().map(|result| result.error.as_ref());
     context
         .delay_rejected_items(images.iter().map(Message::encoded_len).zip(errors))
@@ -67,6 +73,7 @@ pub(crate) async fn write_images(
     images: &[NewImage],
     write_id: &WriteId,
 ) -> Result<pb::UpsertImagesResponse, ApiError> {
+    // Finding duplicates reveals other stored images, so the write role is not enough.
     if images.iter().any(|image| image.find_duplicates) {
         context.caller.check_role(Role::Read)?;
     }
@@ -100,8 +107,8 @@ pub(super) async fn scatter_writes<W: ImageWrite>(
 ) -> Result<pb::UpsertImagesResponse, ApiError> {
     let cluster = context.cluster();
     let deadline = context.deadline;
-    let send = |map: Arc<ClusterMap>, pending: Vec<usize>| async move {
-        let batches = split_into_batches(&map, images, &pending);
+    let send = |map: Arc<ClusterMap>, pending_positions: Vec<usize>| async move {
+        let batches = split_into_batches(&map, images, &pending_positions);
         let responses = join_all(batches.iter().map(|batch| {
             let writes = batch
                 .positions
@@ -125,6 +132,8 @@ pub(super) async fn scatter_writes<W: ImageWrite>(
         batches.into_iter().zip(responses).collect::<Vec<_>>()
     };
 
+    // Each round sends all pending images with one cluster map. Images whose slots have moved stay pending for the next
+    // round. Once such a failed attempt may have been applied, later errors must not claim that nothing was written.
     let mut outcomes = Vec::new();
     let mut maybe_applied = false;
     let epoch = follow_moves(context, ANY_EPOCH, (0..images.len()).collect(), send, |round| {
@@ -133,21 +142,21 @@ pub(super) async fn scatter_writes<W: ImageWrite>(
             epoch,
             should_retry,
         } = round;
-        let mut pending = Vec::new();
+        let mut pending_positions = Vec::new();
         for (batch, result) in results {
             match result {
                 Err(error) if should_retry && is_slots_moved_error(&error) => {
                     maybe_applied |= error.reason == Reason::OutcomeUnknown;
-                    pending.extend(batch.positions);
+                    pending_positions.extend(batch.positions);
                 }
                 Err(error) if maybe_applied => outcomes.push((batch, Err(to_outcome_unknown(error)))),
                 result => outcomes.push((batch, result)),
             }
         }
 
-        pending.sort_unstable();
+        pending_positions.sort_unstable();
         if should_retry {
-            ControlFlow::Continue(pending)
+            ControlFlow::Continue(pending_positions)
         } else {
             ControlFlow::Break(Ok(epoch))
         }
@@ -166,27 +175,27 @@ struct GroupBatch {
 }
 
 /// Splits a request into batches in two steps. First, all images are cut into consecutive parts that fit the size
-/// limits. Then the `pending` images of each part are partitioned by shard group.
+/// limits. Then each part's images at `pending_positions` are partitioned by shard group.
 ///
 /// The first step does not depend on the cluster map. An image therefore keeps its part, and with it its request ID,
 /// if resharding moves the image to another group between two attempts.
-fn split_into_batches(map: &ClusterMap, images: &[impl ImageWrite], pending: &[usize]) -> Vec<GroupBatch> {
+fn split_into_batches(map: &ClusterMap, images: &[impl ImageWrite], pending_positions: &[usize]) -> Vec<GroupBatch> {
     let mut batches: BTreeMap<(usize, GroupId), Vec<usize>> = BTreeMap::new();
     let mut part = 0;
-    let mut part_images = 0;
+    let mut part_image_count = 0;
     let mut part_bytes = 0;
-    let mut pending = pending.iter().peekable();
+    let mut pending_positions = pending_positions.iter().peekable();
     for (position, image) in images.iter().enumerate() {
         let bytes = image.encoded_len();
-        if part_images > 0 && (part_images == MAX_BATCH_IMAGES || part_bytes + bytes > MAX_BATCH_BYTES) {
+        if part_image_count > 0 && (part_image_count == MAX_BATCH_IMAGES || part_bytes + bytes > MAX_BATCH_BYTES) {
             part += 1;
-            part_images = 0;
+            part_image_count = 0;
             part_bytes = 0;
         }
-        part_images += 1;
+        part_image_count += 1;
         part_bytes += bytes;
 
-        if pending.next_if(|next| **next == position).is_some() {
+        if pending_positions.next_if(|next| **next == position).is_some() {
             batches
                 .entry((part, map.group_for_image(image.id())))
                 .or_default()
@@ -226,6 +235,9 @@ fn merge_batch_results(
             ..Default::default()
         })
         .collect();
+
+    // The session token gives the client read-your-writes consistency: a read that passes the token uses a cluster map
+    // of at least this epoch, and replicas that have applied these writes.
     let mut session = Session::default();
     session.require(METADATA_GROUP, epoch);
 

@@ -22,28 +22,30 @@ pub(crate) type ValidationResult = Result<(), ApiError>;
 /// Decodes a request message, and passes it to the handler of its RPC.
 pub(crate) type Handler = Box<dyn Fn(&[u8]) -> ValidationResult + Send + Sync>;
 
+/// Wraps an RPC handler, so that the fuzzer can call it with raw bytes.
 pub(crate) fn handler<M: Message + Default + 'static, T, F>(handler: fn(Context, M) -> F) -> Handler
 where
     F: Future<Output = Result<T, ApiError>> + 'static,
 {
-    Box::new(move |bytes| handle(bytes, handler))
+    Box::new(move |bytes| decode_and_run(bytes, handler))
 }
 
+/// Wraps an RPC handler that also takes a collection. The handler always gets [`sample_collection`].
 pub(crate) fn in_collection<M, T, F>(handler: fn(Context, Arc<Collection>, Arc<M>) -> F) -> Handler
 where
     M: Message + Default + 'static,
     F: Future<Output = Result<T, ApiError>> + 'static,
 {
     Box::new(move |bytes| {
-        handle(bytes, |context, message| {
-            handler(context, collection(), Arc::new(message))
+        decode_and_run(bytes, |context, message| {
+            handler(context, sample_collection(), Arc::new(message))
         })
     })
 }
 
 /// Runs `handler`, and returns its validation error, if any. Two failures are expected and ignored: that there is no
 /// cluster, and that `bytes` cannot be decoded, in which case tonic would never call the handler.
-fn handle<M, T, F>(bytes: &[u8], handler: impl FnOnce(Context, M) -> F) -> ValidationResult
+fn decode_and_run<M, T, F>(bytes: &[u8], handler: impl FnOnce(Context, M) -> F) -> ValidationResult
 where
     M: Message + Default,
     F: Future<Output = Result<T, ApiError>>,
@@ -86,7 +88,12 @@ fn context() -> Result<Context, ApiError> {
     Context::new(&COORDINATOR, &request)
 }
 
-fn collection() -> Arc<Collection> {
+/// Returns a collection with two vector fields: a model computes `m`, and the client supplies the embeddings of `own`.
+fn sample_collection() -> Arc<Collection> {
+    // Lower IDs are reserved for built-in fields.
+    let model_field_id = 16;
+    let client_field_id = 17;
+
     let field = |id, name: &str, source: &str| pb::Field {
         id,
         name: name.into(),
@@ -99,7 +106,10 @@ fn collection() -> Arc<Collection> {
         state: pb::FieldState::Ready.into(),
         ..Default::default()
     };
-    let fields = vec![field(16, "m", source::MODEL), field(17, "own", source::CLIENT_SUPPLIED)];
+    let fields = vec![
+        field(model_field_id, "m", source::MODEL),
+        field(client_field_id, "own", source::CLIENT_SUPPLIED),
+    ];
     let entry = pb::Collection {
         name: "c".into(),
         fields,
@@ -110,7 +120,7 @@ fn collection() -> Arc<Collection> {
     Arc::new(Collection {
         entry,
         is_deleting: false,
-        last_field_id: 17,
+        last_field_id: client_field_id,
         cluster_id: "x".into(),
     })
 }

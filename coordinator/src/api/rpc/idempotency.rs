@@ -1,8 +1,8 @@
 //! Makes metadata changes idempotent: a retry with the same request ID gets the response of the first attempt.
 //!
-//! The metadata group saves these responses. (Responses to image writes are saved by the shard groups instead.) The
-//! saved response is looked up before any validation, because the first attempt may have made the request invalid, for
-//! example by deleting its collection.
+//! The metadata group, the Raft group that stores the cluster metadata, saves these responses. (Responses to image
+//! writes are saved by the shard groups instead.) The saved response is looked up before any validation, because the
+//! first attempt may have made the request invalid, for example by deleting its collection.
 //!
 //! If an attempt fails after it has been applied but before its response is saved, the retry runs the handler again.
 //! The metadata group then recognizes the command, and does not apply it twice.
@@ -77,7 +77,7 @@ where
 async fn load_response(context: &Context, identity: &RequestIdentity) -> Result<Option<Bytes>, ApiError> {
     let request = GetMetadataRequest {
         linearizable: true,
-        // Claim the newest version, so that the metadata itself is not sent.
+        // The leader only sends the metadata if it is newer than `known_version`. Only the saved response is needed.
         known_version: u64::MAX,
         saved_response_for: Some(identity.clone()),
         ..Default::default()
@@ -99,7 +99,7 @@ async fn save_response(context: &Context, identity: &RequestIdentity, response: 
         response: response.clone(),
     };
     match propose(context, None, Command::SaveResponse(saved_response)).await {
-        // This rejection means that another attempt has already saved a response.
+        // For this command, `StaleEpoch` is not about an epoch: it means that another attempt saved its response first.
         Ok(Err(MetadataRejection::StaleEpoch)) => load_response(context, identity)
             .await
             .ok()

@@ -1,5 +1,7 @@
-//! Uploads model files, and the learned weights of projection, tags and map fields, to the shard nodes. The cluster
-//! metadata only stores their digests.
+//! Uploads model files and field weights to the shard nodes. The cluster metadata only stores their digests.
+//!
+//! A field's weights are a matrix from which shard nodes compute the field's value, given an image's embedding.
+//! Learned projections, automatic tags and the 2D embedding map have such weights.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,7 +21,8 @@ use crate::node_client::NodeRequest;
 /// A node that takes longer to store a chunk, or to report its progress in loading a model, counts as unreachable.
 const NODE_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Returns the sorted, distinct addresses of the shard nodes. A replaced node shares its address with its successor.
+/// Returns the sorted, distinct addresses of the shard nodes. The cluster map can list an address twice:
+/// for a node that was replaced, and for the node that replaced it.
 pub(crate) fn node_addresses(map: &ClusterMap) -> Vec<&str> {
     let distinct_addresses: BTreeSet<&str> = map.nodes.values().map(|node| node.address.as_str()).collect();
     distinct_addresses.into_iter().collect()
@@ -42,11 +45,14 @@ pub(crate) async fn send_to_node<R: NodeRequest>(
 /// Moves the data of all field weights out of a command, so that it is not written to the Raft log.
 pub(super) fn take_weights(command: &mut Command) -> Vec<pb::Weights> {
     let fields = match command {
-        Command::AddField(add) => add.field.as_mut_slice(),
-        Command::CreateCollection(node::CreateCollection { collection: Some(new) })
+        Command::AddField(add_field) => add_field.field.as_mut_slice(),
+        Command::CreateCollection(node::CreateCollection {
+            collection: Some(collection),
+        })
         | Command::RestoreCollection(node::RestoreCollection {
-            collection: Some(new), ..
-        }) => &mut new.fields,
+            collection: Some(collection),
+            ..
+        }) => &mut collection.fields,
         _ => &mut [],
     };
 
@@ -70,8 +76,10 @@ pub(super) async fn upload_weights(context: &Context, weights: &pb::Weights) -> 
         .collect();
 
     let errors: Vec<ApiError> = join_all(uploads).await.into_iter().filter_map(Result::err).collect();
+    let success_count = addresses.len() - errors.len();
+    let has_majority = success_count > addresses.len() / 2;
     match errors.first() {
-        Some(error) if 2 * errors.len() >= addresses.len() => Err(error.clone()),
+        Some(error) if !has_majority => Err(error.clone()),
         _ => Ok(()),
     }
 }

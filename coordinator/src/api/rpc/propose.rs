@@ -19,7 +19,7 @@ pub(crate) struct AppliedCommand {
     pub(crate) collection: pb::Collection,
     /// The command of the earlier attempt, if this was a retry.
     pub(crate) original_command: Option<Command>,
-    /// The ID of the job that the command started or found running, or 0.
+    /// The ID of the job that the command started or found running, or 0 if the command involves no job.
     pub(crate) job_id: u64,
 }
 
@@ -45,14 +45,16 @@ pub(crate) async fn propose(
         return send(context, identity, command, Mode::Apply).await;
     }
 
-    // The command adds fields with learned weights, which are uploaded separately. A dry run first checks the quota for
-    // weights. The permit keeps other requests of this client from using up that quota in the meantime.
+    // The command adds fields with weight matrices, which are uploaded to the shard nodes instead of being written to
+    // the Raft log. Before the upload, a dry run checks that the weights fit into the quota. The permit keeps other
+    // requests of this client from using up that quota between the dry run and the real proposal.
     let _permit = context
         .coordinator
         .limiters
         .acquire_transfer_permit(context.client)
         .await;
     match send(context, identity, command.clone(), Mode::DryRun).await? {
+        // The command is valid, and no earlier attempt has applied it, so continue with the upload.
         Ok(AppliedCommand {
             original_command: None, ..
         }) => {}
@@ -98,7 +100,7 @@ async fn send(
         Some(Outcome::Done(collection)) => Ok(Ok(AppliedCommand {
             collection,
             job_id,
-            original_command: first_command.and_then(|first| first.command),
+            original_command: first_command.and_then(|first_attempt| first_attempt.command),
         })),
         Some(Outcome::Rejection(rejection)) => match MetadataRejection::try_from(rejection).unwrap_or_default() {
             MetadataRejection::RequestIdReused => Err(ApiError::invalid_field(
@@ -114,8 +116,8 @@ async fn send(
     }
 }
 
-/// Records the start of an operation that spans several shard groups. If this is a retry, returns the record of the
-/// first attempt.
+/// Records which collection a request's name or alias resolved to, so that a retry can use the same collection even if
+/// the alias has changed. If this is a retry, returns the record of the first attempt.
 pub(crate) async fn remember_request(
     context: &Context,
     identity: &RequestIdentity,
@@ -123,7 +125,7 @@ pub(crate) async fn remember_request(
 ) -> Result<Option<RememberRequest>, ApiError> {
     let outcome = propose(context, Some(identity), Command::RememberRequest(record)).await?;
     match outcome.map(|applied_command| applied_command.original_command) {
-        Ok(Some(Command::RememberRequest(first))) => Ok(Some(first)),
+        Ok(Some(Command::RememberRequest(first_attempt))) => Ok(Some(first_attempt)),
         Ok(_) => Ok(None),
         Err(rejection) => Err(generic_rejection_error(rejection)),
     }
@@ -147,6 +149,7 @@ pub(crate) async fn change_collection(
     let response = propose(context, Some(identity), command).await?;
     refresh_map(context).await;
 
+    // A collection cannot be changed through an alias. If `name` is an alias, report that as the cause of a rejection.
     let is_alias = context.cluster().map().await?.aliases.contains_key(name);
     response.map_err(|rejection| {
         let rejection = if is_alias {

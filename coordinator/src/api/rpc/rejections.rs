@@ -1,4 +1,5 @@
-//! Converts the metadata group's rejections into API errors.
+//! Converts a [`MetadataRejection`] into an API error. A rejection is the reason why the Raft group that stores the
+//! cluster metadata did not apply a command.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_PER_COLLECTION, MAX_VECTOR_FIELDS};
@@ -49,6 +50,7 @@ fn field_error(rejection: MetadataRejection, collection: &str) -> ApiError {
             "has another field or a subscription that needs this one: drop that first \
              (`omma collection get` and `omma subscription list` show them)",
         ),
+        // This limit covers the weight matrices of learned projections, automatic tags and the 2D embedding map.
         MetadataRejection::TooManyProjections => {
             let max_bytes = MAX_PROJECTION_BYTES_PER_COLLECTION;
             let message = format!(

@@ -14,6 +14,9 @@ use crate::validate;
 
 /// Digests of requests and images are truncated to this length.
 const DIGEST_BYTES: usize = 16;
+/// Set in every `WriteId::scope`. For a request without a scope, shard groups use the collection's UID as the namespace
+/// of the request ID. UIDs never have this bit set, so the two kinds of namespace cannot collide.
+const HASHED_SCOPE_BIT: u64 = 1 << 63;
 
 /// Returns the client's request ID, or generates one, so that the coordinator's internal retries are idempotent too.
 pub(crate) fn request_id_or_new(request_id: &str) -> String {
@@ -39,9 +42,7 @@ impl WriteId {
     /// Validates `request_id`, and identifies a write to the collection or alias `name`.
     pub(crate) fn new(context: &Context, name: &str, request_id: &str) -> Result<Self, ApiError> {
         validate::request_id(request_id)?;
-        // A collection UID can also serve as a scope. UIDs never have the top bit set, so setting it avoids
-        // collisions.
-        let scope = context.caller.stable_hash(name) | 1 << 63;
+        let scope = context.caller.stable_hash(name) | HASHED_SCOPE_BIT;
         Ok(Self {
             request_id: request_id_or_new(request_id),
             scope,
@@ -115,7 +116,7 @@ pub(crate) fn request_identity<R: Name>(
         .update(&request.encode_to_vec())
         .finalize();
     Ok(RequestIdentity {
-        // These request IDs are scoped to the caller alone, so no collection name is hashed.
+        // All metadata changes of a caller share one namespace of request IDs, so the hashed collection name is empty.
         caller: context.caller.stable_hash(""),
         request_id: request_id_or_new(request_id),
         fingerprint: hash.as_bytes()[..DIGEST_BYTES].to_vec().into(),

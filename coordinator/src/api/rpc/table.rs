@@ -28,6 +28,7 @@ use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::http::{Endpoint, Route};
 
+/// Serves one RPC: decodes the HTTP request, runs the handler, and encodes the response.
 pub(crate) type ServeFn =
     dyn Fn(Api, RpcInfo, Request<Body>) -> BoxFuture<'static, Response<tonic::body::Body>> + Send + Sync;
 
@@ -94,7 +95,7 @@ impl RpcTable {
             .map(|entry| &entry.roles[..])
     }
 
-    /// Adds a unary RPC.
+    /// Adds a unary RPC. `scope` returns the resource that a request accesses, for which the caller must have `role`.
     pub(crate) fn unary<Req: ApiMessage, Res: ApiMessage, Fut>(
         &mut self,
         role: Role,
@@ -191,14 +192,14 @@ impl RpcTable {
         let path: &str = path.leak();
         let comment: &str = comment.leak();
 
-        let rpc = RpcInfo {
+        let rpc_info = RpcInfo {
             name: Req::NAME.trim_end_matches("Request"),
             is_read: role == Role::Read,
         };
         self.entries.push(RpcEntry {
             path,
             roles: vec![role],
-            info: rpc,
+            info: rpc_info,
             serve,
             #[cfg(any(test, fuzzing))]
             fuzz,
@@ -257,10 +258,10 @@ fn serve_unary<Req: ApiMessage, Res: ApiMessage, Fut>(
 where
     Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
 {
-    Box::new(move |api, rpc, request| {
+    Box::new(move |api, rpc_info, request| {
         let mut grpc = grpc_server(&api);
         let service = service_fn(move |request| -> BoxFuture<'static, _> {
-            Box::pin(unary::serve(api.clone(), rpc, request, scope, handler))
+            Box::pin(unary::serve(api.clone(), rpc_info, request, scope, handler))
         });
         Box::pin(async move { grpc.unary(service, request).await })
     })
@@ -274,12 +275,16 @@ pub(crate) fn grpc_server<Req: ApiMessage, Res: ApiMessage>(api: &Api) -> Grpc<C
 
 /// Returns the gRPC path and the documentation of the RPC in `file` that takes `request_type`.
 fn find_method(file: &FileDescriptorProto, request_type: &str) -> Option<(String, String)> {
-    let services = (0..).zip(&file.service);
-    let mut methods =
-        services.flat_map(|(index, service)| (0..).zip(&service.method).map(move |method| (index, service, method)));
-    let (service_index, service, (method_index, method)) =
-        methods.find(|(_, _, (_, method))| method.input_type().strip_prefix('.') == Some(request_type))?;
+    let (service_index, service, method_index, method) =
+        (0..).zip(&file.service).find_map(|(service_index, service)| {
+            // In descriptors, fully qualified type names start with a dot.
+            let (method_index, method) = (0..)
+                .zip(&service.method)
+                .find(|(_, method)| method.input_type().strip_prefix('.') == Some(request_type))?;
+            Some((service_index, service, method_index, method))
+        })?;
 
+    // A descriptor stores each comment under a path of field numbers and list indexes that leads to the commented item.
     // 6 and 2 are the field numbers of `FileDescriptorProto.service` and `ServiceDescriptorProto.method`.
     let location = file
         .source_code_info

@@ -42,16 +42,18 @@ where
     Fut: Future<Output = Result<Res, ApiError>>,
 {
     let context = Context::new(&api.0, &request)?;
-    let started = Instant::now();
+    let started_at = Instant::now();
     let address = request.extensions().get::<ConnectInfo>().map(|info| info.address);
     let timeout = RequestTimeout::from_request(&request);
     let message = request.into_inner();
     let scope = scope(&message);
     let bytes = message.encoded_len();
 
-    let collection = context.audited_name(scope);
+    let collection = context.collection_name_for_audit(scope);
     rpc_span::record_collection_name(&collection);
-    let mut event = AuditEvent {
+    // The event is written to the audit log when it is dropped. If the client cancels the request, this future is
+    // dropped before the real outcome is set, so the initial outcome is logged.
+    let mut audit_event = AuditEvent {
         caller_name: context.caller.name.as_deref(),
         address,
         rpc,
@@ -62,22 +64,24 @@ where
 
     let response = match context.authorize(&scope) {
         Ok(()) => {
-            let work = if is_read { WorkKind::Read } else { WorkKind::Write };
+            let work_kind = if is_read { WorkKind::Read } else { WorkKind::Write };
             let scheduler = &api.0.limiters.scheduler;
-            let task = scheduler.run(context.client.0, work, || handler(context.clone(), message));
+            let task = scheduler.run(context.client.0, work_kind, || handler(context.clone(), message));
             context.deadline.run(rpc, task).await.flatten()
         }
         Err(error) => Err(error),
     };
+    // Only reads may fail for lack of memory at this point, because a write has already been applied.
     let response = response
         .and_then(|response| check_size(response, is_read.then_some(&context.memory)))
         .map_err(|error| timeout.add_limit_to_error(error));
 
-    log_outcome(rpc, started.elapsed(), response.as_ref().err());
-    event.outcome = response.as_ref().err().map_or("OK", |error| error.reason.name());
-    count_request(context.caller.tenant.as_deref(), event.outcome);
-    drop(event);
+    log_outcome(rpc, started_at.elapsed(), response.as_ref().err());
+    audit_event.outcome = response.as_ref().err().map_or("OK", |error| error.reason.name());
+    count_request(context.caller.tenant.as_deref(), audit_event.outcome);
+    drop(audit_event);
 
+    // Delay the error response to throttle clients that retry too early or send large invalid requests.
     if let Err(error) = &response {
         context.delay_rejection(RejectionCost::from_error(error, bytes)).await;
     }
@@ -103,6 +107,7 @@ where
     let mut collection = context.collection(scope).await?;
     loop {
         match handler(context.clone(), Arc::clone(&collection), Arc::clone(&message)).await {
+            // If the collection was not stale, `reload_collection` fails with `error`, which ends the loop.
             Err(error) => collection = context.reload_collection(scope, &collection, error).await?,
             response => return response,
         }

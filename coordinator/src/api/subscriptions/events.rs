@@ -1,5 +1,6 @@
 //! Reads the events of a subscription from all shard groups, by long polling or as a stream. An event records that an
-//! upserted image has matched the subscription's stored query.
+//! upserted image has matched the subscription's stored query. A response sets `missed` if some events expired before
+//! the client read them.
 
 mod attributes;
 mod page;
@@ -33,10 +34,12 @@ use crate::metrics::EVENTS_DELIVERED;
 use crate::reads::pages;
 use crate::{search, validate};
 
+/// The longest time that a long poll may wait for events.
 const MAX_WAIT: Duration = Duration::from_secs(20);
 /// A stream sends a message at least this often, so that proxies do not close it.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 
+/// Returns the resource that the caller must have access to: the collection that the request names.
 const REQUEST_SCOPE: ScopeFn<pb::ListEventsRequest> = |request| Scope::CollectionOrAlias(&request.collection);
 
 pub(crate) async fn list(
@@ -59,7 +62,7 @@ pub(crate) async fn list(
         None => page::Start::Oldest,
     };
 
-    // The map must be current, because newly added groups may already have events.
+    // A cached cluster map is not enough: it may lack newly added shard groups, which may already have events.
     let map = context.cluster().fresh_map(context.deadline).await?;
     let EventCursor {
         collection_uid,
@@ -87,6 +90,7 @@ pub(crate) async fn list(
         };
     }
 
+    // Convert raw similarity scores to relevances from 0 to 1, if the subscription's model is calibrated.
     let scale = manage::find_subscription(&map, &collection, &request.subscription)?.scale;
     for event in &mut response.events {
         event.relevance = scale.map(|scale| search::relevance(scale, event.score));
@@ -185,6 +189,7 @@ async fn follow(
         collection_uid,
         subscription_id,
     });
+    // Read the second page without waiting, because events may have arrived before the watch began.
     notifications.mark_changed();
     let request = pb::ListEventsRequest {
         cursor: first_page.cursor.clone(),
@@ -218,6 +223,7 @@ struct EventStream {
     /// The request for the next page, with the latest cursor.
     request: pb::ListEventsRequest,
     collection_uid: u64,
+    /// Signals that the subscription may have new events, or has been deleted.
     notifications: watch::Receiver<()>,
 }
 
@@ -225,7 +231,7 @@ impl EventStream {
     /// Waits for new events, or returns an empty page after [`HEARTBEAT_INTERVAL`]. Shard groups are only queried after
     /// a notification.
     async fn next_page(&mut self) -> Result<pb::ListEventsResponse, ApiError> {
-        let heartbeat = tokio::time::Instant::now() + HEARTBEAT_INTERVAL;
+        let heartbeat_deadline = tokio::time::Instant::now() + HEARTBEAT_INTERVAL;
         let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
         let retry_deadline = Deadline::after(2 * HEARTBEAT_INTERVAL);
         loop {
@@ -235,12 +241,12 @@ impl EventStream {
                     let message = "this coordinator is shutting down: reconnect with the last cursor";
                     return Err(ApiError::new(Reason::ShuttingDown, message));
                 }
-                () = tokio::time::sleep_until(heartbeat) => false,
+                () = tokio::time::sleep_until(heartbeat_deadline) => false,
                 _ = self.notifications.changed() => true,
             };
             let context = self.next_page_context()?;
-            // Send a heartbeat. If the name now refers to another collection, read a page instead, which reports the
-            // error.
+            // No events arrived in time, so send an empty page as a heartbeat. But if the collection name or alias now
+            // refers to another collection, go on to read a page. That read fails, and ends the stream with its error.
             if !is_notified && context.collection(REQUEST_SCOPE(&self.request)).await?.entry.uid == self.collection_uid
             {
                 return Ok(pb::ListEventsResponse {
@@ -260,19 +266,21 @@ impl EventStream {
                 page => page?,
             };
 
-            // The stream's buffer stays as large as its largest page.
+            // The stream's send buffer never shrinks, so keep memory reserved for the largest page so far until the
+            // stream ends.
             self.context
                 .memory
                 .reserve_response(prost::Message::encoded_len(&page))?;
             self.request.cursor.clone_from(&page.cursor);
             if page.missed || !page.events.is_empty() {
-                // More pages may be available.
+                // More events may be waiting, so make the next call read again without waiting for a notification.
                 self.notifications.mark_changed();
                 return Ok(page);
             }
         }
     }
 
+    /// Checks the credentials again, and returns a context with its own deadline and memory reservation for one page.
     fn next_page_context(&self) -> Result<Context, ApiError> {
         let mut context = self.context.for_step();
         if context.coordinator.access.requires_credentials() {

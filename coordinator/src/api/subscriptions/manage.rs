@@ -1,5 +1,9 @@
 //! Handlers that create, list and delete subscriptions. A subscription is a stored query. The metadata group stores it,
 //! and the shard groups record an event for each upserted image that matches it.
+//!
+//! A [`SubscriptionEntry`] holds two forms of the filter: `original_filter` as the client sent it, which the API
+//! returns, and the parsed `filter`, which shard groups evaluate. Its `scale` is the model's score calibration, and its
+//! `baseline` is the typical score of an unrelated image.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -27,15 +31,16 @@ use crate::node_client::NodeRequest;
 use crate::reads::pages;
 use crate::router::GroupReader;
 use crate::router::moves::{ANY_EPOCH, retry_if_moved};
-use crate::scatter::freshness::Freshness;
+use crate::scatter::read_consistency::ReadConsistency;
 use crate::search::{self, Threshold};
 use crate::validate::{self, filter};
 
 const DAY_SECONDS: i64 = 24 * 60 * 60;
-const RETENTION_SECONDS: RangeInclusive<i64> = 1..=MAX_RETENTION_SECONDS;
+const RETENTION_RANGE_SECONDS: RangeInclusive<i64> = 1..=MAX_RETENTION_SECONDS;
 const MAX_RETENTION_SECONDS: i64 = 90 * DAY_SECONDS;
 const DEFAULT_RETENTION_SECONDS: i64 = 7 * DAY_SECONDS;
-/// The relevance at the model's match threshold.
+/// The default threshold. Relevance is a similarity score that is calibrated to the range from 0 to 1, where 0.5 is the
+/// score from which an image counts as a match for the model.
 const DEFAULT_MIN_RELEVANCE: f32 = 0.5;
 /// The maximum size of a subscription's filter. It is small, because filters are evaluated during upserts.
 const MAX_FILTER_BYTES: usize = 4 << 10;
@@ -74,8 +79,8 @@ pub(crate) async fn create(
         };
     }
 
-    // Notify the shard groups, unless the subscription has already been deleted again. Groups that are added later read
-    // it from the metadata.
+    // Notify the shard groups, unless another request has deleted the subscription in the meantime. Groups that are
+    // added later read the subscription from the cluster metadata.
     let map = context.cluster().fresh_map(context.deadline).await?;
     if let Ok(SubscriptionEntry { id, .. }) = find_subscription(&map, &collection, &request.subscription) {
         notify_shard_groups(&context, &collection, *id).await?;
@@ -93,9 +98,14 @@ async fn build_entry(
 ) -> Result<SubscriptionEntry, ApiError> {
     validate::resource_name("subscription", &request.subscription)?;
     let seconds = request.retention.map_or(DEFAULT_RETENTION_SECONDS, |retention| {
-        retention.seconds.saturating_add(i64::from(retention.nanos > 0))
+        // Round up to whole seconds.
+        if retention.nanos > 0 {
+            retention.seconds.saturating_add(1)
+        } else {
+            retention.seconds
+        }
     });
-    if !RETENTION_SECONDS.contains(&seconds) {
+    if !RETENTION_RANGE_SECONDS.contains(&seconds) {
         return Err(ApiError::invalid_field("retention", "must be from 1 second to 90 days"));
     }
     let bytes = request.filter.as_ref().map_or(0, Message::encoded_len);
@@ -104,7 +114,7 @@ async fn build_entry(
     let reader = GroupReader {
         context,
         collection,
-        freshness: &Freshness::linearizable(),
+        read_consistency: &ReadConsistency::linearizable(),
     };
     let query = to_query(request)?;
     let client_filter = filter::validate("filter", request.filter.as_ref())?;
@@ -115,6 +125,9 @@ async fn build_entry(
         "parsed subscription filter bytes",
         MAX_PARSED_FILTER_BYTES,
     )?;
+
+    // An image is matched while it is upserted. The filter therefore cannot use the results of duplicate detection,
+    // such as whether the image is hidden as a duplicate, or fields that are computed in the background.
     let is_computed_later = |name: &str| {
         let field = collection.schema().field_by_attribute(name);
         name == HIDDEN_ATTRIBUTE || is_job_result(name) || field.is_some_and(|field| field.is_background())
@@ -150,14 +163,15 @@ async fn build_entry(
         create_time: Some(SystemTime::now().into()),
         ..entry.subscription.unwrap_or_default()
     };
+    let original_filter = if client_filter.is_some() {
+        request.filter.clone()
+    } else {
+        None
+    };
     Ok(SubscriptionEntry {
         collection_uid: collection.entry.uid,
         subscription: Some(subscription),
-        original_filter: client_filter
-            .and(request.filter.clone())
-            .unwrap_or_default()
-            .encode_to_vec()
-            .into(),
+        original_filter: original_filter.unwrap_or_default().encode_to_vec().into(),
         ..entry
     })
 }
@@ -177,14 +191,16 @@ async fn build_similarity_entry(reader: GroupReader<'_>, query: &pb::Query) -> R
         ));
     }
 
-    let only_colors = || {
+    // A vector signal is the part of a search plan that scores images by their similarity to an embedding. The plan has
+    // none if the text only names colors, because the planner turns colors into a condition.
+    let only_colors_error = || {
         ApiError::invalid_field(
             "text",
             "contains nothing but colors: also describe an object or a scene",
         )
     };
-    let (signal, Knn { field_id, embedding }) = plan.vector_signals().next().ok_or_else(only_colors)?;
-    let field = collection.schema().get(*field_id).ok_or_else(only_colors)?;
+    let (signal, Knn { field_id, embedding }) = plan.vector_signals().next().ok_or_else(only_colors_error)?;
+    let field = collection.schema().get(*field_id).ok_or_else(only_colors_error)?;
     if field.is_background() {
         let problem = format!(
             "is {:?}, which is computed after an image is stored: choose another field",
@@ -193,6 +209,7 @@ async fn build_similarity_entry(reader: GroupReader<'_>, query: &pb::Query) -> R
         return Err(ApiError::invalid_field("field", problem));
     }
 
+    // Subscriptions do not run geometric verification, so use the minimum score for unverified hits.
     let threshold = Threshold::new(query.min_score, query.min_relevance, plan.scale);
     let min_score = threshold.map_or(0.0, Threshold::min_unverified_score).clamp(-1.0, 1.0);
     // In a search, colors in the text only boost matching images. In a subscription, they become part of the filter.
@@ -278,7 +295,10 @@ fn to_query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiErr
             weight: None,
         });
     }
-    let min_relevance = min_relevance.or(min_score.is_none().then_some(DEFAULT_MIN_RELEVANCE));
+    let min_relevance = match (min_score, min_relevance) {
+        (None, None) => Some(DEFAULT_MIN_RELEVANCE),
+        _ => min_relevance,
+    };
     Ok(pb::Query {
         target,
         r#box,
@@ -320,7 +340,8 @@ pub(crate) async fn list(
 ) -> Result<pb::ListSubscriptionsResponse, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
     let uid = collection.entry.uid;
-    let after = pages::decode_token(&request.page_token)?;
+    // The token holds the ID of the previous page's last subscription, as big-endian bytes, which sort like the IDs.
+    let last_listed_id = pages::decode_token(&request.page_token)?;
     context.memory.reserve(
         map.subscriptions(uid)
             .map(|entry| FILTER_EXPANSION_FACTOR * entry.original_filter.len())
@@ -330,7 +351,7 @@ pub(crate) async fn list(
     let build_page = move || {
         let entries: Vec<_> = map
             .subscriptions(uid)
-            .filter(|entry| entry.id.to_be_bytes()[..] > after[..])
+            .filter(|entry| entry.id.to_be_bytes()[..] > last_listed_id[..])
             .collect();
         let mut subscriptions: Vec<_> = entries.iter().copied().map(to_public).collect();
         let is_truncated = pages::truncate_to_fit(&mut subscriptions, MAX_PAGE_BYTES);
@@ -417,7 +438,7 @@ pub(crate) async fn send_to_all_groups<R: NodeRequest>(
 }
 
 /// Notifies all groups of the current schema and of all subscriptions up to `subscription_id`. Every later upsert is
-/// matched against them.
+/// matched against these subscriptions.
 pub(crate) async fn notify_shard_groups(
     context: &Context,
     collection: &Collection,
@@ -455,8 +476,8 @@ pub(crate) fn validate_restored_entry(
     filter::validate(path, client_filter.as_ref())?;
     validate::resource_name(path, &subscription.name)?;
     let mut embedding = vector::from_bytes(&entry.embedding).map_err(|_| invalid_definition())?;
-    // Only a subscription that consists of nothing but a filter has no embedding.
-    if !embedding.is_empty() || !subscription.field.is_empty() || parsed_filter.is_none() {
+    let needs_embedding = !subscription.field.is_empty() || parsed_filter.is_none();
+    if needs_embedding || !embedding.is_empty() {
         validate::embedding(
             path,
             &mut embedding,
@@ -464,14 +485,18 @@ pub(crate) fn validate_restored_entry(
         )?;
     }
 
-    let is_valid = RETENTION_SECONDS.contains(&subscription.retention.unwrap_or_default().seconds)
-        && [subscription.min_score, entry.baseline]
-            .iter()
-            .all(|score| score.is_finite())
-        && entry
-            .scale
-            .is_none_or(|scale| (f32::EPSILON..f32::MAX).contains(&(scale.match_threshold - scale.unrelated_score)))
-        && parsed_filter.is_none() == entry.filter.is_empty()
+    let has_valid_retention = RETENTION_RANGE_SECONDS.contains(&subscription.retention.unwrap_or_default().seconds);
+    let has_finite_scores = subscription.min_score.is_finite() && entry.baseline.is_finite();
+    // Converting a score to a relevance divides by this difference, so it must be positive and finite.
+    let has_valid_scale = entry
+        .scale
+        .is_none_or(|scale| (f32::EPSILON..f32::MAX).contains(&(scale.match_threshold - scale.unrelated_score)));
+    let is_filter_decodable = parsed_filter.is_none() == entry.filter.is_empty();
+    // The stored filter must already be in its parsed form, so validating it again must not change it.
+    let is_valid = has_valid_retention
+        && has_finite_scores
+        && has_valid_scale
+        && is_filter_decodable
         && filter::validate(path, parsed_filter.as_ref())? == parsed_filter;
     if is_valid { Ok(entry) } else { Err(invalid_definition()) }
 }

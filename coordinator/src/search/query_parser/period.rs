@@ -52,6 +52,8 @@ impl Period {
                 .map_or("", |index| words[index].as_str())
         };
 
+        // A second date must form a range with the first, as in "2018 to 2019": exactly one connecting word is between
+        // the two dates, they are in chronological order, and no third date follows.
         if let Some((next_range, [_, range_end])) = find_date(word_range.end) {
             let connector = word_before(&next_range);
             let is_range = ["to", "-", "–", "until"].contains(&connector)
@@ -82,6 +84,7 @@ impl Period {
             word_range.start -= 1;
         }
 
+        // The negation may also precede the preposition, as in "not in 2019". Negated dates are not supported.
         let is_negated = ["not", "except"].contains(&word_before(&word_range));
         (!is_negated).then_some(Self { word_range, filter })
     }
@@ -101,6 +104,7 @@ fn parse_date(words: &[String]) -> Option<(usize, DayRange)> {
     if let Some(days) = full_date(1, 0).or_else(|| full_date(0, 1)) {
         return Some((3, days));
     }
+    // "July 2019".
     if let Some(days) = month_and_year() {
         return Some((2, days));
     }
@@ -114,9 +118,9 @@ fn parse_numeric_date(word: &str) -> Option<DayRange> {
     match parts[..] {
         [year] => day_range(parse_year(year)?, None, None),
         [start_year, end_year] if parse_year(end_year).is_some() => {
-            let [first, _] = day_range(parse_year(start_year)?, None, None)?;
-            let [_, last] = day_range(parse_year(end_year)?, None, None)?;
-            (first < last).then_some([first, last])
+            let [first_day, _] = day_range(parse_year(start_year)?, None, None)?;
+            let [_, last_day] = day_range(parse_year(end_year)?, None, None)?;
+            (first_day < last_day).then_some([first_day, last_day])
         }
         [year, month] => day_range(parse_year(year)?, Some(two_digits(month)?), None),
         [year, month, day] => day_range(parse_year(year)?, Some(two_digits(month)?), Some(two_digits(day)?)),
@@ -151,25 +155,27 @@ fn day_range(year: u32, month: Option<u32>, day: Option<u32>) -> Option<DayRange
         parse_timestamp(&date).is_some().then_some(date)
     };
 
-    let first = format_if_valid(month.unwrap_or(1), day.unwrap_or(1))?;
+    let first_day = format_if_valid(month.unwrap_or(1), day.unwrap_or(1))?;
+    // The last day of a month is the latest of the days 28 to 31 that gives a valid date.
     let possible_last_days = day.map_or(28..=31, |day| day..=day);
-    let last = possible_last_days
+    let last_day = possible_last_days
         .rev()
         .find_map(|day| format_if_valid(month.unwrap_or(12), day))?;
-    Some([first, last])
+    Some([first_day, last_day])
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// Returns the filter for the date in `text`, shortened to its operators and dates.
     fn filter(text: &str) -> Option<String> {
         let words: Vec<_> = text.split(' ').map(str::to_owned).collect();
         Period::find(&words).map(|period| period.filter.replace("taken ", "").replace(" and", ""))
     }
 
     #[test]
-    fn dates_and_spans_have_their_first_and_last_days() {
+    fn dates_and_ranges_become_filters_on_their_first_and_last_day() {
         for (text, expected) in [
             ("dog 2019", ">= 2019-01-01 <= 2019-12-31"),
             ("feb 2020", ">= 2020-02-01 <= 2020-02-29"),

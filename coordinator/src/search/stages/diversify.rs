@@ -11,9 +11,10 @@ use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome};
 const CANDIDATES_PER_HIT: usize = 4;
 const MIN_CANDIDATES: usize = 40;
 
+/// The post-processing step of a search that selects `k` hits which score high, but differ from each other.
 #[derive(Debug)]
 pub(in crate::search) struct Diversify {
-    /// The name of the field by which hits are compared.
+    /// The name of the vector field whose embeddings are used to compare the hits with each other.
     field: String,
     k: usize,
     /// The trade-off between score and diversity, from 0 (score only) to 1. See `Query.diversity`.
@@ -33,7 +34,7 @@ impl Diversify {
 
 #[tonic::async_trait]
 impl Stage for Diversify {
-    fn depth(&self, output_count: usize) -> usize {
+    fn candidate_count(&self, output_count: usize) -> usize {
         (CANDIDATES_PER_HIT * output_count)
             .clamp(MIN_CANDIDATES, MAX_K as usize)
             .max(output_count)
@@ -42,7 +43,7 @@ impl Stage for Diversify {
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
         let reader = context.reader;
         let field = reader.collection.vector_field("fields", &self.field)?;
-        let ids = ranking.top_ids(self.depth(self.k));
+        let ids = ranking.top_ids(self.candidate_count(self.k));
         let mut embeddings_by_id = get::embeddings(reader, field, &ids).await?;
         // A hit may lack the field, or have been deleted. A zero vector makes it dissimilar to all others.
         let embeddings: Vec<_> = ids
@@ -53,7 +54,7 @@ impl Stage for Diversify {
                     .unwrap_or_else(|| vec![0.0; field.dimension()])
             })
             .collect();
-        // A geometrically verified hit contains the query image, so it counts as a perfect match.
+        // A hit is verified if a comparison of pixels has found the query image in it. It counts as a perfect match.
         let effective_score = |hit: &GroupHit| {
             if ranking.verified_ids.contains(&hit.id) {
                 1.0

@@ -7,7 +7,8 @@
 //! embedding to compare, and match every keyword that a marked copy matches. Otherwise, the marked hit is an orphan,
 //! and stays in the results.
 //!
-//! The stage needs up to three retrievals:
+//! This stage (a post-processing step of a search) runs after each retrieval of hits from the shard groups. It needs up
+//! to three retrievals:
 //!
 //! 1. It looks up the kept copies of the marked hits. A search without marked hits needs no lookup.
 //! 2. If too few hits remain, it retrieves more, and checks them in the same way.
@@ -27,8 +28,8 @@ use omma_proto::v1::{Decision, Filter};
 
 use crate::search::plan::{Ranking, Retrieval, Stage, StageContext, StageOutcome};
 
-/// The retrieval in which the shard groups exclude all hidden images themselves.
-const FINAL_ATTEMPT: usize = 3;
+/// The number of the last retrieval, in which the shard groups exclude all hidden images themselves.
+const FINAL_RETRIEVAL: usize = 3;
 /// The second retrieval fetches this many extra hits for each dropped one, plus [`MIN_EXTRA_HITS`]. That usually
 /// suffices if up to half of a collection is hidden.
 const EXTRA_HITS_PER_DROPPED: usize = 2;
@@ -54,21 +55,21 @@ impl Stage for DropHidden {
 
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
         let mut kept_copy_keys = take_kept_copy_keys(ranking);
-        if kept_copy_keys.is_empty() || context.attempt == FINAL_ATTEMPT {
+        if kept_copy_keys.is_empty() || context.retrieval_number == FINAL_RETRIEVAL {
             return Ok(StageOutcome::Done);
         }
 
         let orphans = find_orphans(context, Some(kept_copy_keys.values().copied().collect())).await?;
         kept_copy_keys.retain(|_, key| !orphans.contains(*key));
 
-        let depth = context.plan.depth();
+        let candidate_count = context.plan.candidate_count();
         let is_grouped = context.plan.query.collapse.is_some();
         let is_hidden: Vec<bool> = ranking
             .hits
             .iter()
             .map(|hit| kept_copy_keys.contains_key(&hit.id))
             .collect();
-        if !needs_more_hits(&is_hidden, depth, ranking.reached_limit, is_grouped) {
+        if !needs_more_hits(&is_hidden, candidate_count, ranking.reached_limit, is_grouped) {
             ranking.hits.retain(|hit| !kept_copy_keys.contains_key(&hit.id));
             ranking
                 .extra_candidates
@@ -76,18 +77,18 @@ impl Stage for DropHidden {
             return Ok(StageOutcome::Done);
         }
 
-        let retrieval = if context.attempt + 1 < FINAL_ATTEMPT {
+        let retrieval = if context.retrieval_number + 1 < FINAL_RETRIEVAL {
             let dropped_count = is_hidden.iter().filter(|is_hidden| **is_hidden).count();
             let keys: BTreeSet<i64> = kept_copy_keys.into_values().collect();
             Retrieval {
-                limit: depth + EXTRA_HITS_PER_DROPPED * dropped_count + MIN_EXTRA_HITS,
+                limit: candidate_count + EXTRA_HITS_PER_DROPPED * dropped_count + MIN_EXTRA_HITS,
                 excluded: Some(has_key(KEPT_COPY_ATTRIBUTE, &keys)),
             }
         } else {
             let orphans = find_orphans(context, None).await?;
             context.reader.context.memory.reserve(orphans.filter_bytes())?;
             Retrieval {
-                limit: depth,
+                limit: candidate_count,
                 excluded: Some(orphans.hidden_filter()),
             }
         };
@@ -95,8 +96,8 @@ impl Stage for DropHidden {
     }
 }
 
-/// Removes the duplicate state from all hits. Returns a map from the ID of each marked hit to the content key of its
-/// kept copy.
+/// Returns a map from the ID of each marked hit to the content key of its kept copy. Also removes the `DUPLICATES`
+/// field, which holds the mark and the key, from all hits.
 fn take_kept_copy_keys(ranking: &mut Ranking) -> HashMap<String, i64> {
     let mut kept_copy_keys = HashMap::new();
     for hit in ranking.hits.iter_mut().chain(&mut ranking.extra_candidates) {
@@ -115,6 +116,7 @@ async fn find_orphans(context: &mut StageContext<'_>, keys: Option<BTreeSet<i64>
     let plan = context.plan;
     let mut conditions: Vec<Filter> = plan.query.filter.iter().cloned().collect();
     if let Some(keys) = &keys {
+        // Look only at the marked copies that refer to these keys, and at the kept copies that have these keys.
         conditions.push(any_of([
             has_key(KEPT_COPY_ATTRIBUTE, keys),
             has_key(CONTENT_KEY_ATTRIBUTE, keys),
@@ -133,8 +135,9 @@ async fn find_orphans(context: &mut StageContext<'_>, keys: Option<BTreeSet<i64>
             .run_blocking(move || OrphanedKeys::from_responses(&responses))
             .await;
     };
-    // Record that the hits refer to these keys. The responses may omit a reference if the hit's shard group has failed
-    // or changed since the retrieval.
+    // A key is orphaned if some response lists it as referenced, and no response lists it as kept. The responses may
+    // omit a hit's reference if its shard group has failed or changed since the retrieval. Add a synthetic response
+    // that references all keys, so that a hit is never dropped unless its kept copy was found.
     responses.push(GetKeptCopiesResponse {
         selections: vec![ContentKeys {
             referenced: keys.into_iter().collect(),
@@ -148,16 +151,16 @@ fn has_key(attribute: &str, keys: &BTreeSet<i64>) -> Filter {
     is_in(attribute, keys.iter().copied().map(integer))
 }
 
-/// Returns whether another retrieval is needed to find the top `depth` visible images. `is_hidden` has one entry per
-/// hit, in rank order.
-fn needs_more_hits(is_hidden: &[bool], depth: usize, reached_limit: bool, is_grouped: bool) -> bool {
+/// Returns whether another retrieval is needed to find the top `candidate_count` visible images. `is_hidden` has one
+/// entry per hit, in rank order.
+fn needs_more_hits(is_hidden: &[bool], candidate_count: usize, reached_limit: bool, is_grouped: bool) -> bool {
     if is_grouped {
         // A hidden hit counts against the maximum number of hits for its `group_by` value. It may therefore have
         // displaced a visible image, such as its own kept copy.
-        return is_hidden.iter().take(depth).any(|is_hidden| *is_hidden);
+        return is_hidden.iter().take(candidate_count).any(|is_hidden| *is_hidden);
     }
     let visible_count = is_hidden.iter().filter(|is_hidden| !**is_hidden).count();
-    reached_limit && visible_count < depth
+    reached_limit && visible_count < candidate_count
 }
 
 #[cfg(test)]
@@ -172,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn grouped_hits_suffice_only_if_no_hidden_hit_took_a_place() {
+    fn grouped_hits_suffice_only_if_none_of_the_top_hits_is_hidden() {
         assert!(!needs_more_hits(&[false, false, true], 2, true, true));
         assert!(needs_more_hits(&[false, true, false], 2, true, true));
         assert!(needs_more_hits(&[true], 2, false, true));

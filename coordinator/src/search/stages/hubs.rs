@@ -5,9 +5,10 @@ use omma_common::error::ApiError;
 use crate::reads::get;
 use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome};
 
+/// The post-processing step of a search that reranks the top hits, penalizing each by its mean similarity to them all.
 #[derive(Debug)]
 pub(in crate::search) struct DemoteHubs {
-    /// The name of the field by which hits are compared.
+    /// The name of the vector field whose embeddings are used to compare the hits with each other.
     pub(in crate::search) field: String,
 }
 
@@ -18,7 +19,7 @@ impl DemoteHubs {
 
 #[tonic::async_trait]
 impl Stage for DemoteHubs {
-    fn depth(&self, output_count: usize) -> usize {
+    fn candidate_count(&self, output_count: usize) -> usize {
         output_count.max(Self::NEIGHBORHOOD_SIZE)
     }
 
@@ -28,7 +29,7 @@ impl Stage for DemoteHubs {
         let ids = ranking.top_ids(Self::NEIGHBORHOOD_SIZE);
         let embeddings_by_id = get::embeddings(reader, field, &ids).await?;
 
-        // Hits without an embedding have been deleted since the retrieval.
+        // Drop the hits without an embedding: their images were deleted after the search had found them.
         let mut top_hits: Vec<_> = ranking
             .hits
             .drain(..ids.len())
@@ -44,6 +45,7 @@ impl Stage for DemoteHubs {
                 .map(|index| std::mem::take(&mut top_hits[index]))
                 .collect::<Vec<_>>()
         });
+        // Put the reranked hits back in front of the remaining hits.
         ranking.hits.splice(..0, reranked_hits.await?);
         Ok(StageOutcome::Done)
     }

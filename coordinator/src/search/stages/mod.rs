@@ -1,4 +1,5 @@
-//! The [`Stage`](super::plan::Stage)s that can follow the merge. The planner puts them in order.
+//! The post-processing steps of a search. Each [`Stage`](super::plan::Stage) reranks or drops hits, after the hits of
+//! all shard groups have been merged. The query planner decides which stages run, and in which order.
 
 mod diversify;
 mod hidden;

@@ -1,4 +1,7 @@
 //! Drops hits below the minimum score or relevance.
+//!
+//! The range of scores depends on the model. Relevance is the score mapped to the range from 0 to 1, using the model's
+//! calibration ([`ScoreScale`]). A hit is geometrically verified if a comparison of pixels found the query image in it.
 
 use omma_common::error::ApiError;
 use omma_proto::internal::v1::ScoreScale;

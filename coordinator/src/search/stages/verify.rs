@@ -1,8 +1,8 @@
 //! Geometric verification: locates the query image in the thumbnails of the top hits.
 //!
-//! An image has one embedding as a whole, and may have more for its regions. A small object has little effect on any of
-//! these embeddings, so an image that contains the object often ranks high, but not first. Comparing pixels confirms
-//! the match, and yields its exact position.
+//! An image has one embedding as a whole, and may have more for parts of it, which are called regions. A small object
+//! has little effect on any of these embeddings, so an image that contains the object often ranks high, but not first.
+//! Comparing pixels confirms the match, and yields its exact position.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Instant;
@@ -26,6 +26,8 @@ const MAX_CANDIDATES: usize = 24;
 /// The maximum number of candidates that are selected by region score. Score fusion discounts region scores, so these
 /// candidates may rank low among the hits.
 const MAX_REGION_CANDIDATES: usize = 20;
+/// The number of candidates that are reserved for the top hits, whatever their region scores are.
+const TOP_HIT_CANDIDATES: usize = MAX_CANDIDATES - MAX_REGION_CANDIDATES;
 /// An image is a candidate if its best region scores within this margin of the top hit. Queries that match whole images
 /// therefore mostly skip verification.
 const REGION_SCORE_MARGIN: f32 = 0.03;
@@ -34,16 +36,18 @@ const SELF_MATCH_SCORE: f32 = 0.99;
 /// A match that covers at least this fraction of an image is reported without a box.
 const WHOLE_IMAGE_AREA: f32 = 0.95;
 
-/// The stage that moves the hits that contain the query image to the top.
+/// The post-processing step of a search that moves the hits that contain the query image to the top.
 #[derive(Debug, Default)]
 pub(in crate::search) struct Verify {
+    /// The thumbnail of the query image.
     thumbnail: Bytes,
-    /// The whole-image and region scores by which candidates are selected. `None` if no field has regions.
+    /// Defines the score by which candidates are selected. Its two inputs are the k-NN retrievers for whole images and
+    /// for regions, in this order. `None` if no regions are searched.
     signal: Option<Signal>,
     /// Whether the query is a crop of an image.
     is_crop: bool,
-    /// Whether extra candidates may become hits. This is disabled in a grouped search, where a promoted candidate could
-    /// exceed the maximum number of hits per value.
+    /// Whether an image that is not among the hits, but has a high region score, becomes a hit if it is verified. This
+    /// is disabled in a search with `group_by`, where the image could exceed the maximum number of hits per value.
     can_promote_candidates: bool,
 }
 
@@ -69,14 +73,17 @@ impl Verify {
             let whole_image_retriever = add_knn(query, base, &image.embedding);
             let region_retriever = add_knn(query, regions_field, &image.embedding);
             query.retrievers[region_retriever].extra_hits = MAX_REGION_CANDIDATES as u32;
-            // The top hits of a projection may differ from those of its input field.
-            if base.id != encoding.field.id {
-                query.retrievers[whole_image_retriever].extra_hits = (MAX_CANDIDATES - MAX_REGION_CANDIDATES) as u32;
+            // The searched field may be a projection: a learned transform of the embeddings in `base`. Candidates are
+            // selected by their scores in `base`, whose top hits may differ, and must therefore be requested too.
+            let is_projection = base.id != encoding.field.id;
+            if is_projection {
+                query.retrievers[whole_image_retriever].extra_hits = TOP_HIT_CANDIDATES as u32;
             }
-            let baseline = encoding
-                .scale
-                .filter(|_| base.id == encoding.field.id)
-                .map_or(0.0, |scale| scale.unrelated_score);
+            // The baseline is the typical score of unrelated images. A projection's scale does not apply to `base`.
+            let baseline = match encoding.scale {
+                Some(scale) if !is_projection => scale.unrelated_score,
+                _ => 0.0,
+            };
             Some(Signal {
                 weight: 1.0,
                 baseline,
@@ -108,11 +115,16 @@ impl Verify {
                     .filter_map(|input| Some(fusion::to_signal_score(signal, input, score(hit, input)?)))
                     .reduce(f32::max)
             };
-            // For a crop, the top score stays at the minimum, so that every region is within the margin.
-            let top_score = all_hits()
-                .filter_map(fused_score)
-                .filter(|score| *score < SELF_MATCH_SCORE && !self.is_crop)
-                .fold(f32::MIN, f32::max);
+            let min_region_score = if self.is_crop {
+                // For a crop, the best regions are verified however low they score.
+                f32::MIN
+            } else {
+                let top_score = all_hits()
+                    .filter_map(fused_score)
+                    .filter(|score| *score < SELF_MATCH_SCORE)
+                    .fold(f32::MIN, f32::max);
+                top_score - REGION_SCORE_MARGIN
+            };
 
             let eligible_count = if self.can_promote_candidates {
                 usize::MAX
@@ -122,7 +134,7 @@ impl Verify {
             region_matches = all_hits()
                 .take(eligible_count)
                 .filter_map(|hit| Some((score(hit, inputs.last()?)?, hit)))
-                .filter(|(region_score, _)| *region_score > top_score - REGION_SCORE_MARGIN)
+                .filter(|(region_score, _)| *region_score > min_region_score)
                 .collect();
             region_matches.sort_by(|(score_a, hit_a), (score_b, hit_b)| {
                 compare_by_rank(*score_a, &hit_a.id, *score_b, &hit_b.id)
@@ -139,7 +151,7 @@ impl Verify {
             .map(|(_, hit)| hit);
         let ids = top_hits
             .iter()
-            .take(MAX_CANDIDATES - MAX_REGION_CANDIDATES)
+            .take(TOP_HIT_CANDIDATES)
             .chain(region_matches)
             .chain(top_hits)
             .map(|hit| &hit.id);
@@ -177,7 +189,7 @@ impl Verify {
 
 #[tonic::async_trait]
 impl Stage for Verify {
-    fn depth(&self, output_count: usize) -> usize {
+    fn candidate_count(&self, output_count: usize) -> usize {
         output_count.max(MAX_CANDIDATES)
     }
 
@@ -202,9 +214,11 @@ impl Stage for Verify {
         );
         for hit in hits.iter_mut() {
             if let Some(location) = locations.get(&hit.id) {
-                hit.r#box = Some(*location).filter(|bounds| bounds.width * bounds.height < WHOLE_IMAGE_AREA);
+                let is_part_of_image = location.width * location.height < WHOLE_IMAGE_AREA;
+                hit.r#box = is_part_of_image.then_some(*location);
             }
         }
+        // Verified hits come first.
         hits.sort_by(|a, b| {
             locations
                 .contains_key(&b.id)
@@ -222,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn without_a_box_only_high_scoring_regions_are_verified() {
+    fn without_a_crop_only_high_scoring_regions_are_verified() {
         let hit = |id: &str, whole, region| GroupHit {
             id: id.to_owned(),
             scores: [(0, whole), (1, region)].into(),

@@ -68,7 +68,8 @@ pub(super) struct Reply {
     is_whole: bool,
     /// For the first and the second image, whether it appears to be an edited version of the other.
     is_edited: [bool; 2],
-    /// The affine transform from the first image to the second, in fractions of their sizes.
+    /// The affine transform from the first image to the second, in fractions of their sizes. `[a, b, c, d, e, f]` maps
+    /// the point `(x, y)` to `(a * x + c * y + e, b * x + d * y + f)`.
     transform: [f32; 6],
     differences: Vec<Difference>,
     similarity: f32,
@@ -113,7 +114,7 @@ impl From<Verification> for Reply {
 }
 
 impl Reply {
-    /// Returns the reply for a first image that was located at this box of the second.
+    /// Returns the reply which says that the first image was found inside the second image, at the given bounding box.
     fn from_location([left, top, width, height]: [f32; 4]) -> Self {
         let kind = DuplicateKind::PartOf;
         let transform = [width, 0.0, 0.0, height, left, top];
@@ -161,11 +162,12 @@ impl Reply {
 
 /// Returns the bounding box of the unit square after an affine transform, clamped to the image.
 fn bounds([a, b, c, d, e, f]: [f32; 6]) -> BoundingBox {
-    let span = |x: f32, y: f32, shift: f32| {
+    // The lowest and highest coordinate on one axis. Each coefficient is multiplied by 0 or 1 at the square's corners.
+    let axis_range = |x: f32, y: f32, shift: f32| {
         [x.min(0.0) + y.min(0.0), x.max(0.0) + y.max(0.0)].map(|end| (end + shift).clamp(0.0, 1.0))
     };
-    let [left, right] = span(a, c, e);
-    let [top, bottom] = span(b, d, f);
+    let [left, right] = axis_range(a, c, e);
+    let [top, bottom] = axis_range(b, d, f);
     BoundingBox {
         left,
         top,
@@ -177,7 +179,8 @@ fn bounds([a, b, c, d, e, f]: [f32; 6]) -> BoundingBox {
 /// A decoded thumbnail. `Ok(None)` means that it has no detail to compare.
 type DecodeResult = Result<Option<Arc<Thumbnail>>, ComparisonFailed>;
 
-/// Caches recently decoded thumbnails by hash, because the duplicates of an image are all candidates for each other.
+/// The state of the child process: a cache of decoded thumbnails, keyed by the hash of their files. The duplicates of
+/// an image are all compared with each other, so the same thumbnails arrive repeatedly.
 pub(super) struct CompareWorker(Cache<blake3::Hash, DecodeResult>);
 
 omma_sandbox::register!(CompareWorker);
@@ -194,16 +197,16 @@ impl Worker for CompareWorker {
 
     fn run(&mut self, request: Request, mut file: &[u8], _: &mut dyn FnMut(u64)) -> (Self::Response, Vec<u8>) {
         let mut decode_next =
-            |bytes: usize| self.decode_cached(file.split_off(..bytes).ok_or(ComparisonFailed)?, request.mode);
+            |file_len: usize| self.decode_cached(file.split_off(..file_len).ok_or(ComparisonFailed)?, request.mode);
         let reference = decode_next(request.thumbnail_len);
-        let replies = request.candidates.into_iter().map(|(bytes, is_first)| {
-            let (Some(reference), Some(other)) = (&reference.clone()?, decode_next(bytes)?) else {
+        let replies = request.candidates.into_iter().map(|(file_len, is_first)| {
+            let (Some(reference), Some(candidate)) = (&reference.clone()?, decode_next(file_len)?) else {
                 return Ok(None);
             };
             catch_panic(|| match request.mode {
-                Mode::Compare if is_first => compare(&other, reference).map(Reply::from),
-                Mode::Compare => compare(reference, &other).map(Reply::from),
-                Mode::Locate => locate(reference, &other).map(Reply::from_location),
+                Mode::Compare if is_first => compare(&candidate, reference).map(Reply::from),
+                Mode::Compare => compare(reference, &candidate).map(Reply::from),
+                Mode::Locate => locate(reference, &candidate).map(Reply::from_location),
             })
             .ok_or(ComparisonFailed)
         });
@@ -213,7 +216,8 @@ impl Worker for CompareWorker {
 
 impl CompareWorker {
     fn decode_cached(&mut self, thumbnail: &[u8], mode: Mode) -> DecodeResult {
-        // Skip the cache: search hits rarely repeat, and `locate` attaches a large image pyramid to each thumbnail.
+        // `Locate` is used on the hits of a search, which rarely repeat, so caching them would not help. It would also
+        // waste memory, because `locate` attaches a large image pyramid to each thumbnail.
         if matches!(mode, Mode::Locate) {
             return decode_thumbnail(thumbnail);
         }
@@ -226,7 +230,7 @@ impl CompareWorker {
     }
 }
 
-/// Decodes a thumbnail. It is small enough to need no memory reservation.
+/// Decodes a thumbnail at its full size. Thumbnails are small, so they do not count toward the node's memory budget.
 fn decode_thumbnail(thumbnail: &[u8]) -> DecodeResult {
     let decode = DecodeRequest {
         max_pixels: MAX_PIXELS,

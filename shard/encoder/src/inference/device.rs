@@ -1,4 +1,4 @@
-//! The device that runs a model.
+//! The device that runs a model. A GPU must first pass a self-test, in which it has to reproduce the CPU's embeddings.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! Selects the graph output that holds the embedding, and pools it into one vector per input.
+//! Selects the output of an ONNX graph that holds the embedding, and pools it into one vector per input.
 
 /// The name and rank of a graph output.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -9,14 +9,14 @@ pub(crate) struct Output {
     pub rank: usize,
 }
 
-/// Reduces an output of shape `[batch, …]` to one vector per image.
+/// Reduces an output of shape `[batch_size, …]` to one vector per image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Pooling {
-    /// `[batch, d]`: unchanged.
+    /// `[batch_size, d]`: unchanged.
     None,
-    /// `[batch, tokens, d]`: the first token, which represents the image in transformers.
+    /// `[batch_size, tokens, d]`: the first token, which represents the image in transformers.
     FirstToken,
-    /// `[batch, d, height, width]`: global average pooling, as in convolutional networks.
+    /// `[batch_size, d, height, width]`: global average pooling, as in convolutional networks.
     MeanPlane,
 }
 
@@ -78,7 +78,8 @@ impl EmbeddingOutput {
         })
     }
 
-    /// Returns a description that is part of the vector space ID, so its format must never change.
+    /// Returns the name and the pooling as a string. The string is hashed into the ID of the model's vector space, so
+    /// its format must never change: stored embeddings would no longer count as compatible with the model.
     pub(crate) fn canonical_string(&self) -> String {
         format!("{}:{:?}", self.name, self.pooling)
     }
@@ -88,28 +89,29 @@ impl EmbeddingOutput {
         &self,
         shape: &[i64],
         values: &[f32],
-        batch: usize,
+        batch_size: usize,
     ) -> Result<Vec<Vec<f32>>, String> {
-        let shape_error = || format!("output {} has shape {shape:?} for a batch of {batch}", self.name);
+        let shape_error = || format!("output {} has shape {shape:?} for a batch of {batch_size}", self.name);
         let dims: Option<Vec<usize>> = shape
             .iter()
             .map(|&n| usize::try_from(n).ok().filter(|&n| n > 0))
             .collect();
-        let dims = dims.filter(|dims| dims.first() == Some(&batch) && dims.iter().product::<usize>() == values.len());
+        let dims =
+            dims.filter(|dims| dims.first() == Some(&batch_size) && dims.iter().product::<usize>() == values.len());
         let dims = dims.ok_or_else(shape_error)?;
 
-        // No dimension is zero, so neither is the divisor.
-        let per_image = values.chunks_exact(values.len() / batch);
+        // This cannot panic: all dimensions are positive, so neither `batch_size` nor the chunk length is zero.
+        let per_image = values.chunks_exact(values.len() / batch_size);
         match (self.pooling, dims.as_slice()) {
             (Pooling::None, [_, _]) => Ok(per_image.map(<[f32]>::to_vec).collect()),
             (Pooling::FirstToken, &[_, _, dimension]) => {
                 Ok(per_image.map(|tokens| tokens[..dimension].to_vec()).collect())
             }
             (Pooling::MeanPlane, &[_, _, height, width]) => {
-                let plane = height * width;
+                let plane_len = height * width;
                 let mean = |plane: &[f32]| plane.iter().sum::<f32>() / plane.len() as f32;
                 Ok(per_image
-                    .map(|planes| planes.chunks_exact(plane).map(mean).collect())
+                    .map(|planes| planes.chunks_exact(plane_len).map(mean).collect())
                     .collect())
             }
             _ => Err(shape_error()),
@@ -159,12 +161,12 @@ mod tests {
     #[test]
     fn shapes_are_read_or_rejected() {
         let values: Vec<f32> = (0..12u8).map(f32::from).collect();
-        let read = |pooling, shape: &[i64], batch| {
+        let read = |pooling, shape: &[i64], batch_size| {
             EmbeddingOutput {
                 name: "o".into(),
                 pooling,
             }
-            .extract_embeddings(shape, &values, batch)
+            .extract_embeddings(shape, &values, batch_size)
             .ok()
         };
         assert_eq!(read(Pooling::None, &[3, 4], 3).unwrap()[1], [4.0, 5.0, 6.0, 7.0]);
@@ -173,7 +175,7 @@ mod tests {
             [[0.0, 1.0], [6.0, 7.0]]
         );
         assert_eq!(read(Pooling::MeanPlane, &[1, 3, 2, 2], 1).unwrap(), [[1.5, 5.5, 9.5]]);
-        for (pooling, shape, batch) in [
+        for (pooling, shape, batch_size) in [
             (Pooling::None, &[3, 4][..], 2),
             (Pooling::None, &[3, 5], 3),
             (Pooling::None, &[2, 3, 2], 2),
@@ -182,7 +184,7 @@ mod tests {
             (Pooling::None, &[], 1),
             (Pooling::None, &[0, 12], 0),
         ] {
-            assert_eq!(read(pooling, shape, batch), None, "{shape:?}");
+            assert_eq!(read(pooling, shape, batch_size), None, "{shape:?}");
         }
     }
 }

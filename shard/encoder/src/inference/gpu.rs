@@ -34,7 +34,7 @@ pub struct GpuSelfTest {
 pub(crate) struct GpuCandidate<'a> {
     /// Opens a session.
     pub open: &'a dyn Fn(Device, Option<Precision>) -> Result<Box<dyn Infer>, BoxError>,
-    /// The precisions to try, in order.
+    /// The precisions to try, in order. `None` stands for the fixed precision of an ONNX export.
     pub precisions: Vec<Option<Precision>>,
     /// Channels, height and width of an image.
     pub shape: [usize; 3],
@@ -42,6 +42,9 @@ pub(crate) struct GpuCandidate<'a> {
 }
 
 /// Returns the precisions to try on a GPU. 32 bits are the fallback, because some models overflow 16 bits.
+///
+/// `is_transformer` means that Omma builds the model's graph from safetensors files, and can choose its precision. Any
+/// other model is an ONNX export with a fixed precision, for which the result is `[None]`.
 pub(crate) fn candidate_precisions(
     is_transformer: bool,
     requested: Option<Precision>,
@@ -57,19 +60,23 @@ pub(crate) fn candidate_precisions(
 impl GpuCandidate<'_> {
     /// Opens a session on `gpu` with the first precision that passes the self-test. Blocks.
     pub(crate) fn open_on(&self, gpu: Device) -> Result<(Box<dyn Infer>, GpuSelfTest), BoxError> {
-        let mut expected = Vec::new();
-        let mut failure = BoxError::from("there is no precision to try");
+        let mut cpu_embeddings = Vec::new();
+        let mut last_error = BoxError::from("there is no precision to try");
         for precision in self.precisions.iter().copied() {
             let result = (self.open)(gpu, precision).and_then(|mut session| {
-                if expected.is_empty() {
-                    expected = self.cpu_embeddings()?;
+                // Compute the CPU's embeddings only once, and only after a GPU session could be opened.
+                if cpu_embeddings.is_empty() {
+                    cpu_embeddings = self.cpu_embeddings()?;
                 }
-                Ok((self.test(session.as_mut(), &expected)?, session))
+                Ok((self.test(session.as_mut(), &cpu_embeddings)?, session))
             });
             match result {
                 Ok(((min_similarity, max_batch_size), session)) => {
                     if Some(&precision) != self.precisions.first() {
-                        tracing::warn!(error = %failure, "16-bit inference failed on the GPU, falling back to the slower 32 bits");
+                        tracing::warn!(
+                            error = %last_error,
+                            "16-bit inference failed on the GPU, falling back to the slower 32 bits"
+                        );
                     }
                     return Ok((
                         session,
@@ -80,10 +87,10 @@ impl GpuCandidate<'_> {
                         },
                     ));
                 }
-                Err(error) => failure = error,
+                Err(error) => last_error = error,
             }
         }
-        Err(failure)
+        Err(last_error)
     }
 
     fn cpu_embeddings(&self) -> Result<Vec<Vec<f32>>, BoxError> {
@@ -98,8 +105,8 @@ impl GpuCandidate<'_> {
     }
 
     /// Runs each batch size in ascending order, until the GPU runs out of memory. Returns the lowest similarity to
-    /// `expected`, and the largest batch size that worked.
-    fn test(&self, session: &mut dyn Infer, expected: &[Vec<f32>]) -> Result<(f32, usize), BoxError> {
+    /// `cpu_embeddings`, and the largest batch size that worked.
+    fn test(&self, session: &mut dyn Infer, cpu_embeddings: &[Vec<f32>]) -> Result<(f32, usize), BoxError> {
         let mut min_similarity = 1.0f32;
         let mut max_batch = 0;
         for size in fallback::batch_sizes(self.max_batch) {
@@ -115,7 +122,7 @@ impl GpuCandidate<'_> {
 
             let cosines = embeddings
                 .into_iter()
-                .zip(expected.iter().cycle())
+                .zip(cpu_embeddings.iter().cycle())
                 .map(|(gpu, cpu)| cosine(gpu, cpu.clone()));
             min_similarity = cosines.fold(min_similarity, f32::min);
             max_batch = size;
@@ -146,17 +153,23 @@ pub(super) fn summarize_error(error: &BoxError) -> String {
         "Failed to load library",
         "Failed to allocate",
     ];
-    let rest = &message[markers.iter().find_map(|pattern| message.find(pattern)).unwrap_or(0)..];
+    // The useful part starts at one of the markers, and ends before the details that follow " ; ".
+    let start = markers.iter().find_map(|marker| message.find(marker)).unwrap_or(0);
+    let rest = &message[start..];
     rest.split(" ; ").next().unwrap_or(rest).trim().to_owned()
 }
 
 /// Generates a synthetic image tensor of sine waves, whose direction and wavelength depend on `seed` and the channel.
 pub(crate) fn synthetic_image([channels, height, width]: [usize; 3], seed: usize) -> impl Iterator<Item = f32> {
+    const BASE_RADIANS_PER_PIXEL: f32 = 0.03;
     (0..channels * height * width).map(move |index| {
         let x = index % width;
         let y = index / width % height;
-        let wave = (seed * channels + index / width / height) as f32;
-        ((x as f32 * wave.cos() + y as f32 * wave.sin()) * 0.03 * (1.0 + wave)).sin()
+        let channel = index / width / height;
+        // Each seed and channel has its own wave. The wave's index serves as its angle, and also raises its frequency.
+        let wave_index = (seed * channels + channel) as f32;
+        let distance_along_wave = x as f32 * wave_index.cos() + y as f32 * wave_index.sin();
+        (distance_along_wave * BASE_RADIANS_PER_PIXEL * (1.0 + wave_index)).sin()
     })
 }
 

@@ -38,7 +38,7 @@ impl GraphLoader {
                     precision: None,
                 },
             )?;
-            // Denormal numbers can make a graph three times as slow.
+            // Flush denormal floats to zero, because computing with them can make a graph three times as slow.
             builder
                 .with_memory_pattern(false)?
                 .with_flush_to_zero()?

@@ -29,12 +29,13 @@ impl Runtime {
 }
 
 /// The loaded library. It stays loaded until the process ends, since sessions must not outlive it. A process can only
-/// load one.
-static LOADED: Mutex<Option<Runtime>> = Mutex::new(None);
+/// load one ONNX Runtime library.
+static LOADED_RUNTIME: Mutex<Option<Runtime>> = Mutex::new(None);
 
 /// Loads the library, or returns the one that is already loaded. `explicit_path` is the value of `--onnxruntime`.
 pub(crate) fn load(explicit_path: Option<&Path>) -> Result<Runtime, ApiError> {
-    let explicit_path = match explicit_path {
+    // Keep the name of the flag or environment variable along with the path, for the error message.
+    let setting_and_path = match explicit_path {
         Some(path) => Some(("--onnxruntime", path.to_owned())),
         None => PATH_VARIABLES.iter().find_map(|&variable| {
             Some((
@@ -44,8 +45,8 @@ pub(crate) fn load(explicit_path: Option<&Path>) -> Result<Runtime, ApiError> {
         }),
     };
 
-    let mut loaded = LOADED.lock();
-    if let Some((setting, path)) = explicit_path {
+    let mut loaded_runtime = LOADED_RUNTIME.lock();
+    if let Some((setting, path)) = setting_and_path {
         // Make the path absolute, because `ort` would resolve a relative path against the executable's directory.
         let file = path.canonicalize().ok().filter(|file| file.is_file()).ok_or_else(|| {
             let path = path.display();
@@ -53,9 +54,9 @@ pub(crate) fn load(explicit_path: Option<&Path>) -> Result<Runtime, ApiError> {
                 "{setting} names {path}, which is not a file; it must name ONNX Runtime's shared library"
             ))
         })?;
-        return match &*loaded {
+        return match &*loaded_runtime {
             Some(runtime) if runtime.path == file => Ok(runtime.clone()),
-            _ => open(&file, &mut loaded).map_err(|error| {
+            _ => open(&file, &mut loaded_runtime).map_err(|error| {
                 no_encoder(format!(
                     "cannot use the ONNX Runtime library {}: {error}",
                     file.display()
@@ -64,12 +65,12 @@ pub(crate) fn load(explicit_path: Option<&Path>) -> Result<Runtime, ApiError> {
         };
     }
 
-    if let Some(runtime) = &*loaded {
+    if let Some(runtime) = &*loaded_runtime {
         return Ok(runtime.clone());
     }
     let mut attempts = String::new();
     for location in search_path() {
-        let result = library_at(&location).map(|path| open(&path, &mut loaded).map_err(|error| (path, error)));
+        let result = library_at(&location).map(|path| open(&path, &mut loaded_runtime).map_err(|error| (path, error)));
         let (path, error) = match result {
             Some(Ok(runtime)) => return Ok(runtime),
             Some(Err((path, error))) => (path, error.to_string()),
@@ -90,11 +91,11 @@ fn not_found(attempts: &str) -> ApiError {
     ))
 }
 
-fn open(path: &Path, loaded: &mut Option<Runtime>) -> Result<Runtime, BoxError> {
+fn open(path: &Path, loaded_runtime: &mut Option<Runtime>) -> Result<Runtime, BoxError> {
     let environment = ort::init_from(path)?.with_name("omma").with_telemetry(false).build()?;
-    // Messages below a warning would be formatted only to be dropped.
+    // Only warnings and errors are logged, so save ONNX Runtime the work of formatting less severe messages.
     environment.set_log_level(ort::logging::LogLevel::Warning);
-    Ok(loaded
+    Ok(loaded_runtime
         .insert(Runtime {
             environment,
             path: path.to_owned(),
@@ -107,11 +108,13 @@ fn search_path() -> Vec<PathBuf> {
     let mut locations = Vec::new();
     if let Some(folder) = std::env::current_exe().ok().as_deref().and_then(Path::parent) {
         locations.push(folder.to_owned());
-        locations.extend(folder.parent().map(|parent| parent.join("lib")));
+        if let Some(parent) = folder.parent() {
+            locations.push(parent.join("lib"));
+        }
     }
     locations.extend(cache::onnxruntime_path());
     let multiarch = format!("/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
-    let system = [
+    let system_folders = [
         "/opt/onnxruntime/lib",
         "/usr/local/lib",
         &multiarch,
@@ -119,7 +122,7 @@ fn search_path() -> Vec<PathBuf> {
         "/usr/lib",
         "/opt/homebrew/lib",
     ];
-    locations.extend(system.map(PathBuf::from));
+    locations.extend(system_folders.map(PathBuf::from));
     locations
 }
 
@@ -136,14 +139,18 @@ fn library_at(location: &Path) -> Option<PathBuf> {
             .and_then(parse_version),
         _ => name.strip_prefix("libonnxruntime.so.").and_then(parse_version),
     };
-    let highest = || {
+    let find_highest_version = || {
         let entries = std::fs::read_dir(location).ok()?;
         let libraries = entries
             .flatten()
             .filter_map(|entry| Some((library_version(entry.file_name().to_str()?)?, entry.path())));
-        Some(libraries.max()?.1)
+        libraries.max().map(|(_version, path)| path)
     };
-    let path = if unversioned.is_file() { unversioned } else { highest()? };
+    let path = if unversioned.is_file() {
+        unversioned
+    } else {
+        find_highest_version()?
+    };
     path.canonicalize().ok().filter(|path| path.is_file())
 }
 

@@ -31,6 +31,7 @@ pub(crate) struct ImageSession {
     pub text_inputs: Vec<TextInput>,
     /// The output in use, and how it is read.
     pub embedding_output: EmbeddingOutput,
+    /// A matrix that reduces the embeddings to fewer dimensions, if the model has one.
     projection: Option<Arc<Projection>>,
     /// Channels, height, width of one image.
     pub shape: [usize; 3],
@@ -44,11 +45,12 @@ pub(crate) struct ImageInput {
     pub has_fixed_batch: bool,
 }
 
-/// An input of a text encoder in the same graph. It is fed a dummy token when images are encoded.
+/// A text input of a graph that contains both an image encoder and a text encoder. Every run must supply all inputs of
+/// the graph, so this input is filled with dummy tokens when images are encoded.
 pub(crate) struct TextInput {
     name: String,
-    kind: TensorElementType,
-    length: usize,
+    element_type: TensorElementType,
+    token_count: usize,
 }
 
 impl ImageSession {
@@ -59,7 +61,7 @@ impl ImageSession {
 
     fn new(session: Session, model: &Model) -> Result<Self, BoxError> {
         let (width, height) = model.preprocessing.output_size().ok_or("its input size is not fixed")?;
-        let (input, text_inputs) = inputs(session.inputs(), [height, width])?;
+        let (input, text_inputs) = find_inputs(session.inputs(), [height, width])?;
         let outputs = float_outputs(&session);
         let embedding_output = EmbeddingOutput::choose(&IMAGE_OUTPUT_NAMES, &outputs)
             .ok_or_else(|| format!("no output is an embedding; its float outputs are {outputs:?}"))?;
@@ -91,13 +93,20 @@ impl ImageSession {
         }
     }
 
-    /// Rejects a model that gives a striped image the same embedding as a `blank` one, because every hit would score 1.
-    fn check_distinguishes_images(&mut self, blank: &[f32]) -> Result<(), BoxError> {
+    /// Rejects a model whose embedding of a striped image equals `blank_embedding`. Such a model ignores its input, so
+    /// every image would match every query with a score of 1.
+    fn check_distinguishes_images(&mut self, blank_embedding: &[f32]) -> Result<(), BoxError> {
+        const RELATIVE_TOLERANCE: f32 = 1e-6;
+        // A ramp from 0 to 1 that repeats every seven pixels.
         let stripes: Vec<_> = (0..self.shape.iter().product())
             .map(|index: usize| (index % 7) as f32 / 6.0)
             .collect();
-        let striped = self.run(&stripes, 1)?.pop().unwrap_or_default();
-        if blank.iter().zip(striped).any(|(a, b)| (a - b).abs() > 1e-6 * a.abs()) {
+        let striped_embedding = self.run(&stripes, 1)?.pop().unwrap_or_default();
+        if blank_embedding
+            .iter()
+            .zip(striped_embedding)
+            .any(|(a, b)| (a - b).abs() > RELATIVE_TOLERANCE * a.abs())
+        {
             Ok(())
         } else {
             Err("it does not tell different images apart: its weights may be damaged".into())
@@ -106,9 +115,9 @@ impl ImageSession {
 }
 
 impl Infer for ImageSession {
-    fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+    fn run(&mut self, images: &[f32], batch_size: usize) -> Result<Vec<Vec<f32>>, BoxError> {
         let [channels, height, width] = self.shape;
-        let shape = [batch, channels, height, width];
+        let shape = [batch_size, channels, height, width];
         let f16_images: Vec<f16>;
         let image: SessionInputValue<'_> = if self.input.is_f16 {
             f16_images = Vec::from_f32_slice(images);
@@ -117,8 +126,13 @@ impl Infer for ImageSession {
             TensorRef::from_array_view((shape, images))?.into()
         };
         let mut inputs = vec![(self.input.name.as_str(), image)];
-        for TextInput { name, kind, length } in &self.text_inputs {
-            inputs.push((name, integer_tensor(*kind, &vec![1; *length])?));
+        for TextInput {
+            name,
+            element_type,
+            token_count,
+        } in &self.text_inputs
+        {
+            inputs.push((name, integer_tensor(*element_type, &vec![1; *token_count])?));
         }
 
         let outputs = self.session.run(inputs)?;
@@ -127,7 +141,7 @@ impl Infer for ImageSession {
                 .get(&self.embedding_output.name)
                 .ok_or("the output is missing")?,
         )?;
-        let vectors = self.embedding_output.extract_embeddings(shape, &values, batch)?;
+        let vectors = self.embedding_output.extract_embeddings(shape, &values, batch_size)?;
         Ok(match &self.projection {
             Some(projection) => vectors.iter().map(|vector| projection.apply(vector)).collect(),
             None => vectors,
@@ -145,7 +159,7 @@ pub(crate) struct LazySession {
 }
 
 impl Infer for LazySession {
-    fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+    fn run(&mut self, images: &[f32], batch_size: usize) -> Result<Vec<Vec<f32>>, BoxError> {
         let Self {
             runtime,
             model,
@@ -153,14 +167,14 @@ impl Infer for LazySession {
             session,
         } = self;
         if let Some(session) = session {
-            return session.run(images, batch);
+            return session.run(images, batch_size);
         }
         if model.graph.digest(&model.name)? != model.digest {
             return Err(format!("the files of the model {} have changed: restart the node", model.name).into());
         }
         session
             .insert(ImageSession::open(runtime, model, *execution)?)
-            .run(images, batch)
+            .run(images, batch_size)
     }
 
     fn on_idle(&mut self) {
@@ -191,7 +205,7 @@ pub(crate) fn open_session(
         Ok(match graph {
             OnnxGraph::Bytes(bytes) => builder.commit_from_memory(bytes)?,
             OnnxGraph::File(path) => builder.commit_from_file(path)?,
-            OnnxGraph::Safetensors(transformer, modality) => commit_built(
+            OnnxGraph::Safetensors(transformer, modality) => open_built_graph(
                 builder,
                 transformer.build_graph(*modality, execution.precision.unwrap_or(Precision::Int8))?,
             )?,
@@ -204,7 +218,7 @@ pub(crate) fn open_session(
 }
 
 pub(super) fn session_builder(runtime: &Runtime, execution: ExecutionOptions) -> ort::Result<SessionBuilder> {
-    // No spinning: several sessions run in parallel, and decoding needs cores too.
+    // Idle threads must not busy-wait (spin), because other sessions and the image decoders need the same cores.
     let mut builder = Session::builder(&runtime.environment)?
         .with_intra_threads(execution.threads)?
         .with_intra_op_spinning(false)?
@@ -217,7 +231,8 @@ pub(super) fn session_builder(runtime: &Runtime, execution: ExecutionOptions) ->
             .with_conv_algorithm_search(ep::cuda::ConvAlgorithmSearch::Heuristic)
             .with_conv_max_workspace(false)
             .with_arena_extend_strategy(ep::ArenaExtendStrategy::SameAsRequested);
-        // Memory patterns would allocate a second block for each batch size, which the self-test would not cover.
+        // ONNX Runtime's memory pattern optimization allocates another block of GPU memory when a batch size recurs.
+        // Disable it, because the GPU self-test runs each batch size only once to check that it fits in memory.
         builder = builder
             .with_memory_pattern(false)?
             .with_execution_providers([provider.build().error_on_failure()])?;
@@ -225,8 +240,10 @@ pub(super) fn session_builder(runtime: &Runtime, execution: ExecutionOptions) ->
     Ok(builder)
 }
 
-fn commit_built(builder: SessionBuilder, BuiltGraph { model, weights }: BuiltGraph) -> ort::Result<Session> {
-    // ONNX Runtime repacks the weights. If the originals were allocated in its arena, they would never be freed.
+/// Opens a session of a graph that was built in memory from safetensors files.
+fn open_built_graph(builder: SessionBuilder, BuiltGraph { model, weights }: BuiltGraph) -> ort::Result<Session> {
+    // ONNX Runtime copies the weights (initializers) into its own layout. Allocate the originals outside its memory
+    // arena, because the arena would never release their memory.
     let builder = builder.with_device_allocated_initializers()?;
     builder
         .with_external_initializer_file_in_memory(WEIGHTS_FILE, weights)?
@@ -234,7 +251,8 @@ fn commit_built(builder: SessionBuilder, BuiltGraph { model, weights }: BuiltGra
 }
 
 /// Finds the input for images of `size` (height, width), and the inputs of a text encoder in the same graph.
-fn inputs(inputs: &[Outlet], size: [u32; 2]) -> Result<(ImageInput, Vec<TextInput>), String> {
+fn find_inputs(inputs: &[Outlet], size: [u32; 2]) -> Result<(ImageInput, Vec<TextInput>), String> {
+    // Text inputs, such as token IDs and attention masks, are integer tensors of shape `[batch_size, tokens]`.
     let (texts, images): (Vec<&Outlet>, Vec<&Outlet>) = inputs
         .iter()
         .partition(|input| inputs.len() > 1 && is_integer(input) && shape(input).len() == 2);
@@ -245,12 +263,12 @@ fn inputs(inputs: &[Outlet], size: [u32; 2]) -> Result<(ImageInput, Vec<TextInpu
         ));
     };
     let text_input = |input: &Outlet| {
-        let kind = input.dtype().tensor_type().unwrap_or(TensorElementType::Int64);
-        // A negative length is dynamic.
+        let element_type = input.dtype().tensor_type().unwrap_or(TensorElementType::Int64);
+        // A negative length means that the input accepts any number of tokens, so a single dummy token is enough.
         TextInput {
             name: input.name().to_owned(),
-            kind,
-            length: shape(input)[1].max(1) as usize,
+            element_type,
+            token_count: shape(input)[1].max(1) as usize,
         }
     };
     Ok((image_input(image, size)?, texts.into_iter().map(text_input).collect()))
@@ -271,8 +289,8 @@ fn image_input(input: &Outlet, [height, width]: [u32; 2]) -> Result<ImageInput, 
     };
 
     // A negative dimension is dynamic.
-    let fits = |index: usize, n: u32| shape[index] < 0 || shape[index] == i64::from(n);
-    if shape.len() != 4 || !fits(1, 3) || !fits(2, height) || !fits(3, width) {
+    let dimension_matches = |index: usize, n: u32| shape[index] < 0 || shape[index] == i64::from(n);
+    if shape.len() != 4 || !dimension_matches(1, 3) || !dimension_matches(2, height) || !dimension_matches(3, width) {
         return Err(format!(
             "its input {name} has shape {shape:?}, but the preprocessing makes [batch, 3, {height}, {width}]"
         ));
@@ -302,10 +320,13 @@ pub(crate) fn is_integer(outlet: &Outlet) -> bool {
     )
 }
 
-/// Creates a `[1, n]` integer tensor with the element type `kind`.
-pub(crate) fn integer_tensor(kind: TensorElementType, row: &[i64]) -> Result<SessionInputValue<'static>, BoxError> {
+/// Creates a `[1, n]` integer tensor from the `n` values of `row`.
+pub(crate) fn integer_tensor(
+    element_type: TensorElementType,
+    row: &[i64],
+) -> Result<SessionInputValue<'static>, BoxError> {
     let shape = [1, row.len()];
-    if kind == TensorElementType::Int32 {
+    if element_type == TensorElementType::Int32 {
         let row = row.iter().map(|&n| i32::try_from(n)).collect::<Result<Vec<i32>, _>>()?;
         return Ok(Tensor::from_array((shape, row))?.into());
     }

@@ -13,9 +13,11 @@ use crate::error::{BoxError, read_error};
 
 /// An optional file in a model's folder, which overrides the default scales of its architecture.
 const CALIBRATION_FILE: &str = "calibration.json";
-/// The minimum difference between the two scores of a scale. Query weights are divided by this difference.
+/// The minimum difference between the two scores of a scale. A search divides by this difference to normalize its
+/// weights, so the difference must not be close to zero.
 const MIN_SCORE_GAP: f32 = 0.001;
 
+/// The calibration of the built-in model, EfficientNet-Lite0.
 const BUILT_IN: Calibration = Calibration {
     images: Some(ScoreScale {
         unrelated: 0.19,
@@ -26,7 +28,7 @@ const BUILT_IN: Calibration = Calibration {
         match_threshold: 0.2,
     }),
 };
-/// The compact built-in model, whose image scores are lower.
+/// The calibration of the built-in model's compact variant, which is projected to 512 dimensions.
 const COMPACT: Calibration = Calibration {
     images: Some(ScoreScale {
         unrelated: 0.02,
@@ -34,17 +36,17 @@ const COMPACT: Calibration = Calibration {
     }),
     ..BUILT_IN
 };
-const DINOV2_IMAGES: ScoreScale = ScoreScale {
+const DINOV2_IMAGE_SCALE: ScoreScale = ScoreScale {
     unrelated: 0.02,
     match_threshold: 0.35,
 };
-const SIGLIP_IMAGES: ScoreScale = ScoreScale {
+const SIGLIP_IMAGE_SCALE: ScoreScale = ScoreScale {
     unrelated: 0.48,
     match_threshold: 0.68,
 };
 /// SigLIP's text scale, in logits. Even matching images have negative logits, because SigLIP was trained with one
 /// matching image among thousands, whereas a short query matches many.
-const SIGLIP_TEXTS: ScoreScale = ScoreScale {
+const SIGLIP_TEXT_LOGITS: ScoreScale = ScoreScale {
     unrelated: -15.6,
     match_threshold: -6.6,
 };
@@ -82,6 +84,7 @@ impl Calibration {
     /// Fails if the model's folder has a calibration file that cannot be used.
     pub(crate) fn for_model(model: &Model) -> Result<Self, BoxError> {
         let Some(folder) = &model.directory else {
+            // Only the built-in models have no folder, and only the compact variant has a projection.
             return Ok(if model.projection.is_some() { COMPACT } else { BUILT_IN });
         };
         let path = folder.join(CALIBRATION_FILE);
@@ -117,19 +120,20 @@ impl Calibration {
     /// if it has them.
     fn for_architecture(model_type: &str, logit_parameters: Option<(f32, f32)>) -> Self {
         let texts = logit_parameters.map(|(scale, bias)| {
-            let score = |logit: f32| (logit - bias) / scale.exp();
+            // SigLIP computes `logit = cosine * exp(scale) + bias`. Solve that for the cosine.
+            let logit_to_score = |logit: f32| (logit - bias) / scale.exp();
             ScoreScale {
-                unrelated: score(SIGLIP_TEXTS.unrelated),
-                match_threshold: score(SIGLIP_TEXTS.match_threshold),
+                unrelated: logit_to_score(SIGLIP_TEXT_LOGITS.unrelated),
+                match_threshold: logit_to_score(SIGLIP_TEXT_LOGITS.match_threshold),
             }
         });
         match model_type {
             "siglip" | "siglip2" | "siglip_vision_model" => Self {
-                images: Some(SIGLIP_IMAGES),
+                images: Some(SIGLIP_IMAGE_SCALE),
                 texts: texts.filter(ScoreScale::is_valid),
             },
             "dinov2" => Self {
-                images: Some(DINOV2_IMAGES),
+                images: Some(DINOV2_IMAGE_SCALE),
                 texts: None,
             },
             _ => Self::default(),
@@ -157,7 +161,7 @@ mod tests {
 
     #[test]
     fn siglip_is_calibrated_by_its_own_logits() {
-        let texts = |terms| Calibration::for_architecture("siglip", terms).texts;
+        let texts = |logit_parameters| Calibration::for_architecture("siglip", logit_parameters).texts;
         // The logit scale and bias of google/siglip2-base-patch16-224.
         let ScoreScale {
             unrelated,
@@ -199,7 +203,7 @@ mod tests {
         );
         assert_eq!(
             with_file("config.json", r#"{"model_type": "dinov2"}"#).unwrap().images,
-            Some(DINOV2_IMAGES)
+            Some(DINOV2_IMAGE_SCALE)
         );
         let overrides = with_file(
             CALIBRATION_FILE,
@@ -209,7 +213,7 @@ mod tests {
         assert_eq!(
             overrides,
             Calibration {
-                images: Some(DINOV2_IMAGES),
+                images: Some(DINOV2_IMAGE_SCALE),
                 texts: Some(ScoreScale {
                     unrelated: 0.1,
                     match_threshold: 0.25

@@ -36,7 +36,7 @@ struct UformImage {
     normalization_deviations: [f64; 3],
 }
 
-/// Parses an open_clip configuration. The error message is meant to follow the file name.
+/// Parses an open_clip configuration. Error messages have no subject, because the caller prepends the file name.
 pub(crate) fn parse_open_clip(json: &str) -> Result<Preprocessing, String> {
     let file: OpenClip =
         serde_json::from_str(json).map_err(|error| format!("is not a valid configuration of open_clip: {error}"))?;
@@ -89,11 +89,11 @@ pub(crate) fn parse_uform(json: &str) -> Option<Result<Preprocessing, String>> {
 mod tests {
     use super::*;
 
-    const MEANS: &str = r#""mean": [0.5, 0.5, 0.5], "std": [0.25, 0.25, 0.25]"#;
+    const NORMALIZATION_KEYS: &str = r#""mean": [0.5, 0.5, 0.5], "std": [0.25, 0.25, 0.25]"#;
 
     #[test]
     fn parses_open_clip_configs() {
-        let parse = |keys: &str| parse_open_clip(&format!("{{{keys}, {MEANS}}}"));
+        let parse = |keys: &str| parse_open_clip(&format!("{{{keys}, {NORMALIZATION_KEYS}}}"));
         let clip = parse(r#""size": [224, 224], "mode": "RGB", "interpolation": "bicubic", "fill_color": 0"#).unwrap();
         assert_eq!(
             (clip.resize, clip.crop),

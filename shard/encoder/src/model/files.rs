@@ -33,23 +33,27 @@ pub fn model_files(folder: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
     list_files(folder)
 }
 
-/// Verifies the files whose digests are known. Other errors are reported when the model is read. Blocks.
+/// Verifies the files whose digests are known, either from the manifest that `omma model get` writes or from their blob
+/// names in the Hugging Face cache. Blocks.
 pub(super) fn verify_digests(folder: &Path) -> Result<(), ApiError> {
     integrity::check_fetched_model(folder)?;
-    list_files(folder)
-        .iter()
-        .flatten()
-        .try_for_each(|file| integrity::check_blob(file))
+    // Ignore a failure to list the files here. Its cause is reported when the model is read.
+    for file in list_files(folder).unwrap_or_default() {
+        integrity::check_blob(&file)?;
+    }
+    Ok(())
 }
 
 fn list_files(folder: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
     let mut files = match layout::find_image_graph(folder) {
         Ok(graph) => weights::list_files(&graph)?,
+        // There is no ONNX graph, so look for safetensors files.
         Err(missing_graph_error) => {
             let files = weight_files(folder).map_err(|error| unusable_model(&folder.display().to_string(), error))?;
             files.ok_or(missing_graph_error)?
         }
     };
+    // Fail if the model has no usable preprocessing configuration.
     layout::read_preprocessing(folder)?;
 
     let mut folders = vec![folder.to_owned()];
@@ -58,11 +62,11 @@ fn list_files(folder: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
         folders.extend(text.folders);
     }
     // If one graph contains both the image and the text encoder, the tokenizer may be in that graph's folder.
-    folders.extend(
-        layout::find_image_graph(folder)
-            .ok()
-            .and_then(|graph| Some(graph.parent()?.to_owned())),
-    );
+    if let Ok(graph) = layout::find_image_graph(folder)
+        && let Some(graph_folder) = graph.parent()
+    {
+        folders.push(graph_folder.to_owned());
+    }
 
     let config_paths = folders
         .iter()

@@ -15,6 +15,8 @@ use crate::{Device, EncoderConfig};
 const TOKENIZER_EXPANSION_FACTOR: u64 = 8;
 /// The memory that a session needs in addition to its weights.
 const SESSION_OVERHEAD_BYTES: u64 = 16 << 20;
+const BYTES_PER_INT8: u64 = 1;
+const BYTES_PER_FLOAT: u64 = 4;
 
 /// The sizes of a model's components.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -27,6 +29,7 @@ pub(crate) struct Footprint {
     tokenizer_bytes: u64,
     /// The memory that the GPU self-test needs temporarily.
     gpu_test_bytes: u64,
+    /// Whether the model is a safetensors checkpoint rather than an ONNX export. This affects the number of sessions.
     is_transformer: bool,
 }
 
@@ -40,12 +43,14 @@ impl Footprint {
             });
         };
 
-        let size = |path: &Path| path.metadata().map_or(0, |file| file.len());
+        let file_size = |path: &Path| path.metadata().map_or(0, |file| file.len());
         let missing_graph_error = match layout::find_image_graph(folder) {
             Ok(graph) => {
+                // Without a separate text encoder, the image encoder's graph may accept text as well. Either way, the
+                // text encoder only counts if there is a tokenizer for it.
                 let text_files = TextEncoderFiles::find(folder)
                     .unwrap_or_else(|| TextEncoderFiles::for_graph(folder, graph.clone()));
-                let tokenizer_bytes = text_files.tokenizer.as_deref().map_or(0, size);
+                let tokenizer_bytes = text_files.tokenizer.as_deref().map_or(0, file_size);
                 let text_encoder_bytes = if tokenizer_bytes > 0 {
                     weights::total_bytes(&text_files.graph)?
                 } else {
@@ -61,27 +66,29 @@ impl Footprint {
             Err(error) => error,
         };
 
+        // There is no ONNX export, so look for a safetensors checkpoint.
         let name = folder.file_name().unwrap_or_default().to_string_lossy();
         let model = Transformer::open(folder)
             .map_err(|error| unusable_model(&name, error))?
             .ok_or(missing_graph_error)?;
         let bytes_per_weight = if config.precision.is_none_or(|precision| precision == Precision::Int8) {
-            1
+            BYTES_PER_INT8
         } else {
-            4
+            BYTES_PER_FLOAT
         };
-        // The GPU self-test loads a reference session on the CPU: 4 bytes per weight, and a second copy while loading.
+        // The GPU self-test compares the GPU's embeddings with those of a 32-bit session on the CPU. While that session
+        // loads, its weights are in memory twice.
         let gpu_test_bytes = if config.device == Device::Cpu {
             0
         } else {
             let [image_weight_count, _] = model.weight_counts();
-            image_weight_count.saturating_mul(2 * 4)
+            image_weight_count.saturating_mul(2 * BYTES_PER_FLOAT)
         };
         let [image_encoder_bytes, text_encoder_bytes] = model
             .weight_counts()
             .map(|count| count.saturating_mul(bytes_per_weight));
         let tokenizer_bytes = if model.has_text_encoder() {
-            size(&folder.join("tokenizer.json"))
+            file_size(&folder.join("tokenizer.json"))
         } else {
             0
         };
@@ -100,12 +107,14 @@ impl Footprint {
         let (sessions_per_pipeline, _) = allocate_cores(cores, workers, self.is_transformer);
         // Requests and background jobs have separate pipelines.
         let sessions = 2 * sessions_per_pipeline as u64;
-        let image_sessions = self
+        // Each encoder needs one extra copy of its weights while loading: `sessions + 1` copies of the image encoder,
+        // and two copies of the text encoder, which has a single session.
+        let image_session_bytes = self
             .image_encoder_bytes
             .saturating_add(SESSION_OVERHEAD_BYTES)
             .saturating_mul(sessions + 1)
             .saturating_add(self.gpu_test_bytes);
-        image_sessions
+        image_session_bytes
             .saturating_add(self.text_encoder_bytes.saturating_mul(2))
             .saturating_add(self.tokenizer_bytes * TOKENIZER_EXPANSION_FACTOR)
     }

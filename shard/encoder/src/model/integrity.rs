@@ -27,8 +27,8 @@ struct Manifest {
     files: BTreeMap<PathBuf, String>,
 }
 
-/// Verifies all files that are listed in the [`MODEL_MANIFEST_FILE`] of `folder`, if it has one. Blocks, for several seconds
-/// if the model is large.
+/// Verifies all files that are listed in the [`MODEL_MANIFEST_FILE`] of `folder`, if it has one. Blocks, for several
+/// seconds if the model is large.
 ///
 /// # Errors
 /// Fails if a file is missing, or has changed since it was downloaded.
@@ -39,10 +39,11 @@ pub fn check_fetched_model(folder: &Path) -> Result<(), ApiError> {
     }
     let manifest: Manifest =
         serde_json::from_slice(&fs::read(&path).map_err(read_error(&path))?).map_err(|_| corrupt_file_error(&path))?;
-    manifest
-        .files
-        .iter()
-        .try_for_each(|(name, digest)| verify_digest(&folder.join(name), digest.rsplit(':').next().unwrap_or_default()))
+    for (name, prefixed_digest) in &manifest.files {
+        let hex_digest = prefixed_digest.rsplit(':').next().unwrap_or_default();
+        verify_digest(&folder.join(name), hex_digest)?;
+    }
+    Ok(())
 }
 
 /// Verifies a file if it is a symbolic link into the Hub's local cache, where each blob is named after its digest.
@@ -61,6 +62,7 @@ pub(super) fn check_blob(link: &Path) -> Result<(), ApiError> {
         .map_or(Ok(()), |digest| verify_digest(link, digest))
 }
 
+/// Checks a file against a hexadecimal `digest`, whose length tells whether it is a SHA-256 digest or a Git object ID.
 fn verify_digest(path: &Path, digest: &str) -> Result<(), ApiError> {
     let size = path
         .metadata()
@@ -70,6 +72,7 @@ fn verify_digest(path: &Path, digest: &str) -> Result<(), ApiError> {
         .len();
     let mut hasher = Context::new(&SHA256);
     if digest.len() == GIT_DIGITS {
+        // A Git object ID is the SHA-1 digest of this header, followed by the content.
         hasher = Context::new(&SHA1_FOR_LEGACY_USE_ONLY);
         hasher.update(format!("blob {size}\0").as_bytes());
     }
@@ -81,12 +84,12 @@ fn verify_digest(path: &Path, digest: &str) -> Result<(), ApiError> {
         reader.consume(length);
     }
 
-    let actual = hasher
+    let actual_digest = hasher
         .finish()
         .as_ref()
         .iter()
         .fold(String::new(), |digits, byte| format!("{digits}{byte:02x}"));
-    if actual == digest {
+    if actual_digest == digest {
         Ok(())
     } else {
         Err(corrupt_file_error(path))
@@ -105,6 +108,7 @@ mod tests {
     use super::*;
     use crate::model::{Model, ModelSource};
 
+    /// The digests of the content `hello\n`.
     const HELLO_DIGESTS: [&str; 2] = [
         "git:ce013625030ba8dba906f756967f9e9ca394464a",
         "sha256:5891b5b522d5df086d0ff0b110fbd9d21bb4fc7163af34d08286a2e846f6be03",
@@ -133,14 +137,14 @@ mod tests {
                 crate::model_files(folder).err(),
                 Model::read(&ModelSource::Directory(folder.into())).err(),
             ] {
-                let names_file = error.map(|error| error.message.contains("config.json is missing or damaged"));
-                assert_eq!(names_file, (content != "hello\n").then_some(true), "{content:?}");
+                let error_names_file = error.map(|error| error.message.contains("config.json is missing or damaged"));
+                assert_eq!(error_names_file, (content != "hello\n").then_some(true), "{content:?}");
             }
         }
     }
 
     #[test]
-    fn a_fetched_model_with_a_changed_or_missing_file_is_neither_loaded_nor_sent() {
+    fn a_fetched_model_with_a_changed_or_missing_file_is_rejected() {
         for digest in HELLO_DIGESTS {
             let folder = model();
             fs::write(

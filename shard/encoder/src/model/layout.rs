@@ -37,11 +37,11 @@ const TEXT_GRAPH_PATHS: [&str; 10] = [
     "text/model.onnx",
 ];
 /// Hugging Face's preprocessing configuration.
-pub(crate) const CONFIG: &str = "preprocessor_config.json";
+pub(crate) const HF_CONFIG: &str = "preprocessor_config.json";
 /// open_clip's preprocessing configuration.
 const OPEN_CLIP_CONFIG: &str = "visual/preprocess_cfg.json";
 /// A configuration that contains UForm's preprocessing.
-const MODEL_CONFIG: &str = "config.json";
+const UFORM_CONFIG: &str = "config.json";
 const TOKENIZER: &str = "tokenizer.json";
 
 /// The files of a text encoder.
@@ -66,7 +66,8 @@ impl TextEncoderFiles {
 
     /// Finds the files that belong to the text encoder in `graph`, which must be inside `directory`.
     pub(crate) fn for_graph(directory: &Path, graph: PathBuf) -> Self {
-        // A text model from another repository has all its files in this folder.
+        // A text model from another Hugging Face repository has all its files in `text`. Do not search above that
+        // folder, because the files there belong to the image model.
         let text_folder = directory.join("text");
         let root: &Path = if graph.starts_with(&text_folder) {
             &text_folder
@@ -107,7 +108,8 @@ fn first_existing(directory: &Path, names: &[&str]) -> Option<PathBuf> {
 fn missing_file_error(directory: &Path, file: &str) -> ApiError {
     no_encoder(format!(
         "the model directory {} has no {file}. Expected a safetensors checkpoint (config.json, model.safetensors and \
-         {CONFIG}), or an ONNX export: an image encoder ({}) and {CONFIG}, or the configuration files of UForm or open_clip",
+         {HF_CONFIG}), or an ONNX export: an image encoder ({}) and {HF_CONFIG}, or the configuration files of UForm \
+         or open_clip",
         directory.display(),
         IMAGE_GRAPH_PATHS.join(", ")
     ))
@@ -118,11 +120,12 @@ fn missing_file_error(directory: &Path, file: &str) -> ApiError {
 /// # Errors
 /// Fails if there is no configuration file, or it is not supported.
 pub(crate) fn read_preprocessing(directory: &Path) -> Result<Preprocessing, ApiError> {
+    // A parser returns `None` if the file belongs to another layout.
     type Parse = fn(&str) -> Option<Result<Preprocessing, String>>;
     let layouts: [(&str, Parse); 3] = [
-        (CONFIG, |json| Some(preprocessor_config::parse(json))),
+        (HF_CONFIG, |json| Some(preprocessor_config::parse(json))),
         (OPEN_CLIP_CONFIG, |json| Some(exporter_configs::parse_open_clip(json))),
-        (MODEL_CONFIG, exporter_configs::parse_uform),
+        (UFORM_CONFIG, exporter_configs::parse_uform),
     ];
     for (name, parse) in layouts {
         let path = directory.join(name);
@@ -132,7 +135,7 @@ pub(crate) fn read_preprocessing(directory: &Path) -> Result<Preprocessing, ApiE
             return parsed.map_err(|error| no_encoder(format!("{} {error}", path.display())));
         }
     }
-    Err(missing_file_error(directory, CONFIG))
+    Err(missing_file_error(directory, HF_CONFIG))
 }
 
 #[cfg(test)]

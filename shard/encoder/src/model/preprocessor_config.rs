@@ -44,11 +44,14 @@ enum Size {
 
 /// The maximum side length in pixels, so that a typo cannot allocate terabytes.
 const MAX_SIDE: u32 = 4096;
+/// Hugging Face's ConvNext processor only crops if the model's input side is below this number of pixels.
+const CONVNEXT_CROP_THRESHOLD: u32 = 384;
 
-/// Parses a `preprocessor_config.json`. The error message is meant to follow the file name.
+/// Parses a `preprocessor_config.json`. Error messages have no subject, because the caller prepends the file name.
 pub(crate) fn parse(json: &str) -> Result<Preprocessing, String> {
     let file: ConfigFile =
         serde_json::from_str(json).map_err(|error| format!("is not a valid preprocessor_config.json: {error}"))?;
+    // Jina's models use this file name, but open_clip's keys.
     if file.resample.is_none() && file.interpolation.is_some() {
         return exporter_configs::parse_open_clip(json);
     }
@@ -91,8 +94,7 @@ pub(crate) fn parse(json: &str) -> Result<Preprocessing, String> {
     })
 }
 
-/// Checks that the parameters are finite and the output size is fixed. The error message is meant to follow the file
-/// name.
+/// Checks that the parameters are finite and the output size is fixed. Errors are worded like those of [`parse`].
 pub(crate) fn validate(preprocessing: Preprocessing) -> Result<Preprocessing, String> {
     let Preprocessing { factor, mean, std, .. } = preprocessing;
     if !factor.is_finite() || mean.iter().chain(&std).any(|x| !x.is_finite()) || std.contains(&0.0) {
@@ -124,7 +126,7 @@ fn parse_resize_and_crop(file: &ConfigFile) -> Result<(Option<Resize>, Option<Re
 
     let size = file.size.ok_or("has no size")?;
     let resize = match size {
-        // A single number is a square; for processors that crop, it is the shorter side.
+        // If a crop follows, a single number is the length of the shorter side. Otherwise, it is the side of a square.
         Size::Number(n) if crop.is_some() => Resize::ShortestEdge(check_side(n, "size")?),
         Size::Sides {
             shortest_edge: Some(n),
@@ -142,12 +144,13 @@ fn parse_resize_and_crop(file: &ConfigFile) -> Result<(Option<Resize>, Option<Re
         }
     };
 
-    // ConvNext: below 384, resizes to a larger size and crops the center; from 384 on, ignores the aspect ratio.
+    // ConvNext models set `crop_pct`. For a small input size, the image is resized to `size / crop_pct`, and its center
+    // is cropped to `size`. For a large input size, the image is resized to a square regardless of its aspect ratio.
     match (file.crop_pct, resize, crop) {
         (Some(crop_pct), Resize::ShortestEdge(n), None) if crop_pct > 0.0 && crop_pct <= 1.0 => {
             let square = Resize::Exact { width: n, height: n };
             let larger = Resize::ShortestEdge(check_side((f64::from(n) / crop_pct) as u32, "size")?);
-            Ok(if n < 384 {
+            Ok(if n < CONVNEXT_CROP_THRESHOLD {
                 (Some(larger), Some((n, n)))
             } else {
                 (Some(square), None)

@@ -1,5 +1,6 @@
 //! Projects the built-in model's embeddings to fewer dimensions with little loss. `projection.py` in the model's folder
-//! computes the matrix. The projection is linear, so it also applies to word vectors.
+//! computes the matrix. The projection is linear, so it also applies to the precomputed word embeddings from which the
+//! built-in model embeds text.
 
 /// Dimension of the projected vectors.
 const DIMENSION: usize = 512;
@@ -14,9 +15,12 @@ pub(crate) struct Projection {
 }
 
 impl Projection {
-    /// Parses `file`: scales (32-bit floats), then rows of 8-bit weights. `None` if it is truncated.
+    /// Parses a quantized matrix. Returns `None` if `file` is truncated.
+    ///
+    /// The file starts with a scale factor (a 32-bit float) for each output dimension. A row of signed 8-bit integers
+    /// follows for each input dimension. A weight is such an integer times the scale factor of its column.
     pub(crate) fn read(file: &[u8]) -> Option<Self> {
-        let (scales, rows) = file.split_at_checked(DIMENSION * 4)?;
+        let (scales, rows) = file.split_at_checked(DIMENSION * size_of::<f32>())?;
         let scales: Vec<f32> = scales
             .as_chunks()
             .0
@@ -24,10 +28,11 @@ impl Projection {
             .map(|bytes| f32::from_le_bytes(*bytes))
             .collect();
         let (rows, rest) = rows.as_chunks::<DIMENSION>();
-        let row = |row: &[u8; DIMENSION]| std::array::from_fn(|n| f32::from(row[n].cast_signed()) * scales[n]);
+        let dequantize_row =
+            |row: &[u8; DIMENSION]| std::array::from_fn(|n| f32::from(row[n].cast_signed()) * scales[n]);
         let is_complete = rest.is_empty() && !rows.is_empty();
         is_complete.then(|| Self {
-            weights: rows.iter().map(row).collect(),
+            weights: rows.iter().map(dequantize_row).collect(),
             digest: blake3::hash(file),
         })
     }
@@ -51,10 +56,15 @@ mod tests {
     #[test]
     fn applies_scales_and_weights() {
         let mut file = 0.5f32.to_le_bytes().repeat(DIMENSION);
+        // Three rows of 2, -1 and 0, so each output is 0.5 * (2 * 10 - 4) = 8.
         file.extend((0..3 * DIMENSION).map(|index| [2, 0xFF, 0][index / DIMENSION]));
         let projection = Projection::read(&file).unwrap();
         assert_eq!(projection.apply(&[10.0, 4.0, 7.0]), [8.0; DIMENSION]);
-        for damaged in [&file[..file.len() - 1], &file[..DIMENSION * 4], &file[..9]] {
+        for damaged in [
+            &file[..file.len() - 1],
+            &file[..DIMENSION * size_of::<f32>()],
+            &file[..9],
+        ] {
             assert!(Projection::read(damaged).is_none());
         }
     }

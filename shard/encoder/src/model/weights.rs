@@ -1,4 +1,8 @@
 //! Computes the digest of an ONNX graph and its external weight files.
+//!
+//! The digest is part of the ID of the model's vector space, which decides whether stored embeddings are compatible
+//! with the model. Weight files are found in two ways: the graph's tensors refer to them, or they have a conventional
+//! name such as `model.onnx_data`.
 
 mod onnx;
 
@@ -17,17 +21,17 @@ use crate::error::{read_error, unusable_model};
 /// Fails if the file is not an ONNX graph, or refers to a file that is missing or outside its folder.
 pub(crate) fn digest(graph: &Path) -> Result<blake3::Hash, ApiError> {
     let bytes = fs::read(graph).map_err(read_error(graph))?;
-    let referenced = referenced_files(graph, &bytes)?;
-    let conventional = conventional_files(graph)?;
+    let referenced_paths = referenced_files(graph, &bytes)?;
+    let conventional_paths = conventionally_named_files(graph)?;
 
     let mut hasher = blake3::Hasher::new();
     hasher.update(&bytes);
     // Hash the conventionally named files first, even if the graph does not refer to them. Changing this order would
     // change the vector space IDs of existing collections.
-    for path in &conventional {
+    for path in &conventional_paths {
         add_file(&mut hasher, path)?;
     }
-    for path in referenced.difference(&conventional) {
+    for path in referenced_paths.difference(&conventional_paths) {
         // Hash each file separately, so that the file boundaries affect the digest.
         let mut file_hasher = blake3::Hasher::new();
         add_file(&mut file_hasher, path)?;
@@ -38,10 +42,10 @@ pub(crate) fn digest(graph: &Path) -> Result<blake3::Hash, ApiError> {
 
 /// Returns all files that [`digest`] reads, including the graph.
 pub(crate) fn list_files(graph: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
-    let referenced = referenced_files(graph, &fs::read(graph).map_err(read_error(graph))?)?;
-    Ok(referenced
+    let referenced_paths = referenced_files(graph, &fs::read(graph).map_err(read_error(graph))?)?;
+    Ok(referenced_paths
         .into_iter()
-        .chain(conventional_files(graph)?)
+        .chain(conventionally_named_files(graph)?)
         .chain([graph.to_owned()])
         .collect())
 }
@@ -54,7 +58,7 @@ pub(crate) fn total_bytes(graph: &Path) -> Result<u64, ApiError> {
     let mut paths = if size(graph)? <= MAX_READ_BYTES {
         list_files(graph)?
     } else {
-        conventional_files(graph)?
+        conventionally_named_files(graph)?
     };
     paths.insert(graph.to_owned());
     paths.iter().map(|path| size(path)).sum()
@@ -69,14 +73,15 @@ fn add_file(hasher: &mut blake3::Hasher, path: &Path) -> Result<(), ApiError> {
 /// Returns the files that a graph's tensors refer to. Symbolic links are followed, because the Hugging Face cache
 /// consists of them. The digest covers their targets.
 fn referenced_files(graph: &Path, bytes: &[u8]) -> Result<BTreeSet<PathBuf>, ApiError> {
-    let unusable = |error: String| unusable_model(&graph.display().to_string(), error);
-    let names = onnx::external_files(bytes).map_err(|error| unusable(format!("it is not an ONNX graph: {error}")))?;
+    let model_error = |error: String| unusable_model(&graph.display().to_string(), error);
+    let names =
+        onnx::external_files(bytes).map_err(|error| model_error(format!("it is not an ONNX graph: {error}")))?;
     let file = |name: String| {
         if !Path::new(&name)
             .components()
             .all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
         {
-            return Err(unusable(format!(
+            return Err(model_error(format!(
                 "it keeps weights in {name:?}; only paths within the graph's folder are allowed, without \"..\""
             )));
         }
@@ -84,7 +89,7 @@ fn referenced_files(graph: &Path, bytes: &[u8]) -> Result<BTreeSet<PathBuf>, Api
         if path.is_file() {
             Ok(path)
         } else {
-            Err(unusable(format!(
+            Err(model_error(format!(
                 "it keeps weights in {name:?}, but there is no file {}",
                 path.display()
             )))
@@ -94,7 +99,7 @@ fn referenced_files(graph: &Path, bytes: &[u8]) -> Result<BTreeSet<PathBuf>, Api
 }
 
 /// Returns the conventionally named weight files next to a graph, such as `model.onnx_data` or `model.onnx.data`.
-fn conventional_files(graph: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
+fn conventionally_named_files(graph: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
     let mut files = BTreeSet::new();
     if let (Some(folder), Some(name)) = (
         graph.parent(),

@@ -20,8 +20,8 @@ const GENERAL_POOL: usize = 0;
 const SMALL_POOL: usize = 1;
 /// The size of the small pool is the total divided by this.
 const SMALL_POOL_DIVISOR: u64 = 8;
-/// A claim is small if it needs at most the small pool's size divided by this. With a total of 512 MiB, that allows 2.8
-/// megapixels, or 1.2 for a JPEG whose decoder must keep all coefficients.
+/// A claim is small if it needs at most the small pool's size divided by this. With a total of 512 MiB, that is 16 MiB:
+/// enough to decode 2.8 megapixels, or 1.2 megapixels of a JPEG whose decoder must buffer all DCT coefficients.
 const SMALL_CLAIM_DIVISOR: u64 = 4;
 
 /// Returns the maximum memory for decoding one image, given the total `memory` for decoding. Both are in bytes.
@@ -32,9 +32,9 @@ pub const fn max_image_memory(memory: u64) -> u64 {
 /// A budget of bytes or cores.
 pub(crate) struct Budget {
     /// The sizes of the general and the small pool.
-    pools: [u64; 2],
+    pool_sizes: [u64; 2],
     /// The maximum that a tenant with more than one claim may hold of each pool.
-    per_tenant: [u64; 2],
+    max_per_tenant: [u64; 2],
     claims: Mutex<Claims>,
     changed: Condvar,
 }
@@ -42,9 +42,11 @@ pub(crate) struct Budget {
 /// The granted and the waiting claims, keyed by IDs that increase in order of arrival.
 #[derive(Default)]
 struct Claims {
+    /// The granted claims of each pool.
     held: [BTreeMap<u64, Claim>; 2],
     waiting: BTreeMap<u64, Claim>,
     next_id: u64,
+    /// The usage of each tenant, measured relative to the most recently served tenant, as in start-time fair queuing.
     usage: VirtualTime,
 }
 
@@ -67,7 +69,7 @@ impl Drop for BudgetPermit<'_> {
     fn drop(&mut self) {
         let mut claims = self.budget.claims.lock();
         if let Some(Claim { tenant, size }) = claims.held[self.pool].remove(&self.id) {
-            let fraction = size as f64 / self.budget.pools[GENERAL_POOL].max(1) as f64;
+            let fraction = size as f64 / self.budget.pool_sizes[GENERAL_POOL].max(1) as f64;
             claims
                 .usage
                 .charge(tenant, self.acquired_at.elapsed().mul_f64(fraction));
@@ -79,10 +81,10 @@ impl Drop for BudgetPermit<'_> {
 impl Budget {
     /// Creates a budget of `memory` bytes for decoding.
     pub(crate) fn new(memory: u64) -> Self {
-        let pools = [max_image_memory(memory), memory - max_image_memory(memory)];
+        let pool_sizes = [max_image_memory(memory), memory - max_image_memory(memory)];
         Self {
-            pools,
-            per_tenant: pools.map(|pool| pool - pool / 4),
+            pool_sizes,
+            max_per_tenant: pool_sizes.map(|pool| pool - pool / 4),
             ..Self::single_pool(0)
         }
     }
@@ -90,8 +92,8 @@ impl Budget {
     /// Creates a budget without a small pool. A single tenant may use the whole budget while no other tenant waits.
     pub(crate) fn single_pool(total: u64) -> Self {
         Self {
-            pools: [total, 0],
-            per_tenant: [total, 0],
+            pool_sizes: [total, 0],
+            max_per_tenant: [total, 0],
             claims: Mutex::default(),
             changed: Condvar::new(),
         }
@@ -102,7 +104,7 @@ impl Budget {
     pub(crate) fn acquire(&self, tenant: u64, size: u64, deadline: Deadline) -> Option<BudgetPermit<'_>> {
         let claim = Claim {
             tenant,
-            size: size.min(self.pools[GENERAL_POOL]),
+            size: size.min(self.pool_sizes[GENERAL_POOL]),
         };
         let mut claims = self.claims.lock();
         let id = claims.next_id;
@@ -112,8 +114,9 @@ impl Budget {
         let permit = loop {
             if let Some(pool) = self.select_pool(&claims, id, claim) {
                 claims.held[pool].insert(id, claim);
-                // Advance the virtual clock only for claims that are served in fair order. A claim in the small pool
-                // may have overtaken others, and advancing the clock would erase its tenant's recorded usage.
+                // `advance_to` makes this tenant's usage the new zero, from which all usage is measured. That is only
+                // fair if the tenant has the lowest usage of all waiting tenants. The small pool grants claims
+                // regardless of usage, so it only advances the zero point if no other claim is waiting.
                 if pool == GENERAL_POOL || claims.waiting.len() == 1 {
                     claims.usage.advance_to(tenant);
                 }
@@ -140,7 +143,7 @@ impl Budget {
     /// Returns the pool that can serve a waiting claim now, if any.
     fn select_pool(&self, claims: &Claims, id: u64, claim: Claim) -> Option<usize> {
         let fits = |pool: usize| {
-            claims.held[pool].values().map(|held| held.size).sum::<u64>() + claim.size <= self.pools[pool]
+            claims.held[pool].values().map(|held| held.size).sum::<u64>() + claim.size <= self.pool_sizes[pool]
         };
         let is_within_share = |pool: usize, Claim { tenant, size }: Claim| {
             let tenant_total: u64 = claims.held[pool]
@@ -148,21 +151,23 @@ impl Budget {
                 .filter(|held| held.tenant == tenant)
                 .map(|held| held.size)
                 .sum();
-            tenant_total == 0 || tenant_total + size <= self.per_tenant[pool]
+            tenant_total == 0 || tenant_total + size <= self.max_per_tenant[pool]
         };
 
-        if claim.size <= self.pools[SMALL_POOL] / SMALL_CLAIM_DIVISOR
+        if claim.size <= self.pool_sizes[SMALL_POOL] / SMALL_CLAIM_DIVISOR
             && fits(SMALL_POOL)
             && is_within_share(SMALL_POOL, claim)
         {
             return Some(SMALL_POOL);
         }
 
-        let mut seen = HashSet::new();
+        // The general pool considers only the oldest waiting claim of each tenant. Among those that keep their tenant
+        // within its share, it serves the claim whose tenant has the lowest usage.
+        let mut seen_tenants = HashSet::new();
         let oldest_per_tenant = claims
             .waiting
             .iter()
-            .filter(|(_, other)| seen.insert(other.tenant) && is_within_share(GENERAL_POOL, **other));
+            .filter(|(_, other)| seen_tenants.insert(other.tenant) && is_within_share(GENERAL_POOL, **other));
         let (next_id, _) = oldest_per_tenant.min_by_key(|(_, other)| claims.usage.get(other.tenant))?;
         (*next_id == id && fits(GENERAL_POOL)).then_some(GENERAL_POOL)
     }
@@ -177,36 +182,36 @@ mod tests {
     #[test]
     fn reserved_memory_is_unavailable_until_released() {
         let budget = Budget::new(63);
-        let soon = || Deadline::after(Duration::from_millis(10));
-        let later = Deadline::after(Duration::from_secs(20));
-        let first = budget.acquire(1, 34, later).unwrap();
-        assert!(budget.acquire(1, 34, soon()).is_none());
-        let second = budget.acquire(2, 22, soon()).unwrap();
+        let short_deadline = || Deadline::after(Duration::from_millis(10));
+        let long_deadline = Deadline::after(Duration::from_secs(20));
+        let first = budget.acquire(1, 34, long_deadline).unwrap();
+        assert!(budget.acquire(1, 34, short_deadline()).is_none());
+        let second = budget.acquire(2, 22, short_deadline()).unwrap();
         std::thread::scope(|scope| {
-            let waiting = scope.spawn(|| budget.acquire(1, 50, later).is_some());
+            let waiting = scope.spawn(|| budget.acquire(1, 50, long_deadline).is_some());
             drop(first);
             drop(second);
             assert!(waiting.join().unwrap());
         });
         // A claim that exceeds the total gets the whole general pool.
-        let oversized = budget.acquire(1, 1000, soon()).unwrap();
-        assert!(budget.acquire(1, 2, soon()).is_none());
+        let oversized = budget.acquire(1, 1000, short_deadline()).unwrap();
+        assert!(budget.acquire(1, 2, short_deadline()).is_none());
         drop(oversized);
-        assert!(budget.acquire(1, 56, soon()).is_some());
+        assert!(budget.acquire(1, 56, short_deadline()).is_some());
     }
 
     #[test]
     fn small_images_do_not_wait_for_a_large_one() {
         let budget = Budget::new(1600);
-        let soon = || Deadline::after(Duration::from_millis(10));
-        let large = budget.acquire(1, 9999, soon()).unwrap();
+        let short_deadline = || Deadline::after(Duration::from_millis(10));
+        let large = budget.acquire(1, 9999, short_deadline()).unwrap();
         let small: Vec<_> = (0..4)
-            .map(|tenant| budget.acquire(tenant, 50, soon()).unwrap())
+            .map(|tenant| budget.acquire(tenant, 50, short_deadline()).unwrap())
             .collect();
-        assert!(budget.acquire(1, 50, soon()).is_none() && budget.acquire(1, 51, soon()).is_none());
+        assert!(budget.acquire(1, 50, short_deadline()).is_none() && budget.acquire(1, 51, short_deadline()).is_none());
         drop(large);
         assert!(
-            budget.acquire(1, 1400, soon()).is_some(),
+            budget.acquire(1, 1400, short_deadline()).is_some(),
             "small claims must not use the general pool"
         );
         drop(small);
@@ -216,8 +221,9 @@ mod tests {
     fn a_tenant_leaves_memory_free_in_both_pools() {
         let budget = Budget::new(1600);
         let now = Deadline::after(Duration::ZERO);
-        let flood: Vec<_> = std::iter::from_fn(|| budget.acquire(1, 50, now)).collect();
-        assert_eq!(flood.len(), 3 + 21);
+        let permits: Vec<_> = std::iter::from_fn(|| budget.acquire(1, 50, now)).collect();
+        // The tenant gets three quarters of each pool: 150 of 200 bytes, and 1050 of 1400 bytes.
+        assert_eq!(permits.len(), 3 + 21);
         assert!(
             [budget.acquire(2, 350, now), budget.acquire(2, 50, now)]
                 .iter()
@@ -228,21 +234,21 @@ mod tests {
     #[test]
     fn the_tenant_with_lower_usage_overtakes_earlier_claims() {
         for budget in [Budget::new(800), Budget::single_pool(2)] {
-            let later = Deadline::after(Duration::from_secs(20));
+            let long_deadline = Deadline::after(Duration::from_secs(20));
             let order = Mutex::new(Vec::new());
             let budget = &budget;
             let served = &order;
-            let whole_budget = budget.acquire(1, 800, later);
+            let whole_budget = budget.acquire(1, 800, long_deadline);
             std::thread::scope(|scope| {
-                for (earlier, tenant) in [1, 1, 2].into_iter().enumerate() {
+                for (earlier_claim_count, tenant) in [1, 1, 2].into_iter().enumerate() {
                     scope.spawn(move || {
                         drop(
                             budget
-                                .acquire(tenant, 800, later)
+                                .acquire(tenant, 800, long_deadline)
                                 .inspect(|_| served.lock().push(tenant)),
                         )
                     });
-                    while budget.claims.lock().waiting.len() == earlier {
+                    while budget.claims.lock().waiting.len() == earlier_claim_count {
                         std::thread::yield_now();
                     }
                 }
@@ -255,26 +261,28 @@ mod tests {
     #[test]
     fn a_large_image_only_waits_for_earlier_ones() {
         let budget = Budget::new(800);
-        let later = Deadline::after(Duration::from_secs(20));
-        let before: Vec<_> = (0..2).map(|n| budget.acquire(n + 2, 300, later).unwrap()).collect();
+        let long_deadline = Deadline::after(Duration::from_secs(20));
+        let earlier_permits: Vec<_> = (0..2)
+            .map(|n| budget.acquire(n + 2, 300, long_deadline).unwrap())
+            .collect();
         let wait_for_claims = |n| {
             while budget.claims.lock().waiting.len() < n {
                 std::thread::yield_now()
             }
         };
         std::thread::scope(|scope| {
-            let large = scope.spawn(|| budget.acquire(1, 600, later).map(drop));
+            let large = scope.spawn(|| budget.acquire(1, 600, long_deadline).map(drop));
             wait_for_claims(1);
             // 100 bytes are free now.
-            let next = scope.spawn(|| budget.acquire(1, 90, later).map(drop));
+            let next = scope.spawn(|| budget.acquire(1, 90, long_deadline).map(drop));
             wait_for_claims(2);
-            let soon = Deadline::after(Duration::from_millis(20));
+            let short_deadline = Deadline::after(Duration::from_millis(20));
             assert!(
-                budget.acquire(1, 90, soon).is_none(),
+                budget.acquire(1, 90, short_deadline).is_none(),
                 "it would have room, but others came first"
             );
             assert!(!large.is_finished() && !next.is_finished());
-            drop(before);
+            drop(earlier_permits);
             assert!(large.join().unwrap().is_some() && next.join().unwrap().is_some());
         });
     }

@@ -19,7 +19,7 @@ pub(crate) struct QueueCapacity {
     /// The command-line flag that determines the total, if it is configurable.
     flag: Option<&'static str>,
     /// The amount that each tenant holds. Tenants that hold nothing have no entry.
-    held: Mutex<HashMap<u64, usize>>,
+    usage_by_tenant: Mutex<HashMap<u64, usize>>,
 }
 
 /// Reserved capacity, which is released when dropped.
@@ -35,24 +35,25 @@ impl QueueCapacity {
             total,
             unit,
             flag,
-            held: Mutex::default(),
+            usage_by_tenant: Mutex::default(),
         })
     }
 
     /// Returns the amount in use, and the limit.
     pub(crate) fn occupancy(&self) -> (usize, usize) {
-        (self.held.lock().values().sum(), self.total)
+        (self.usage_by_tenant.lock().values().sum(), self.total)
     }
 
-    /// Reserves `size`, or fails with `OVERLOADED`.
+    /// Reserves `size`, or fails with `OVERLOADED`. `flow` identifies the tenant, and says whether the entry is a query
+    /// (`is_urgent`) or a write.
     pub(crate) fn try_reserve(self: &Arc<Self>, flow: Flow, size: usize) -> Result<Reservation, ApiError> {
         let Self { total, unit, flag, .. } = &**self;
-        let mut held = self.held.lock();
-        let free = total - held.values().sum::<usize>();
-        let usage = held.get(&flow.tenant).copied().unwrap_or(0);
+        let mut usage_by_tenant = self.usage_by_tenant.lock();
+        let free = total - usage_by_tenant.values().sum::<usize>();
+        let usage = usage_by_tenant.get(&flow.tenant).copied().unwrap_or(0);
         let max_usage = if flow.is_urgent { free } else { free / 2 };
         if size <= free && usage <= max_usage {
-            held.insert(flow.tenant, usage + size);
+            usage_by_tenant.insert(flow.tenant, usage + size);
             return Ok(Reservation {
                 capacity: Arc::clone(self),
                 tenant: flow.tenant,
@@ -70,9 +71,10 @@ impl QueueCapacity {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let mut held = self.capacity.held.lock();
-        if let Some(usage) = held.remove(&self.tenant).filter(|usage| *usage > self.size) {
-            held.insert(self.tenant, usage - self.size);
+        let mut usage_by_tenant = self.capacity.usage_by_tenant.lock();
+        let usage = usage_by_tenant.remove(&self.tenant).unwrap_or(0);
+        if usage > self.size {
+            usage_by_tenant.insert(self.tenant, usage - self.size);
         }
     }
 }
@@ -82,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writes_leave_room_for_queries_and_both_for_other_tenants() {
+    fn writes_leave_room_for_queries_and_a_tenant_leaves_room_for_other_tenants() {
         let capacity = QueueCapacity::new(120, "bytes", None);
         let fill = |tenant, is_urgent| {
             std::iter::from_fn(|| capacity.try_reserve(Flow { tenant, is_urgent }, 2).ok()).collect::<Vec<_>>()
@@ -91,6 +93,6 @@ mod tests {
         assert_eq!(reservations.each_ref().map(Vec::len), [21, 10, 15, 5]);
         assert!(capacity.try_reserve(Flow::DEFAULT, 19).is_err() && capacity.try_reserve(Flow::DEFAULT, 18).is_ok());
         drop(reservations);
-        assert!(capacity.held.lock().is_empty());
+        assert!(capacity.usage_by_tenant.lock().is_empty());
     }
 }

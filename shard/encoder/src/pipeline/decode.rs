@@ -27,8 +27,9 @@ pub(super) struct PipelineState {
     pub(super) config: EncoderConfig,
     pub(super) workload: Workload,
     pub(super) decode_queue: FairQueue<DecodeTask>,
+    /// Limits the total memory of the images that are being decoded.
     pub(super) budget: Arc<Budget>,
-    /// The totals over all models.
+    /// The numbers of images and batches, summed over all models.
     pub(super) counters: Counters,
 }
 
@@ -40,6 +41,7 @@ impl PipelineState {
         }
 
         let mut decoder = Decoder::new(self.config.decode_timeout);
+        // Backpressure: only decode an image if the inference queues of all its models have room for it.
         let has_room = |next: &DecodeTask| {
             next.context
                 .models
@@ -67,9 +69,11 @@ impl PipelineState {
             _bytes_reservation,
             _undecoded_guards,
         } = task;
+        // The image's models no longer count it as waiting to be decoded.
         drop(_undecoded_guards);
 
         let Some(context) = context.check_active() else { return };
+        // Reject a query that has waited so long that it is unlikely to finish before its deadline.
         if let Some(Err(error)) = latest_start.map(LatestStart::check) {
             return context.respond(Err(error));
         }
@@ -89,7 +93,9 @@ impl PipelineState {
                 if self.workload == Workload::Requests {
                     DECODE_SECONDS.observe_duration(decode_time);
                 }
-                let _permit = context
+                // Inference on the CPU uses the same cores as decoding, so the image keeps counting toward its tenant's
+                // concurrency limit.
+                let _tenant_permit = context
                     .models
                     .iter()
                     .any(|model| model.setup.runs_on_cpu)
@@ -107,9 +113,9 @@ impl PipelineState {
                     encoded,
                     context,
                     queued_at: end,
-                    _permit,
+                    _tenant_permit,
                     is_local_only: false,
-                    is_counted: true,
+                    increments_image_counter: true,
                 }
                 .schedule_next();
             }
@@ -139,9 +145,12 @@ impl PipelineState {
 
         let tenant = context.lane.flow.tenant;
         let mut memory_permit = None;
-        let _core_permit = (self.workload == Workload::Jobs)
-            .then(|| job_share::acquire_cores(tenant, 1, context.deadline))
-            .transpose()?;
+        // All background jobs share a limited number of cores, so a job must first wait for a free core.
+        let _core_permit = match self.workload {
+            Workload::Jobs => Some(job_share::acquire_cores(tenant, 1, context.deadline)?),
+            Workload::Requests => None,
+        };
+        // The decoder calls the closure to reserve memory. Each call replaces the previous reservation.
         decoder.prepare(&request, file, context.deadline, &mut |bytes| {
             // Release the previous reservation first, or this thread could wait for memory that it holds itself.
             drop(memory_permit.take());

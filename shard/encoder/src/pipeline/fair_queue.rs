@@ -31,8 +31,8 @@ impl Flow {
     };
 }
 
-/// The entries of a flow that need the same set of models. Separate lanes let images for a fast model overtake those
-/// that wait for a slow one.
+/// Identifies a sub-queue: the entries of a flow that need the same set of embedding models. Separate lanes let images
+/// for a fast model overtake images that wait for a slow model.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Lane {
     pub(crate) flow: Flow,
@@ -67,13 +67,14 @@ impl<T> FairQueue<T> {
     /// Adds `entry` to `lane`. Drops it if the queue is closed.
     pub(crate) fn push(&self, lane: Lane, deadline: Deadline, entry: T) {
         let mut state = self.state.lock();
-        if !state.closed {
+        if !state.is_closed {
             state.push(lane, deadline, entry);
             self.changed.notify_one();
         }
     }
 
-    /// Whether fewer than `max_waiting` entries are queued in total, or `lane` is empty.
+    /// Whether fewer than `max_waiting` entries are queued in total, or `lane` is empty. An empty lane always has room,
+    /// so that other lanes cannot lock it out by filling the queue.
     pub(crate) fn has_room(&self, lane: Lane, max_waiting: usize) -> bool {
         let lanes = &self.state.lock().lanes;
         lanes.iter().map(|(_, entries)| entries.len()).sum::<usize>() < max_waiting
@@ -114,24 +115,27 @@ impl<T> FairQueue<T> {
         batch_wait: Duration,
         is_ready: impl Fn(&T) -> bool,
     ) -> Option<Vec<(Lane, T)>> {
-        let first = loop {
-            if state.closed {
+        let first_entry = loop {
+            if state.is_closed {
                 return None;
             }
             match state.take(self.max_per_tenant, Instant::now(), &is_ready) {
-                Some(first) => break first,
+                Some(first_entry) => break first_entry,
                 None if state.lanes.is_empty() => self.changed.wait(&mut state),
-                // A tenant's limit rises when the others are no longer active.
+                // Entries are queued, but none may start yet. A tenant's limit rises once the other tenants have been
+                // idle for `ACTIVITY_WINDOW`. Nothing signals that, so check again after this time.
                 None => drop(self.changed.wait_for(&mut state, ACTIVITY_WINDOW)),
             }
         };
 
-        let mut batch = vec![first];
-        let end = Instant::now() + batch_wait;
-        while batch.len() < max_entries && !state.closed {
+        let mut batch = vec![first_entry];
+        let batch_deadline = Instant::now() + batch_wait;
+        while batch.len() < max_entries && !state.is_closed {
             match state.take(self.max_per_tenant, Instant::now(), &is_ready) {
                 Some(next) => batch.push(next),
-                None if batch_wait.is_zero() || self.changed.wait_until(&mut state, end).timed_out() => break,
+                None if batch_wait.is_zero() || self.changed.wait_until(&mut state, batch_deadline).timed_out() => {
+                    break;
+                }
                 None => {}
             }
         }
@@ -153,8 +157,8 @@ impl<T> FairQueue<T> {
     ) -> Option<Vec<(Lane, T)>> {
         let mut state = self.state.lock();
         self.changed
-            .wait_while_for(&mut state, |state| state.lanes.is_empty() && !state.closed, timeout);
-        if state.lanes.is_empty() && !state.closed {
+            .wait_while_for(&mut state, |state| state.lanes.is_empty() && !state.is_closed, timeout);
+        if state.lanes.is_empty() && !state.is_closed {
             return Some(Vec::new());
         }
         self.pop_locked(state, max_entries, batch_wait, |_| true)
@@ -180,6 +184,7 @@ impl<T> FairQueue<T> {
         self.state.lock().running_elsewhere.push(lane);
     }
 
+    /// Undoes one call of [`FairQueue::hold`].
     pub(crate) fn release(&self, lane: Lane) {
         self.state.lock().release(lane, Instant::now());
         self.changed.notify_one();
@@ -196,7 +201,10 @@ impl<T> FairQueue<T> {
             .lock()
             .lanes
             .iter()
-            .filter_map(|(_, entries)| Some(cost(&entries.front()?.1, entries.len())))
+            .filter_map(|(_, entries)| {
+                let (_deadline, first_entry) = entries.front()?;
+                Some(cost(first_entry, entries.len()))
+            })
             .sum()
     }
 
@@ -210,13 +218,13 @@ impl<T> FairQueue<T> {
 
     /// Drops all waiting entries and makes every `pop` return `None`.
     pub(crate) fn close(&self) {
-        let dropped = {
+        let dropped_lanes = {
             let mut state = self.state.lock();
-            state.closed = true;
+            state.is_closed = true;
             std::mem::take(&mut state.lanes)
         };
         self.changed.notify_all();
-        drop(dropped);
+        drop(dropped_lanes);
     }
 }
 

@@ -15,11 +15,13 @@ impl LatestStart {
     /// margin, would end after that.
     pub(crate) fn admit(deadline: Deadline, queue_time: Duration, processing_time: Duration) -> Result<Self, ApiError> {
         let remaining = deadline.remaining();
-        // Set aside 10 % of the remaining time, plus twice the estimated processing time. Always allow waiting for half
-        // of the remaining time: otherwise, an estimate that is too high would reject all queries and never be updated.
+        // The query may wait for 90 % of its remaining time, minus twice its estimated processing time. However, it may
+        // always wait for half of its remaining time. The estimate is only updated by queries that run, so without this
+        // minimum, an estimate that is too high could reject all queries forever.
         let max_wait = (remaining * 9 / 10)
             .saturating_sub(processing_time * 2)
             .max(remaining / 2);
+        // Apply the 20 % margin: this is equivalent to `queue_time * 1.2 > max_wait`.
         if queue_time > max_wait * 5 / 6 {
             return Err(overloaded(&format!(
                 "would wait {queue_time:.1?} for the encoder, but has only {remaining:.1?}"

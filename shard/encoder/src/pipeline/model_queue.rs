@@ -1,7 +1,8 @@
 //! The inference queue of one model, and the worker threads that serve it.
 //!
-//! A flow is the unit of fair queuing: either the queries or the writes of one tenant.
+//! A flow is the unit of fair queuing: either the queries or the writes of one tenant. Query flows are "urgent".
 //! A lane is the sub-queue for the images of one flow that need the same set of models.
+//! A remote encoder is another node, usually with a GPU, that runs inference for this node.
 
 use std::hash::{BuildHasher, RandomState};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -47,7 +48,7 @@ pub(crate) struct ModelSetup {
     pub speed: Speed,
 }
 
-/// The inference queue of one model in one pipeline.
+/// The inference queue of one model in one pipeline. Requests and background jobs have separate pipelines.
 pub(crate) struct ModelQueue {
     pub(crate) setup: ModelSetup,
     /// A random ID. The lane of a set of models is identified by the sum of their IDs.
@@ -58,8 +59,10 @@ pub(crate) struct ModelQueue {
     max_waiting: usize,
     speed_tracker: Mutex<SpeedTracker>,
     pub(super) remote_encoders: Mutex<Vec<Arc<RemoteEncoder>>>,
-    /// The reference counts track how many writes (index 0) and queries (index 1) wait to be decoded.
-    undecoded: [Arc<()>; 2],
+    /// Each write that waits to be decoded holds a clone of this `Arc`, so its reference count serves as a counter.
+    undecoded_writes: Arc<()>,
+    /// Counts the queries that wait to be decoded, in the same way as `undecoded_writes`.
+    undecoded_queries: Arc<()>,
     counters: Counters,
     pipeline: Arc<PipelineState>,
 }
@@ -108,7 +111,8 @@ impl Workers {
         let queue = Arc::new(ModelQueue {
             speed_tracker: Mutex::new(SpeedTracker::new(engine, setup.speed)),
             remote_encoders: Mutex::default(),
-            undecoded: Default::default(),
+            undecoded_writes: Arc::default(),
+            undecoded_queries: Arc::default(),
             id: RandomState::new().hash_one(()),
             waiting: FairQueue::new(usize::MAX),
             wait_estimate: WaitEstimate::new(pipeline.config.decode_threads, sessions.len(), setup.runs_on_cpu),
@@ -149,7 +153,8 @@ impl Drop for Workers {
 }
 
 impl ModelQueue {
-    /// Whether another image of `lane` may be decoded for this model.
+    /// Whether another image of `lane` may be decoded for this model. There must be room where the image would run:
+    /// on a remote encoder, or else in the local queue.
     pub(super) fn has_room(&self, lane: Lane) -> bool {
         self.remote_has_room(lane.flow)
             .unwrap_or_else(|| self.waiting.has_room(lane, self.max_waiting))
@@ -166,27 +171,37 @@ impl ModelQueue {
     /// Returns a guard that counts one image in [`ModelQueue::undecoded_count`] until it is dropped. This lets readers
     /// get the count without locking the decode queue.
     pub(super) fn track_undecoded(&self, flow: Flow) -> Arc<()> {
-        Arc::clone(&self.undecoded[usize::from(flow.is_urgent)])
+        Arc::clone(self.undecoded_counter(flow.is_urgent))
     }
 
+    /// Returns the number of queries (if `is_urgent`) or writes that wait to be decoded for this model.
     pub(super) fn undecoded_count(&self, is_urgent: bool) -> usize {
-        Arc::strong_count(&self.undecoded[usize::from(is_urgent)]) - 1
+        // Subtract the queue's own reference.
+        Arc::strong_count(self.undecoded_counter(is_urgent)) - 1
+    }
+
+    fn undecoded_counter(&self, is_urgent: bool) -> &Arc<()> {
+        if is_urgent {
+            &self.undecoded_queries
+        } else {
+            &self.undecoded_writes
+        }
     }
 
     /// Returns the local load, excluding images that wait to be decoded.
     pub(super) fn local_load(&self) -> Load {
-        let queued = self.waiting.sum_over_lanes(|_, length| length);
+        let queued_count = self.waiting.sum_over_lanes(|_, length| length);
         let speed_tracker = self.speed_tracker.lock();
         Load {
             speed: speed_tracker.speed(Instant::now()),
-            queue_length: speed_tracker.images_ahead(queued),
+            queue_length: speed_tracker.images_ahead(queued_count),
         }
     }
 
     /// Returns the load to report to other nodes. Images that wait to be decoded only count if decoding competes with
     /// inference for the CPU.
     pub(crate) fn advertised_load(&self) -> Load {
-        let undecoded = if self.setup.runs_on_cpu {
+        let undecoded_count = if self.setup.runs_on_cpu {
             let [writes, queries] = [false, true].map(|is_urgent| self.undecoded_count(is_urgent));
             writes + queries
         } else {
@@ -194,7 +209,7 @@ impl ModelQueue {
         };
         let load = self.local_load();
         Load {
-            queue_length: load.queue_length + undecoded,
+            queue_length: load.queue_length + undecoded_count,
             ..load
         }
     }
@@ -226,16 +241,19 @@ impl ModelQueue {
                 continue;
             }
 
+            // Taking the batch has made room in the queue, so decoding can resume.
             self.wake_decoders();
             let (lanes, batch): (Vec<Lane>, Vec<InferenceTask>) = batch.into_iter().unzip();
-            // Wait for cores until the latest deadline. If that fails, all tasks have expired, and are dropped below.
-            let latest = batch
-                .iter()
-                .map(|task| &task.context)
-                .max_by_key(|context| context.deadline);
-            let _cores = latest
-                .filter(|_| is_for_jobs && self.setup.runs_on_cpu)
-                .map(|latest| job_share::acquire_cores(latest.lane.flow.tenant, self.setup.threads, latest.deadline));
+            // Background jobs share a limited number of cores. Wait for free cores until the batch's latest deadline.
+            // A timeout needs no handling here: all tasks have then expired, and `check_active` fails them below.
+            let _core_permit = if is_for_jobs && self.setup.runs_on_cpu {
+                let contexts = batch.iter().map(|task| &task.context);
+                contexts.max_by_key(|context| context.deadline).map(|context| {
+                    job_share::acquire_cores(context.lane.flow.tenant, self.setup.threads, context.deadline)
+                })
+            } else {
+                None
+            };
 
             let start = Instant::now();
             let live_tasks: Vec<InferenceTask> = batch
@@ -257,6 +275,8 @@ impl ModelQueue {
         }
     }
 
+    /// Runs the model on the next input of each task. A task has one input for each model and each crop of its image,
+    /// and is queued again until no input remains.
     fn infer(&self, session: &mut dyn Infer, mut batch: Vec<InferenceTask>) {
         let start = Instant::now();
         let preprocessing = &self.setup.preprocessing;
@@ -284,7 +304,9 @@ impl ModelQueue {
             if task.is_last_run_of_model() {
                 self.wait_estimate
                     .record_inference(task.context.lane.flow, std::mem::take(&mut task.inference_time));
-                finished_images += u64::from(task.is_counted);
+                if task.increments_image_counter {
+                    finished_images += 1;
+                }
             }
         }
 
@@ -302,7 +324,7 @@ impl ModelQueue {
             counters.batches.fetch_add(1, Ordering::Relaxed);
             counters.images.fetch_add(finished_images, Ordering::Relaxed);
         }
-        // Background jobs are excluded, because their latency only reflects how busy the CPU is.
+        // Background jobs are left out of the metrics, because their latency only reflects how busy the CPU is.
         let records_latency = self.pipeline.workload == Workload::Requests;
         if records_latency {
             INFERENCE_SECONDS.observe_duration(end - start);
@@ -318,7 +340,8 @@ impl ModelQueue {
                 .record_child("inference", start, end, &[("images", images as i64)]);
             task.encoded.queue_time += start.saturating_duration_since(task.queued_at);
             task.encoded.inference_time += end - start;
-            if records_latency && task.inputs.len() == 1 {
+            let is_last_input = task.inputs.len() == 1;
+            if records_latency && is_last_input {
                 ENCODER_QUEUE_SECONDS.observe_duration(task.encoded.queue_time);
             }
             task.complete_run(embedding, end);

@@ -39,6 +39,7 @@ pub struct InferenceRequest {
 pub struct OffloadedTask {
     /// The request to send to the remote encoder.
     pub request: InferenceRequest,
+    /// The image's local state. `None` once the view has been completed or rescheduled.
     task: Option<Box<InferenceTask>>,
     queue: Arc<ModelQueue>,
     remote: Arc<RemoteEncoder>,
@@ -80,12 +81,13 @@ impl OffloadedTask {
         }
     }
 
-    fn take(&mut self) -> Option<InferenceTask> {
+    /// Takes the task out, and removes it from the remote encoder's images in flight. Returns `None` on later calls.
+    fn take_task(&mut self) -> Option<InferenceTask> {
         let task = *self.task.take()?;
         self.remote
             .stats
             .lock()
-            .remove_in_flight((self.request.flow, task.inputs.len()));
+            .remove_in_flight(self.request.flow, task.inputs.len());
         Some(task)
     }
 
@@ -94,9 +96,10 @@ impl OffloadedTask {
     /// `remote_time` is how long the task spent on the remote node, and `queue_length` is that node's backlog.
     pub fn finish(mut self, mut embedding: Vec<f32>, remote_time: Duration, queue_length: usize) {
         if normalize(&mut embedding, self.queue.setup.dimension).is_err() {
+            // Dropping `self` records the failure and reschedules the image.
             return;
         }
-        let Some(mut task) = self.take() else { return };
+        let Some(mut task) = self.take_task() else { return };
 
         let end = Instant::now();
         let network_time = (end - self.sent_at).saturating_sub(remote_time);
@@ -122,9 +125,10 @@ impl OffloadedTask {
     }
 
     /// Runs the task locally, after the remote encoder rejected it or was too slow for its deadline. This does not
-    /// count as a failure of the remote encoder, because any client can cause a rejection by exceeding its share.
+    /// count as a failure of the remote encoder, because a healthy encoder also rejects a tenant that exceeds its share
+    /// of the queue.
     pub fn run_locally(mut self) {
-        if let Some(task) = self.take() {
+        if let Some(task) = self.take_task() {
             OFFLOADED.with(&["taken_back"]).inc();
             InferenceTask {
                 is_local_only: true,
@@ -142,6 +146,8 @@ impl OffloadedTask {
             // Dropping the task records the failure and reschedules the image.
             None
         } else if elapsed > 2 * self.expected_time && elapsed > self.request.deadline.remaining() {
+            // The response is overdue, and more than half of the time until the deadline is gone. Use the remaining
+            // time to run the model locally.
             self.run_locally();
             None
         } else {
@@ -152,7 +158,7 @@ impl OffloadedTask {
 
 impl Drop for OffloadedTask {
     fn drop(&mut self) {
-        if let Some(task) = self.take() {
+        if let Some(task) = self.take_task() {
             OFFLOADED.with(&["failed"]).inc();
             self.remote.stats.lock().record_failure(Instant::now());
             task.schedule_next();

@@ -23,7 +23,7 @@ impl Load {
     }
 
     /// Returns the time until a new image would be finished, in seconds.
-    pub(super) fn completion_time(self) -> f64 {
+    pub(super) fn completion_seconds(self) -> f64 {
         self.wait_seconds() + self.speed.latency
     }
 }
@@ -32,7 +32,7 @@ impl Load {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RemoteEstimate {
     /// The time until the embedding would arrive, in seconds.
-    pub(super) completion_time: f64,
+    pub(super) completion_seconds: f64,
     /// Whether the remote encoder has capacity for more work.
     pub(super) has_room: bool,
 }
@@ -41,8 +41,9 @@ pub(super) struct RemoteEstimate {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Placement {
     Local,
+    /// This remote encoder has room for the image, and is clearly faster than local inference.
     Remote(usize),
-    /// This remote encoder is saturated, but would still finish first.
+    /// This remote encoder is saturated, but waiting for it is still faster than local inference.
     Busy(usize),
 }
 
@@ -51,27 +52,29 @@ pub(super) enum Placement {
 /// `undecoded_count` is the number of images that wait to be decoded. Local inference would delay these images too, so
 /// they count toward the local cost. Under a backlog, work is therefore offloaded even if a single image would be
 /// faster locally.
-pub(super) fn choose(local: Load, undecoded_count: usize, estimates: &[RemoteEstimate]) -> Placement {
+pub(super) fn choose(local_load: Load, undecoded_count: usize, estimates: &[RemoteEstimate]) -> Placement {
     let fastest = |needs_room: bool| {
         let eligible = estimates
             .iter()
             .enumerate()
             .filter(|(_, estimate)| estimate.has_room || !needs_room);
-        eligible.min_by(|(_, a), (_, b)| a.completion_time.total_cmp(&b.completion_time))
+        eligible.min_by(|(_, a), (_, b)| a.completion_seconds.total_cmp(&b.completion_seconds))
     };
-    let local_backlog_time = Load {
-        queue_length: local.queue_length + undecoded_count,
-        ..local
+    let local_backlog_seconds = Load {
+        queue_length: local_load.queue_length + undecoded_count,
+        ..local_load
     }
-    .completion_time();
+    .completion_seconds();
 
     let fastest_with_room = fastest(true);
     let fastest_overall = fastest(false);
     match (fastest_with_room, fastest_overall) {
-        (Some((index, estimate)), _) if estimate.completion_time * MIN_SPEEDUP < local_backlog_time => {
+        (Some((index, estimate)), _) if estimate.completion_seconds * MIN_SPEEDUP < local_backlog_seconds => {
             Placement::Remote(index)
         }
-        (_, Some((index, estimate))) if !estimate.has_room && estimate.completion_time < local.completion_time() => {
+        (_, Some((index, estimate)))
+            if !estimate.has_room && estimate.completion_seconds < local_load.completion_seconds() =>
+        {
             Placement::Busy(index)
         }
         _ => Placement::Local,
@@ -94,24 +97,24 @@ mod tests {
 
     #[test]
     fn an_image_runs_locally_unless_a_remote_encoder_is_clearly_faster() {
-        let [equal, gpu] = [0.25, 0.06].map(|completion_time| RemoteEstimate {
-            completion_time,
+        let [equally_fast, gpu] = [0.25, 0.06].map(|completion_seconds| RemoteEstimate {
+            completion_seconds,
             has_room: true,
         });
         assert_eq!(choose(cpu(0.25, 0), 0, &[]), Placement::Local);
-        assert_eq!(choose(cpu(0.25, 1), 0, &[equal]), Placement::Local);
-        assert_eq!(choose(cpu(0.25, 0), 0, &[equal, gpu]), Placement::Remote(1));
+        assert_eq!(choose(cpu(0.25, 1), 0, &[equally_fast]), Placement::Local);
+        assert_eq!(choose(cpu(0.25, 0), 0, &[equally_fast, gpu]), Placement::Remote(1));
         assert_eq!(choose(cpu(0.015, 0), 0, &[gpu]), Placement::Local);
     }
 
     #[test]
     fn a_backlog_prefers_free_encoders_but_waits_for_a_busy_gpu() {
         let idle = RemoteEstimate {
-            completion_time: 0.25,
+            completion_seconds: 0.25,
             has_room: true,
         };
         let busy = RemoteEstimate {
-            completion_time: 0.3,
+            completion_seconds: 0.3,
             has_room: false,
         };
         assert_eq!(choose(cpu(0.25, 0), 50, &[busy, idle]), Placement::Remote(1));

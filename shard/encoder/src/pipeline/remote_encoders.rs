@@ -25,12 +25,14 @@ const MAX_ROUND_TRIP_SECONDS: f64 = 0.25;
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(2500);
 /// How long a remote encoder receives no work after it failed to respond.
 const FAILURE_BACKOFF: Duration = Duration::from_secs(3);
+/// Each load report multiplies the round-trip estimate of an unused remote encoder by this factor.
+const IDLE_ROUND_TRIP_DECAY: f64 = 0.8;
 
 /// Registers a remote encoder for one model, either for requests or for background jobs. Dropping it unregisters the
 /// encoder.
 pub struct RemoteEncoderHandle {
     queue: Arc<ModelQueue>,
-    state: Arc<RemoteEncoder>,
+    encoder: Arc<RemoteEncoder>,
 }
 
 pub(super) struct RemoteEncoder {
@@ -45,9 +47,17 @@ pub(super) struct RemoteStats {
     backoff_until: Instant,
     /// The moving average of the network round-trip time, in seconds.
     round_trip: f64,
+    /// The congestion window: the number of views that may be in flight.
     window: usize,
-    /// For each image in flight, its flow and the number of its remaining views.
-    in_flight: Vec<(Flow, usize)>,
+    in_flight: Vec<InFlightImage>,
+}
+
+/// An image for which a remote encoder's response is outstanding.
+#[derive(PartialEq)]
+struct InFlightImage {
+    flow: Flow,
+    /// The number of views that have no embedding yet, including the view that was sent.
+    remaining_views: usize,
 }
 
 impl RemoteStats {
@@ -57,17 +67,20 @@ impl RemoteStats {
             queue_length: self.load.queue_length.max(self.in_flight.len()),
             ..self.load
         };
-        // Three batches saturate an encoder: one running, one queued, and one on the network.
+        // An encoder is saturated if its backlog lasts longer than two batches (one running, one queued) plus the round
+        // trip that it takes to send more work.
         let is_saturated = load.wait_seconds() > 2.0 * load.speed.latency + self.round_trip;
-        let has_room = !is_saturated && self.in_flight.iter().map(|(_, views)| views).sum::<usize>() < self.window;
+        let views_in_flight: usize = self.in_flight.iter().map(|image| image.remaining_views).sum();
+        let has_room = !is_saturated && views_in_flight < self.window;
         let is_usable = now >= self.backoff_until && now < self.last_seen + HEARTBEAT_TIMEOUT;
         is_usable.then_some(RemoteEstimate {
-            completion_time: load.completion_time() + self.round_trip,
+            completion_seconds: load.completion_seconds() + self.round_trip,
             has_room,
         })
     }
 
-    pub(super) fn remove_in_flight(&mut self, image: (Flow, usize)) {
+    pub(super) fn remove_in_flight(&mut self, flow: Flow, remaining_views: usize) {
+        let image = InFlightImage { flow, remaining_views };
         if let Some(index) = self.in_flight.iter().position(|other| *other == image) {
             self.in_flight.swap_remove(index);
         }
@@ -106,26 +119,27 @@ impl RemoteEncoderHandle {
             window: INITIAL_WINDOW,
             in_flight: Vec::new(),
         };
-        let state = Arc::new(RemoteEncoder {
+        let encoder = Arc::new(RemoteEncoder {
             send,
             stats: Mutex::new(stats),
         });
-        queue.remote_encoders.lock().push(Arc::clone(&state));
+        queue.remote_encoders.lock().push(Arc::clone(&encoder));
         Self {
             queue: Arc::clone(queue),
-            state,
+            encoder,
         }
     }
 
     /// Records the load that the remote encoder reports. Must be called every second. The times in `load` must be
     /// finite and non-negative.
     pub fn record_load(&self, load: Load) {
-        let mut stats = self.state.stats.lock();
+        let mut stats = self.encoder.stats.lock();
         stats.load = load;
         stats.last_seen = Instant::now();
-        // Decay the estimate while idle. Otherwise, one latency spike would keep work away forever.
+        // Only responses measure the round-trip time. Without this decay, an encoder would look slow after one latency
+        // spike, receive no more work, and so never be measured again.
         if stats.in_flight.is_empty() {
-            stats.round_trip *= 0.8;
+            stats.round_trip *= IDLE_ROUND_TRIP_DECAY;
         }
         drop(stats);
         self.queue.wake_decoders();
@@ -141,7 +155,7 @@ impl Drop for RemoteEncoderHandle {
         self.queue
             .remote_encoders
             .lock()
-            .retain(|other| !Arc::ptr_eq(other, &self.state));
+            .retain(|other| !Arc::ptr_eq(other, &self.encoder));
         self.queue.wake_decoders();
     }
 }
@@ -166,10 +180,10 @@ impl ModelQueue {
     }
 
     /// Whether the best remote encoder can accept an image of `flow`, or `None` if the image would run locally. Even a
-    /// saturated encoder accepts one image per flow.
+    /// saturated encoder accepts one image per flow, so that a busy flow cannot lock out the other flows.
     pub(super) fn remote_has_room(&self, flow: Flow) -> Option<bool> {
-        let (remote, _, is_busy) = self.best_remote(flow)?;
-        Some(!is_busy || remote.stats.lock().in_flight.iter().all(|(other, _)| *other != flow))
+        let (remote, _, is_saturated) = self.best_remote(flow)?;
+        Some(!is_saturated || remote.stats.lock().in_flight.iter().all(|image| image.flow != flow))
     }
 
     /// Sends the next view of an image to the local queue or a remote encoder, whichever will finish it first.
@@ -184,14 +198,20 @@ impl ModelQueue {
         match best_remote {
             None => self.waiting.push(lane, deadline, task),
             Some((remote, estimate, _)) => {
-                remote.stats.lock().in_flight.push((lane.flow, task.inputs.len()));
-                // Release the permit, because the image no longer uses a local core.
-                let task = InferenceTask { _permit: None, ..task };
+                remote.stats.lock().in_flight.push(InFlightImage {
+                    flow: lane.flow,
+                    remaining_views: task.inputs.len(),
+                });
+                // The image no longer uses a local core, so stop counting it toward its tenant's concurrency limit.
+                let task = InferenceTask {
+                    _tenant_permit: None,
+                    ..task
+                };
                 (remote.send)(OffloadedTask::new(
                     task,
                     Arc::clone(self),
                     Arc::clone(&remote),
-                    estimate.completion_time,
+                    estimate.completion_seconds,
                 ));
             }
         }

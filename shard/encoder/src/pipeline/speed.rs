@@ -1,4 +1,4 @@
-//! Measures how fast a model runs on this node.
+//! Measures how fast a model runs on this node. Nodes use these estimates to send each image to the fastest node.
 
 use std::time::{Duration, Instant};
 
@@ -7,8 +7,8 @@ use crate::error::BoxError;
 
 /// The weight of a new measurement in the moving averages.
 const SMOOTHING_FACTOR: f64 = 0.25;
-/// After this much idle time, the estimate is reset to the best speed seen. Otherwise, one slow run would keep work
-/// away from this node forever.
+/// After this much idle time, the estimate is reset to the best speed seen. Otherwise, this node would look slow after
+/// one slow run, receive no more work, and so never be measured again.
 const RESET_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How fast a model runs on a node. If several crops of an image are embedded, each counts as a separate image.
@@ -55,24 +55,26 @@ pub(super) enum Engine {
     Gpu { batch: usize },
 }
 
-/// Tracks the speed of one model in one pipeline.
+/// Tracks the speed of one model, either for requests or for background jobs.
 pub(super) struct SpeedTracker {
     engine: Engine,
-    recent: Speed,
+    /// The moving averages over recent runs.
+    recent_speed: Speed,
+    /// The fastest values that the moving averages have reached.
     pub(super) best: Speed,
     /// The number of images in unfinished runs.
-    running: usize,
+    running_images: usize,
     /// When a run last ended, or began on an idle engine.
     updated_at: Instant,
 }
 
 impl SpeedTracker {
-    pub(super) fn new(engine: Engine, measured: Speed) -> Self {
+    pub(super) fn new(engine: Engine, initial_speed: Speed) -> Self {
         Self {
             engine,
-            recent: measured,
-            best: measured,
-            running: 0,
+            recent_speed: initial_speed,
+            best: initial_speed,
+            running_images: 0,
             updated_at: Instant::now(),
         }
     }
@@ -81,29 +83,30 @@ impl SpeedTracker {
     /// noticed.
     pub(super) fn speed(&self, now: Instant) -> Speed {
         match now.saturating_duration_since(self.updated_at) {
-            elapsed if self.running > 0 => Speed {
-                latency: self.recent.latency.max(elapsed.as_secs_f64()),
-                ..self.recent
+            elapsed if self.running_images > 0 => Speed {
+                latency: self.recent_speed.latency.max(elapsed.as_secs_f64()),
+                ..self.recent_speed
             },
             elapsed if elapsed > RESET_TIMEOUT => self.best,
-            _ => self.recent,
+            _ => self.recent_speed,
         }
     }
 
-    /// Returns how many images must finish before a new one can start, given the number of `queued` images.
-    pub(super) fn images_ahead(&self, queued: usize) -> usize {
+    /// Returns how many images must finish before a new one can start, given the number of `queued_images` images.
+    pub(super) fn images_ahead(&self, queued_images: usize) -> usize {
         match self.engine {
-            Engine::Cpu { sessions } => (self.running + queued + 1).saturating_sub(sessions),
-            Engine::Gpu { .. } => self.running + queued,
+            // The new image can start once it and the unfinished images before it each have a session.
+            Engine::Cpu { sessions } => (self.running_images + queued_images + 1).saturating_sub(sessions),
+            Engine::Gpu { .. } => self.running_images + queued_images,
         }
     }
 
     pub(super) fn begin_run(&mut self, images: usize, now: Instant) {
-        if self.running == 0 {
-            self.recent = self.speed(now);
+        if self.running_images == 0 {
+            self.recent_speed = self.speed(now);
             self.updated_at = now;
         }
-        self.running += images;
+        self.running_images += images;
     }
 
     pub(super) fn end_run(
@@ -121,19 +124,21 @@ impl SpeedTracker {
         let seconds_per_image = match self.engine {
             Engine::Cpu { sessions } => latency / (images * sessions) as f64,
             Engine::Gpu { batch } if images == batch || is_fallback => exclusive_time / images as f64,
-            // A partial batch only gives a lower bound, because a full batch would have taken at least as long.
-            Engine::Gpu { batch } => self.recent.seconds_per_image.max(exclusive_time / batch as f64),
+            // A partial batch does not show the speed at full load. A full batch would have taken at least as long, so
+            // this run only gives a lower bound on the time per image. It may raise the estimate, but not lower it.
+            Engine::Gpu { batch } => self.recent_speed.seconds_per_image.max(exclusive_time / batch as f64),
         };
 
-        self.recent.latency += SMOOTHING_FACTOR * (latency - self.recent.latency);
-        self.recent.seconds_per_image += SMOOTHING_FACTOR * (seconds_per_image - self.recent.seconds_per_image);
+        self.recent_speed.latency += SMOOTHING_FACTOR * (latency - self.recent_speed.latency);
+        self.recent_speed.seconds_per_image +=
+            SMOOTHING_FACTOR * (seconds_per_image - self.recent_speed.seconds_per_image);
         // After a GPU failure, forget the best speed, which the CPU cannot reach.
-        let best = if is_fallback { self.recent } else { self.best };
+        let best = if is_fallback { self.recent_speed } else { self.best };
         self.best = Speed {
-            latency: best.latency.min(self.recent.latency),
-            seconds_per_image: best.seconds_per_image.min(self.recent.seconds_per_image),
+            latency: best.latency.min(self.recent_speed.latency),
+            seconds_per_image: best.seconds_per_image.min(self.recent_speed.seconds_per_image),
         };
-        self.running -= images;
+        self.running_images -= images;
         self.updated_at = end;
     }
 }
@@ -167,7 +172,7 @@ mod tests {
         now + batch_time
     }
 
-    fn rate(speed: Speed) -> f64 {
+    fn images_per_second(speed: Speed) -> f64 {
         speed.seconds_per_image.recip().round()
     }
 
@@ -181,16 +186,16 @@ mod tests {
             },
         );
         let now = feed(&mut tracker, 32, 64 * MS, false);
-        assert_eq!(rate(tracker.speed(now)), 500.0);
+        assert_eq!(images_per_second(tracker.speed(now)), 500.0);
         let now = feed(&mut tracker, 1, 3 * MS, false);
-        assert_eq!(rate(tracker.speed(now)), 500.0);
+        assert_eq!(images_per_second(tracker.speed(now)), 500.0);
         let now = feed(&mut tracker, 32, 128 * MS, false);
         assert_eq!(
-            [now, now + 2 * RESET_TIMEOUT].map(|time| rate(tracker.speed(time))),
+            [now, now + 2 * RESET_TIMEOUT].map(|time| images_per_second(tracker.speed(time))),
             [250.0, 500.0]
         );
         let now = feed(&mut tracker, 2, 500 * MS, true);
-        assert_eq!(rate(tracker.speed(now + 2 * RESET_TIMEOUT)), 4.0);
+        assert_eq!(images_per_second(tracker.speed(now + 2 * RESET_TIMEOUT)), 4.0);
     }
 
     #[test]

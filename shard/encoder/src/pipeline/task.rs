@@ -34,7 +34,7 @@ pub(crate) struct EncodeSpec {
 
 /// The state of the request for one image, including the channel for its result.
 pub(super) struct RequestContext {
-    /// The sub-queue of the fair queues in which the image waits.
+    /// The sub-queue in which the image waits. It depends on the tenant, the priority and the set of models.
     pub(super) lane: Lane,
     /// The models to run, in order.
     pub(super) models: Vec<Arc<ModelQueue>>,
@@ -42,6 +42,7 @@ pub(super) struct RequestContext {
     pub(super) deadline: Deadline,
     pub(super) spec: EncodeSpec,
     pub(super) trace: ParentSpan,
+    /// Counts the image toward the pipeline's limit on images until the request ends.
     pub(super) _reservation: Reservation,
 }
 
@@ -50,17 +51,18 @@ pub(super) struct DecodeTask {
     pub(super) content: Bytes,
     pub(super) context: RequestContext,
     pub(super) queued_at: Instant,
-    /// Only set for queries.
+    /// The time by which decoding must start for a query to meet its deadline. `None` for writes.
     pub(super) latest_start: Option<LatestStart>,
+    /// Counts `content` toward the pipeline's limit on queued bytes.
     pub(super) _bytes_reservation: Reservation,
-    /// See [`ModelQueue::track_undecoded`].
+    /// Counts the image as waiting to be decoded, with one guard for each model. See [`ModelQueue::track_undecoded`].
     pub(super) _undecoded_guards: Vec<Arc<()>>,
 }
 
 /// An image that waits for inference.
 pub(super) struct InferenceTask {
-    /// The inputs of the remaining runs. Each is queued separately, so that an image with many views does not block
-    /// others.
+    /// The views that remain to be embedded, grouped by model. The task is queued again for each view, so that an image
+    /// with many views does not block other images.
     pub(super) inputs: VecDeque<ModelInput>,
     /// This image's share of the current model's inference time so far.
     pub(super) inference_time: Duration,
@@ -68,54 +70,58 @@ pub(super) struct InferenceTask {
     pub(super) encoded: EncodedImage,
     pub(super) context: RequestContext,
     pub(super) queued_at: Instant,
-    pub(super) _permit: Option<TenantPermit>,
+    pub(super) _tenant_permit: Option<TenantPermit>,
     /// Whether the task must run locally, because it came from another node, or offloading it has been tried already.
     pub(super) is_local_only: bool,
     /// Whether finishing this task increments the image counter. If another node sends several views of an image, only
     /// the last view does.
-    pub(super) is_counted: bool,
+    pub(super) increments_image_counter: bool,
 }
 
 /// Keeps a decoded image counted toward its tenant's concurrency limit until it is dropped.
-pub(super) struct TenantPermit(Arc<PipelineState>, Lane);
+pub(super) struct TenantPermit {
+    pipeline: Arc<PipelineState>,
+    lane: Lane,
+}
 
 impl TenantPermit {
-    pub(super) fn hold(shared: &Arc<PipelineState>, lane: Lane) -> Self {
-        shared.decode_queue.hold(lane);
-        Self(Arc::clone(shared), lane)
+    pub(super) fn hold(pipeline: &Arc<PipelineState>, lane: Lane) -> Self {
+        pipeline.decode_queue.hold(lane);
+        Self {
+            pipeline: Arc::clone(pipeline),
+            lane,
+        }
     }
 }
 
 impl Drop for TenantPermit {
     fn drop(&mut self) {
-        self.0.decode_queue.release(self.1);
+        self.pipeline.decode_queue.release(self.lane);
     }
 }
 
 impl InferenceTask {
-    /// Whether the first input is the last one for its model.
+    /// Whether the current model has no more views to embed after the view at the front of `inputs`.
     pub(super) fn is_last_run_of_model(&self) -> bool {
         self.inputs.get(1).map(|next| next.model) != self.inputs.front().map(|first| first.model)
     }
 
     /// Removes the first input, and adds its normalized `embedding` to the result.
-    fn add(&mut self, embedding: Vec<f32>) -> Result<(), InvalidVector> {
+    fn add_embedding(&mut self, embedding: Vec<f32>) -> Result<(), InvalidVector> {
         let Some(ModelInput { model, view, .. }) = self.inputs.pop_front() else {
             return Ok(());
         };
-        let Embeddings {
-            whole_image: whole,
-            parts,
-        } = &mut self.encoded.embeddings[model];
+        let Embeddings { whole_image, parts } = &mut self.encoded.embeddings[model];
         match view {
-            View::ModelDefault => *whole = embedding,
+            View::ModelDefault => *whole_image = embedding,
             View::Region(window) => parts.push((boxes::from_array(window), embedding)),
             View::Stretched => {
-                // Blend the embedding of the whole image into that of the center crop.
-                for (sum, new) in whole.iter_mut().zip(&embedding) {
-                    *sum += STRETCHED_WEIGHT * (new - *sum);
+                // This view is the uncropped image, stretched to the model's input size. The result already holds the
+                // embedding of the model's default view, a center crop. Replace it with a weighted mean of the two.
+                for (value, stretched_value) in whole_image.iter_mut().zip(&embedding) {
+                    *value += STRETCHED_WEIGHT * (stretched_value - *value);
                 }
-                normalize(whole, embedding.len())?;
+                normalize(whole_image, embedding.len())?;
             }
         }
         Ok(())
@@ -127,7 +133,7 @@ impl InferenceTask {
             .inputs
             .front()
             .map_or(0, |input| self.context.models[input.model].setup.dimension);
-        match normalize(&mut embedding, dimension).and_then(|()| self.add(embedding)) {
+        match normalize(&mut embedding, dimension).and_then(|()| self.add_embedding(embedding)) {
             Ok(()) => Self { queued_at: now, ..self }.schedule_next(),
             Err(error) => {
                 self.context.respond(Err(ApiError::new(

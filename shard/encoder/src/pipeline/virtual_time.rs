@@ -3,11 +3,14 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-/// The maximum number of tenants to track.
+/// The maximum number of tenants to track. When it is reached, all virtual times are reset to zero.
 const MAX_TENANTS: usize = 4096;
 
-/// Each tenant's service time, relative to the most recently served tenant. A tenant therefore earns no credit while it
-/// is idle, and is not penalized later for using time that nobody else needed.
+/// Maps each tenant ID to its *virtual time*: how much more service time the tenant has received than the tenant whose
+/// work started most recently. A tenant without an entry has a virtual time of zero.
+///
+/// Virtual time is never negative, so a tenant earns no credit while it is idle. It is also relative, so a tenant is
+/// not penalized later for using time that nobody else needed.
 #[derive(Debug, Default)]
 pub(super) struct VirtualTime(HashMap<u64, Duration>);
 
@@ -17,11 +20,12 @@ impl VirtualTime {
         self.0.get(&tenant).copied().unwrap_or_default()
     }
 
-    /// Records that work of `tenant` starts, which makes its virtual time the new zero.
+    /// Records that work of `tenant` starts. Subtracts this tenant's virtual time from the virtual times of all
+    /// tenants, and removes the entries that reach zero.
     pub(super) fn advance_to(&mut self, tenant: u64) {
-        let now = self.get(tenant);
+        let baseline = self.get(tenant);
         self.0.retain(|_, virtual_time| {
-            *virtual_time = virtual_time.saturating_sub(now);
+            *virtual_time = virtual_time.saturating_sub(baseline);
             !virtual_time.is_zero()
         });
     }

@@ -1,5 +1,7 @@
-//! Chooses the views (crops) of an image that a model embeds. docs/guides/region-search.md has the measurements behind
-//! the constants.
+//! Chooses the views of an image that a model embeds. A *view* is one crop of the image, resized to the model's input
+//! size. A *region* is a view that gets its own embedding, so that a search can match that part of the image.
+//!
+//! docs/guides/region-search.md has the measurements behind the constants.
 
 use omma_common::boxes;
 use omma_proto::v1::BoundingBox;
@@ -15,13 +17,15 @@ pub(crate) type Window = [f32; 4];
 pub(crate) const STRETCHED_WEIGHT: f32 = 0.4;
 /// The minimum aspect ratio of an elongated image. Phone screenshots count as elongated, but 16:9 photos do not.
 const MIN_ELONGATED_RATIO: f32 = 1.9;
-/// The maximum number of views along an elongated image. If more would be needed, the views are no longer square.
-const MAX_VIEWS: f32 = 12.0;
+/// The maximum number of tiles along an elongated image. Tiles are square, but are made longer if this many squares
+/// cannot cover the image.
+const MAX_TILES: f32 = 12.0;
 /// The side length of a grid region, as a fraction of the image's side.
 const REGION_SIDE: f32 = 0.4;
-/// The maximum aspect ratio of a grid region, unless that would require more than `MAX_COLUMNS` regions per row.
+/// The maximum aspect ratio of a grid region, unless that would exceed `MAX_REGIONS_PER_SIDE`.
 const MAX_REGION_RATIO: f32 = 1.8;
-const MAX_COLUMNS: f32 = 8.0;
+/// The maximum number of grid regions along one side of the image.
+const MAX_REGIONS_PER_SIDE: f32 = 8.0;
 /// Neighboring windows overlap by at least this much of their length.
 const OVERLAP: f32 = 0.25;
 
@@ -59,17 +63,18 @@ impl CropMode {
 
     /// Returns the 1 to 24 views of an image of `size`.
     pub(crate) fn views(&self, preprocessing: &Preprocessing, size: (u32, u32)) -> Vec<View> {
-        let whole = if preprocessing.crop.is_some() {
+        // If the standard preprocessing crops the image, add a stretched view to cover the parts that it cuts off.
+        let whole_image_views = if preprocessing.crop.is_some() {
             vec![View::ModelDefault, View::Stretched]
         } else {
             vec![View::ModelDefault]
         };
         match self {
             Self::ModelDefault => vec![View::ModelDefault],
-            Self::WholeImage => whole,
-            Self::WholeImageAndTiles => whole
+            Self::WholeImage => whole_image_views,
+            Self::WholeImageAndTiles => whole_image_views
                 .into_iter()
-                .chain(sliding_windows(size).into_iter().map(View::Region))
+                .chain(tiles(size).into_iter().map(View::Region))
                 .collect(),
             Self::Regions(regions) if regions.is_empty() => grid(size).into_iter().map(View::Region).collect(),
             Self::Regions(regions) => regions.iter().copied().map(View::Region).collect(),
@@ -94,18 +99,24 @@ pub(crate) fn shorter_side([_, _, width, height]: Window) -> f32 {
 }
 
 /// Returns overlapping windows along an elongated image, and none for other images.
-fn sliding_windows(size: (u32, u32)) -> Vec<Window> {
+fn tiles(size: (u32, u32)) -> Vec<Window> {
     if aspect_ratio(size) < MIN_ELONGATED_RATIO {
         Vec::new()
     } else {
-        windows(size, &spans(1.0 / aspect_ratio(size), MAX_VIEWS), &[(0.0, 1.0)])
+        let square_length = 1.0 / aspect_ratio(size);
+        let whole_short_side = [(0.0, 1.0)];
+        windows(size, &spans(square_length, MAX_TILES), &whole_short_side)
     }
 }
 
 /// Returns a 3 × 3 grid of overlapping regions. An elongated image gets more regions along its longer side.
 fn grid(size: (u32, u32)) -> Vec<Window> {
     let length = REGION_SIDE * (MAX_REGION_RATIO / aspect_ratio(size)).min(1.0);
-    windows(size, &spans(length, MAX_COLUMNS), &spans(REGION_SIDE, MAX_COLUMNS))
+    windows(
+        size,
+        &spans(length, MAX_REGIONS_PER_SIDE),
+        &spans(REGION_SIDE, MAX_REGIONS_PER_SIDE),
+    )
 }
 
 fn aspect_ratio((width, height): (u32, u32)) -> f32 {
@@ -115,7 +126,9 @@ fn aspect_ratio((width, height): (u32, u32)) -> f32 {
 /// Returns the start and length of 2 to `max_count` evenly spaced spans that cover the range from 0 to 1. `length` is
 /// increased if the spans could not cover the range otherwise.
 fn spans(length: f32, max_count: f32) -> Vec<(f32, f32)> {
-    let length = length.max(1.0 / (max_count - (max_count - 1.0) * OVERLAP));
+    // The length at which `max_count` spans with the minimum overlap cover the range exactly.
+    let min_length = 1.0 / (max_count - (max_count - 1.0) * OVERLAP);
+    let length = length.max(min_length);
     // Subtract an epsilon, so that a floating-point error does not round up to an extra step.
     let step_count = ((1.0 - length) / (length * (1.0 - OVERLAP)) - 0.001).ceil().max(1.0);
     (0..=step_count as usize)
@@ -123,19 +136,23 @@ fn spans(length: f32, max_count: f32) -> Vec<(f32, f32)> {
         .collect()
 }
 
-/// Returns a window for each combination of a span `along` the longer side and a span `across` it.
-fn windows((width, height): (u32, u32), along: &[(f32, f32)], across: &[(f32, f32)]) -> Vec<Window> {
+/// Returns a window for each combination of a span on the image's longer side and a span on its shorter side.
+fn windows(
+    (width, height): (u32, u32),
+    long_side_spans: &[(f32, f32)],
+    short_side_spans: &[(f32, f32)],
+) -> Vec<Window> {
     let (columns, rows) = if width >= height {
-        (along, across)
+        (long_side_spans, short_side_spans)
     } else {
-        (across, along)
+        (short_side_spans, long_side_spans)
     };
     rows.iter()
         .flat_map(|(top, height)| columns.iter().map(|(left, width)| [*left, *top, *width, *height]))
         .collect()
 }
 
-/// Whether RGB pixels with rows of `width` have almost no edges, like a clear sky or an empty page.
+/// Whether an RGB image that is `width` pixels wide has almost no edges, like a clear sky or an empty page.
 pub(crate) fn is_blank(pixels: &[u8], width: usize) -> bool {
     /// Two pixels that are `PIXEL_DISTANCE` apart form an edge if a channel differs by more than this.
     const EDGE_THRESHOLD: u8 = 12;
@@ -144,8 +161,8 @@ pub(crate) fn is_blank(pixels: &[u8], width: usize) -> bool {
     const SAMPLING_STRIDE: usize = 5;
 
     let pixels = pixels.as_chunks::<3>().0;
-    let mut edges = 0;
-    let mut samples = 0;
+    let mut edge_count = 0;
+    let mut sample_count = 0;
     for index in (0..pixels.len())
         .step_by(SAMPLING_STRIDE)
         .filter(|index| index % width + PIXEL_DISTANCE < width)
@@ -156,15 +173,14 @@ pub(crate) fn is_blank(pixels: &[u8], width: usize) -> bool {
                 .zip(pixels[index])
                 .any(|(a, b)| a.abs_diff(b) > EDGE_THRESHOLD)
         };
-        edges += usize::from(
-            [PIXEL_DISTANCE, PIXEL_DISTANCE * width]
-                .iter()
-                .filter_map(|step| pixels.get(index + step))
-                .any(differs),
-        );
-        samples += 1;
+        let right_index = index + PIXEL_DISTANCE;
+        let below_index = index + PIXEL_DISTANCE * width;
+        if pixels.get(right_index).is_some_and(differs) || pixels.get(below_index).is_some_and(differs) {
+            edge_count += 1;
+        }
+        sample_count += 1;
     }
-    edges * 1000 < samples * MAX_EDGES_PER_MILLE
+    edge_count * 1000 < sample_count * MAX_EDGES_PER_MILLE
 }
 
 #[cfg(test)]
@@ -178,7 +194,7 @@ mod tests {
         #[test]
         fn parts_cover_the_image(width in prop_oneof![1u32..500, 1u32..100_000], height in 1u32..500, x in 0f32..1.0, y in 0f32..1.0) {
             for size in [(width, height), (height, width)] {
-                for parts in [grid(size), sliding_windows(size)].into_iter().filter(|parts| !parts.is_empty()) {
+                for parts in [grid(size), tiles(size)].into_iter().filter(|parts| !parts.is_empty()) {
                     prop_assert!(parts.len() <= MAX_REGIONS);
                     prop_assert!(parts.iter().all(|part| boxes::check(boxes::from_array(*part)).is_ok()), "{parts:?}");
                     let contains_point = |[left, top, w, h]: &Window| (*left..left + w + 1e-5).contains(&x) && (*top..top + h + 1e-5).contains(&y);
@@ -189,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn only_long_images_have_views_and_more_regions() {
+    fn only_elongated_images_get_tiles_and_a_larger_grid() {
         let sizes = [
             (100, 100),
             (4000, 3000),
@@ -198,7 +214,7 @@ mod tests {
             (2000, 500),
             (1, 20_000),
         ];
-        let counts = sizes.map(|size| (sliding_windows(size).len(), grid(size).len()));
+        let counts = sizes.map(|size| (tiles(size).len(), grid(size).len()));
         assert_eq!(counts, [(0, 9), (0, 9), (0, 9), (3, 12), (5, 24), (12, 24)]);
     }
 

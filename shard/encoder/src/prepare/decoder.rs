@@ -1,7 +1,8 @@
-//! Decodes images in a sandboxed child process. Its responses are validated, because a malicious file may have
-//! compromised it.
+//! Decodes images in a sandboxed child process. The parent validates every response, because a malicious file may have
+//! compromised the child.
 //!
-//! A view is one crop of an image, resized to the input size of a model. Each view takes one inference run.
+//! A view is one crop of an image, resized to the input size of a model. Each view takes one inference run. A
+//! region is a view of a part of the image that gets its own embedding.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -27,7 +28,7 @@ use crate::pipeline::EncodedImage;
 /// An upper bound on the size of a thumbnail file, even if it does not compress.
 const MAX_THUMBNAIL_BYTES: usize = 1 << 20;
 /// An upper bound on the size of a decoded thumbnail.
-const MAX_PIXEL_BYTES: usize = 4 << 20;
+const MAX_DECODED_THUMBNAIL_BYTES: usize = 4 << 20;
 /// The maximum number of pixels returned with [`Options::is_high_resolution`].
 const HIGH_RESOLUTION_MAX_PIXELS: usize = 4_000_000;
 /// The minimum shorter side requested from the decoder with [`Options::is_high_resolution`].
@@ -47,9 +48,10 @@ pub(crate) struct Request {
 pub(crate) struct Options {
     /// Crops the image to this window before any other step.
     pub(crate) crop: Option<Window>,
+    /// Whether to create and return a JPEG thumbnail.
     pub(crate) thumbnail: bool,
-    /// Whether to return the decoded pixels instead of a thumbnail. The file must be a thumbnail, unless
-    /// `is_high_resolution` is set.
+    /// Whether to return the decoded RGB pixels instead of a JPEG thumbnail. This is meant for decoding stored
+    /// thumbnails: unless `is_high_resolution` is set, it fails if the pixels exceed [`MAX_DECODED_THUMBNAIL_BYTES`].
     pub(crate) return_pixels: bool,
     /// Whether `return_pixels` accepts an image of any size, and downscales it to at most
     /// [`HIGH_RESOLUTION_MAX_PIXELS`].
@@ -104,8 +106,10 @@ impl Decoder {
         Ok(())
     }
 
-    /// Decodes and preprocesses `file`. Returns the model inputs, and a result that has no embeddings yet. See
-    /// [`Task::reserve`] for `reserve`. Blocks.
+    /// Decodes and preprocesses `file`. Returns the model inputs, and a result that has no embeddings yet. Blocks.
+    ///
+    /// `reserve` is called with the number of bytes of memory that the child needs. It returns the number of bytes
+    /// granted, or `None` to cancel the task.
     pub(crate) fn prepare(
         &mut self,
         request: &Request,
@@ -113,24 +117,26 @@ impl Decoder {
         deadline: Deadline,
         reserve: &mut dyn FnMut(u64) -> Option<u64>,
     ) -> Result<(VecDeque<ModelInput>, EncodedImage), ApiError> {
-        let input_bytes: usize = request
+        let max_view_bytes: usize = request
             .models
             .iter()
             .map(|(preprocessing, _)| MAX_REGIONS * preprocessing.output_len())
             .sum();
         let time_limit = self.time_limit;
         let deadline = deadline.instant().into_std();
-        let max_extra_bytes = match request.options {
+        // The size limit for the thumbnail or the decoded image, which follows the views in the payload.
+        let max_image_bytes = match request.options {
             Options {
                 is_high_resolution: true,
                 ..
             } => 3 * HIGH_RESOLUTION_MAX_PIXELS,
             Options {
                 return_pixels: true, ..
-            } => MAX_PIXEL_BYTES,
-            Options { thumbnail, .. } => usize::from(thumbnail) * MAX_THUMBNAIL_BYTES,
+            } => MAX_DECODED_THUMBNAIL_BYTES,
+            Options { thumbnail: true, .. } => MAX_THUMBNAIL_BYTES,
+            _ => 0,
         };
-        let max_payload_bytes = (input_bytes + max_extra_bytes) as u64;
+        let max_payload_bytes = (max_view_bytes + max_image_bytes) as u64;
 
         let task = Task {
             request,
@@ -153,14 +159,18 @@ impl Decoder {
             metadata,
         } = reply.map_err(from_decode_error)?;
 
-        let mut rest = &bytes[..];
+        let mut remaining_payload = &bytes[..];
         let invalid_response = || sandbox_error(Failure::Crashed("its response is invalid".to_owned()), time_limit);
-        let inputs = read_inputs(request, size, is_included, &mut rest)
-            .filter(|_| rest.len() <= max_extra_bytes)
-            .ok_or_else(invalid_response)?;
+        let inputs = read_inputs(request, size, is_included, &mut remaining_payload).ok_or_else(invalid_response)?;
+        if remaining_payload.len() > max_image_bytes {
+            return Err(invalid_response());
+        }
 
         if request.options.return_pixels {
-            let pixels = RgbImage::from_raw(width, height, rest.to_vec()).filter(|_| width.min(height) > 0);
+            if width == 0 || height == 0 {
+                return Err(invalid_response());
+            }
+            let pixels = RgbImage::from_raw(width, height, remaining_payload.to_vec());
             return Ok((
                 inputs,
                 EncodedImage {
@@ -170,12 +180,12 @@ impl Decoder {
             ));
         }
 
-        let colors = named_colors::filter_known(&colors);
+        let colors = named_colors::filter_basic_terms(&colors);
         let file_attributes = file_attributes::from_json(&metadata);
         Ok((
             inputs,
             EncodedImage {
-                thumbnail: rest.to_vec().into(),
+                thumbnail: remaining_payload.to_vec().into(),
                 colors,
                 file_attributes,
                 ..EncodedImage::default()
@@ -196,6 +206,7 @@ fn read_inputs(
     let mut is_included = is_included.into_iter();
     for (model, (preprocessing, crop_mode)) in request.models.iter().enumerate() {
         for view in crop_mode.views(preprocessing, size) {
+            // The child may omit only regions. Views of the whole image are required, whatever its reply says.
             if is_included.next()? || !matches!(view, View::Region(_)) {
                 inputs.push_back(ModelInput {
                     model,
@@ -258,7 +269,7 @@ impl Worker for DecodeWorker {
     fn run(&mut self, request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> (Self::Response, Vec<u8>) {
         let mut bytes = Vec::new();
         let reply = catch_panic(|| self.prepare(&request, file, reserve, &mut bytes)).unwrap_or_else(|| {
-            // A panic may have left its buffers in any state.
+            // A panic may have left the resizer's buffers in any state.
             self.0 = Resizer::new();
             Err(resize_error("the resizer failed".to_owned()))
         });
@@ -291,6 +302,7 @@ impl DecodeWorker {
             thumbnail::SHORT_SIDE as f32
         };
         let min_side = request.models.iter().map(required_side).fold(base_side, f32::max);
+        // The cropped part must still have that many pixels, so the whole image needs proportionally more.
         let min_side = (min_side / crop.map_or(1.0, shorter_side)) as u32;
         let reserve = &mut |bytes| {
             reserve(bytes);
@@ -302,13 +314,15 @@ impl DecodeWorker {
             page: 0,
             reserve_memory: reserve,
         };
-        // Extract the extra metadata for duplicate detection only with a thumbnail, which duplicate detection needs.
+        // `run_with_forensics` takes extra measurements for duplicate detection. Duplicate detection also needs a
+        // thumbnail of the whole image, so the measurements are skipped if there will be no such thumbnail.
         let image = if thumbnail && crop.is_none() {
             decode.run_with_forensics(file)
         } else {
             decode.run(file)
         }?;
-        // After cropping, the original file cannot be reused as the thumbnail.
+        // A small JPEG file is normally reused as its own thumbnail. A cropped image no longer matches its file, so
+        // replace the file with an empty slice to prevent that.
         let (image, file) = match crop {
             Some(window) => (crop_image(image, window), &[][..]),
             None => (image, file),
@@ -323,9 +337,10 @@ impl DecodeWorker {
                 let pixels = preprocessing
                     .render_view(&image, *view, &mut self.0)
                     .map_err(resize_error)?;
-                // Keep at least one view. An image without any embedding would count as not yet processed.
-                let is_needed =
-                    !matches!(view, View::Region(_)) || (position + 1 == views.len() && bytes.len() == model_offset);
+                // Blank regions are skipped, but each model must get at least one view: an image without any embedding
+                // would count as not yet processed. So the last view is required if all earlier views were skipped.
+                let is_only_view_left = position + 1 == views.len() && bytes.len() == model_offset;
+                let is_needed = !matches!(view, View::Region(_)) || is_only_view_left;
                 let include = is_needed
                     || !is_blank(
                         &pixels,
@@ -345,7 +360,7 @@ impl DecodeWorker {
         };
         let pixels = &image.pixels;
         let profile = image.color_conversion.as_ref();
-        if return_pixels && !is_high_resolution && pixels.len() > MAX_PIXEL_BYTES {
+        if return_pixels && !is_high_resolution && pixels.len() > MAX_DECODED_THUMBNAIL_BYTES {
             return Err(DecodeError::Unsupported("it is too large for a thumbnail".to_owned()));
         } else if return_pixels {
             bytes.extend_from_slice(pixels);
@@ -381,14 +396,14 @@ fn downscale(image: DecodedImage, resizer: &mut Resizer) -> Result<DecodedImage,
         bytes: &image.pixels,
     };
     let filter = Algorithm::Convolution(FilterType::CatmullRom);
-    let whole = CropBox {
+    let whole_image = CropBox {
         left: 0.0,
         top: 0.0,
         width: width.into(),
         height: height.into(),
     };
     let bytes = resizer
-        .resize(source, whole, (new_width, new_height), filter)
+        .resize(source, whole_image, (new_width, new_height), filter)
         .map_err(resize_error)?;
     Ok(DecodedImage {
         pixels: RgbImage::from_raw(new_width, new_height, bytes).unwrap_or_default(),
@@ -399,16 +414,17 @@ fn downscale(image: DecodedImage, resizer: &mut Resizer) -> Result<DecodedImage,
 
 /// Crops an image in place. The result has at least one pixel.
 fn crop_image(image: DecodedImage, [left, top, relative_width, relative_height]: Window) -> DecodedImage {
-    let span = |start: f32, length: f32, side: u32| {
-        let first = ((start * side as f32).round() as u32).min(side.saturating_sub(1));
+    // Converts a start and a length from fractions of `side` to pixels.
+    let to_pixel_span = |start: f32, length: f32, side: u32| {
+        let first_pixel = ((start * side as f32).round() as u32).min(side.saturating_sub(1));
         (
-            first as usize,
-            ((length * side as f32).round() as u32).min(side - first).max(1),
+            first_pixel as usize,
+            ((length * side as f32).round() as u32).min(side - first_pixel).max(1),
         )
     };
     let stride = 3 * image.pixels.width() as usize;
-    let (x, width) = span(left, relative_width, image.pixels.width());
-    let (y, height) = span(top, relative_height, image.pixels.height());
+    let (x, width) = to_pixel_span(left, relative_width, image.pixels.width());
+    let (y, height) = to_pixel_span(top, relative_height, image.pixels.height());
     let mut bytes = image.pixels.into_raw();
     let row_bytes = 3 * width as usize;
     for row in 0..height as usize {

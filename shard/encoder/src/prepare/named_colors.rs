@@ -5,7 +5,7 @@ use image::RgbImage;
 use omma_decode::SrgbConversion;
 
 /// The eleven basic color terms of English (Berlin and Kay, 1969), each with sample colors that people call by this
-/// name. Each term is wrapped in a slice, so that [`basic_terms`] can return it.
+/// name. Each term is wrapped in a slice, to have the same type as the lists of terms in [`COLOR_SYNONYMS`].
 const BASIC_COLORS: [(&[&str], &[u32]); 11] = [
     (&["black"], &[0x000000, 0x1d1d20, 0x2b2b2b]),
     (&["white"], &[0xffffff, 0xf0f0ee, 0xe6e4de, 0xd8d8d8]),
@@ -88,7 +88,7 @@ const MIN_SHARE: f32 = 0.12;
 const MIN_RELATIVE_SHARE: f32 = 0.5;
 
 /// Returns the `names` that are basic color terms. The result is capped at the number of basic terms.
-pub(crate) fn filter_known(names: &[String]) -> Vec<&'static str> {
+pub(crate) fn filter_basic_terms(names: &[String]) -> Vec<&'static str> {
     let terms = || BASIC_COLORS.iter().flat_map(|(terms, _)| terms.iter().copied());
     names
         .iter()
@@ -120,8 +120,8 @@ pub(crate) fn dominant_colors(image: &RgbImage, profile: Option<&SrgbConversion>
     let is_central = |(x, y)| center_offset(x).hypot(center_offset(y)) <= CENTER_RADIUS;
 
     let samples = reference_colors_in_oklab();
-    let mut shares = [0.0_f32; BASIC_COLORS.len()];
-    let mut count = 0.0;
+    let mut votes = [0.0_f32; BASIC_COLORS.len()];
+    let mut pixel_count = 0.0;
     for (_, pixel) in points.zip(pixels).filter(|(point, _)| is_central(*point)) {
         let color = oklab(pixel.map(|value| (f32::from(value) * gain).min(255.0)));
         let distances = samples.each_ref().map(|samples| {
@@ -130,21 +130,23 @@ pub(crate) fn dominant_colors(image: &RgbImage, profile: Option<&SrgbConversion>
                 .map(|sample| distance_squared(*sample, color))
                 .fold(f32::INFINITY, f32::min)
         });
-        let nearest = distances.into_iter().fold(f32::INFINITY, f32::min);
-        let weights = distances.map(|distance| ((nearest - distance) / (2.0 * KERNEL_SIGMA * KERNEL_SIGMA)).exp());
+        let min_distance = distances.into_iter().fold(f32::INFINITY, f32::min);
+        // Split the pixel's vote among the basic colors with a softmax. Using distances relative to the smallest
+        // distance keeps the weights from all underflowing to zero.
+        let weights = distances.map(|distance| ((min_distance - distance) / (2.0 * KERNEL_SIGMA * KERNEL_SIGMA)).exp());
         let sum: f32 = weights.iter().sum();
-        for (share, weight) in shares.iter_mut().zip(weights) {
-            *share += weight / sum;
+        for (color_votes, weight) in votes.iter_mut().zip(weights) {
+            *color_votes += weight / sum;
         }
-        count += 1.0;
+        pixel_count += 1.0;
     }
 
-    let max_share = shares.into_iter().fold(0.0, f32::max);
-    let min_share = (MIN_SHARE * count).max(MIN_RELATIVE_SHARE * max_share);
-    let mut colors: Vec<_> = shares
+    let max_votes = votes.into_iter().fold(0.0, f32::max);
+    let min_votes = (MIN_SHARE * pixel_count).max(MIN_RELATIVE_SHARE * max_votes);
+    let mut colors: Vec<_> = votes
         .into_iter()
         .zip(BASIC_COLORS)
-        .filter(|(share, _)| *share >= min_share)
+        .filter(|(color_votes, _)| *color_votes >= min_votes)
         .collect();
     colors.sort_by(|(a, _), (b, _)| b.total_cmp(a));
     colors.into_iter().map(|(_, (names, _))| names[0]).collect()
@@ -152,13 +154,15 @@ pub(crate) fn dominant_colors(image: &RgbImage, profile: Option<&SrgbConversion>
 
 /// Returns the factor that raises the 98th percentile of brightness to nearly white, capped at [`MAX_GAIN`].
 fn brightness_gain(pixels: &[[u8; 3]]) -> f32 {
+    const NEARLY_WHITE: f32 = 245.0;
+
     let mut brightness: Vec<u8> = pixels
         .iter()
         .map(|pixel| pixel.iter().copied().max().unwrap_or(0))
         .collect();
-    let percentile = brightness.len() * 98 / 100;
-    let (_, bright, _) = brightness.select_nth_unstable(percentile);
-    (245.0 / f32::from(*bright).max(1.0)).clamp(1.0, MAX_GAIN)
+    let percentile_index = brightness.len() * 98 / 100;
+    let (_, highlight_level, _) = brightness.select_nth_unstable(percentile_index);
+    (NEARLY_WHITE / f32::from(*highlight_level).max(1.0)).clamp(1.0, MAX_GAIN)
 }
 
 fn reference_colors_in_oklab() -> [Vec<[f32; 3]>; BASIC_COLORS.len()] {
@@ -203,16 +207,21 @@ pub(crate) fn parse_color(
     };
     let (word, rest) = rest.split_first()?;
     let names = basic_terms(word)?;
-    let suffix_len = usize::from(rest.first().is_some_and(|next| next == "coloured" || next == "colored"));
+    let has_suffix = rest.first().is_some_and(|next| next == "coloured" || next == "colored");
+    let suffix_len = usize::from(has_suffix);
     let precedes_object = rest.get(suffix_len).is_some_and(|next| is_object(next));
-    (precedes_object || !AMBIGUOUS_WORDS.contains(&word.as_str())).then_some((names, prefix_len + 1 + suffix_len))
+    if AMBIGUOUS_WORDS.contains(&word.as_str()) && !precedes_object {
+        return None;
+    }
+    Some((names, prefix_len + 1 + suffix_len))
 }
 
+/// Returns the basic color terms that `word` can mean, or `None` if it is not a color word.
 fn basic_terms(word: &str) -> Option<&'static [&'static str]> {
     let basic = BASIC_COLORS.into_iter().map(|(names, _)| (names[0], names));
     basic
         .chain(COLOR_SYNONYMS)
-        .find(|(known, _)| *known == word)
+        .find(|(color_word, _)| *color_word == word)
         .map(|(_, names)| names)
 }
 
@@ -229,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn the_middle_of_the_image_counts() {
+    fn dominant_colors_come_from_the_center_of_the_image() {
         const WHITE: [u8; 3] = [250; 3];
         assert_eq!(colors_on_background(WHITE, [200, 20, 30])[0], "red");
         assert_eq!(colors_on_background([200, 20, 30], [20, 20, 22])[0], "black");
@@ -251,11 +260,11 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_has_its_own_name() {
+    fn each_sample_color_is_classified_as_its_basic_term() {
         for (names, samples) in BASIC_COLORS {
             for rgb in samples {
                 let [_, r, g, b] = rgb.to_be_bytes();
-                // With some white, so that the image is not brightened.
+                // Add a white stripe, so that the image is not brightened.
                 let image = RgbImage::from_fn(90, 90, |_, y| Rgb(if y < 9 { [255; 3] } else { [r, g, b] }));
                 assert_eq!(dominant_colors(&image, None)[0], names[0], "{rgb:06x}");
             }
@@ -263,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn colors_are_distinguished_from_things() {
+    fn color_words_are_distinguished_from_object_names() {
         let parse_color = |text: &str| {
             let words: Vec<String> = text.split(' ').map(str::to_owned).collect();
             parse_color(&words, |word| ["bag", "orange"].contains(&word))

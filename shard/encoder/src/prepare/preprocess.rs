@@ -1,9 +1,9 @@
-//! Converts RGB pixels to the input of a model: resize, crop, rescale, normalize; channels first.
+//! Converts RGB pixels to a model's channels-first input tensor, by resizing, cropping, rescaling and normalizing.
 //!
-//! The arithmetic is that of Hugging Face's image processors on Pillow: resize with antialiasing, center crop (padded
-//! with black where the image is smaller), `(x · factor − mean) / std`. Resize and crop are one step: only the
-//! visible part is computed, so that even an image of 1 × 20,000 pixels is cheap. Images of a single color are
-//! darkened first: see `single_color`.
+//! The arithmetic matches Hugging Face's image processors with the Pillow backend: resize with antialiasing, center
+//! crop (padded with black where the image is smaller), and `(x · factor − mean) / std`. Resize and crop are one step
+//! that computes only the *visible* part, which is the part inside the crop. Even an image of 1 × 20,000 pixels is
+//! therefore cheap. Images of a single color are darkened before normalization, which stabilizes their embeddings.
 //!
 //! A view is one crop of an image, resized to the input size of a model. Each view takes one inference run.
 
@@ -30,13 +30,13 @@ const MAX_INTERMEDIATE_PIXELS: u64 = 32_000_000;
 /// How images are resized.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Resize {
-    /// Resizes the shorter side to this, and keeps the aspect ratio.
+    /// Resizes the shorter side to this many pixels, and keeps the aspect ratio.
     ShortestEdge(u32),
     /// Ignores the aspect ratio.
     Exact { width: u32, height: u32 },
 }
 
-/// Pillow's resampling filters, with Pillow's numbers.
+/// Pillow's resampling filters. The discriminants are the values of Pillow's `Resampling` enum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs)]
 pub(crate) enum Filter {
@@ -48,7 +48,8 @@ pub(crate) enum Filter {
     Hamming = 5,
 }
 
-/// The preprocessing of a model. Part of its vector space: see [`Preprocessing::canonical_string`].
+/// The preprocessing of a model. Embeddings are only comparable if it is the same, so it is part of the ID of the
+/// model's vector space: see [`Preprocessing::canonical_string`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Preprocessing {
     /// Step 1: the resize, if any.
@@ -68,28 +69,32 @@ pub(crate) struct Preprocessing {
 /// One axis of resize and crop: maps a part of the source to a part of the output.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct AxisMapping {
-    /// First source coordinate, and length of the part.
+    /// The start of the visible part, in source pixels.
     start: f64,
+    /// The length of the visible part, in source pixels.
     length: f64,
-    /// First output pixel, and number of pixels; the others are padding.
-    offset: u32,
-    visible: u32,
+    /// The index of the first output pixel that the part fills.
+    output_offset: u32,
+    /// The number of output pixels that the part fills. All other output pixels are padding.
+    visible_pixels: u32,
 }
 
 impl AxisMapping {
+    /// Creates the mapping for a resize followed by a center crop. The arguments are the axis's lengths in pixels in
+    /// the source, after the resize, and after the crop.
     fn new(source: u32, resized: u32, output: u32) -> Self {
         let scale = f64::from(source) / f64::from(resized);
-        let visible = resized.min(output);
+        let visible_pixels = resized.min(output);
         // Round like Hugging Face's `center_crop`: down when cropping, up when padding.
-        let start = f64::from((resized - visible) / 2) * scale;
-        let offset = (output - visible).div_ceil(2);
+        let start = f64::from((resized - visible_pixels) / 2) * scale;
+        let output_offset = (output - visible_pixels).div_ceil(2);
         // Keep floating-point errors from extending the part beyond the source.
-        let length = (f64::from(visible) * scale).min(f64::from(source) - start);
+        let length = (f64::from(visible_pixels) * scale).min(f64::from(source) - start);
         Self {
             start,
             length,
-            offset,
-            visible,
+            output_offset,
+            visible_pixels,
         }
     }
 
@@ -99,13 +104,13 @@ impl AxisMapping {
         Self {
             start,
             length: length.min(f64::from(source) - start),
-            offset: 0,
-            visible: output,
+            output_offset: 0,
+            visible_pixels: output,
         }
     }
 
     /// Adjusts the mapping for a source that was downscaled by `divisor`, and whose content begins at `start`.
-    fn reduced(self, divisor: u32, start: f64) -> Self {
+    fn for_downscaled_source(self, divisor: u32, start: f64) -> Self {
         let divisor = f64::from(divisor);
         Self {
             start: start + self.start / divisor,
@@ -116,7 +121,7 @@ impl AxisMapping {
 
     /// Returns the number of source lines that the filter may read, and the index of the first.
     fn source_lines(&self, source: u32) -> (u32, u32) {
-        let radius = MAX_FILTER_RADIUS * (self.length / f64::from(self.visible)).max(1.0) + 1.0;
+        let radius = MAX_FILTER_RADIUS * (self.length / f64::from(self.visible_pixels)).max(1.0) + 1.0;
         let first = (self.start - radius).floor().max(0.0) as u32;
         let end = ((self.start + self.length + radius).ceil() as u32).min(source);
         (end - first, first)
@@ -213,25 +218,28 @@ impl Preprocessing {
             View::Stretched => stretched([0.0, 0.0, 1.0, 1.0]),
             View::Region(window) => stretched(window),
         };
+        // An image has an `extent` if it was decoded at a reduced size. The mappings above are for the full size.
         if let Some(Extent { divisor, start, .. }) = image.extent {
-            x = x.reduced(divisor, start.0);
-            y = y.reduced(divisor, start.1);
+            x = x.for_downscaled_source(divisor, start.0);
+            y = y.for_downscaled_source(divisor, start.1);
         }
 
         let mut part = self.resample(&image.pixels, x, y, resizer)?;
         if image.extent.is_some() {
             sharpen(&mut part, x, y);
         }
-        if let Some(colors) = &image.color_conversion {
-            colors.apply(&mut part);
+        if let Some(conversion) = &image.color_conversion {
+            conversion.apply(&mut part);
         }
         single_color::darken(&mut part);
         resizer.free_buffers_above(MAX_BUFFER_BYTES);
 
         let mut padded = vec![0; self.output_len()];
-        let rows = padded.chunks_exact_mut(3 * width as usize).skip(y.offset as usize);
-        for (row, visible) in rows.zip(part.chunks_exact(3 * x.visible as usize)) {
-            row[3 * x.offset as usize..][..visible.len()].copy_from_slice(visible);
+        let rows = padded
+            .chunks_exact_mut(3 * width as usize)
+            .skip(y.output_offset as usize);
+        for (row, part_row) in rows.zip(part.chunks_exact(3 * x.visible_pixels as usize)) {
+            row[3 * x.output_offset as usize..][..part_row.len()].copy_from_slice(part_row);
         }
         Ok(padded)
     }
@@ -252,36 +260,41 @@ impl Preprocessing {
             bytes: image.as_raw(),
         };
         let algorithm = self.filter.algorithm();
-        if self.filter == Filter::Nearest || u64::from(x.visible) * u64::from(rows) > MAX_INTERMEDIATE_PIXELS {
+        if self.filter == Filter::Nearest || u64::from(x.visible_pixels) * u64::from(rows) > MAX_INTERMEDIATE_PIXELS {
             // Resize in a single call, in which the resizer may do the vertical pass first.
-            let whole = CropBox {
+            let crop_box = CropBox {
                 left: x.start,
                 top: y.start,
                 width: x.length,
                 height: y.length,
             };
-            return resizer.resize(source, whole, (x.visible, y.visible), algorithm);
+            return resizer.resize(source, crop_box, (x.visible_pixels, y.visible_pixels), algorithm);
         }
 
-        let along_x = CropBox {
+        let horizontal_pass_box = CropBox {
             left: x.start,
             top: first_row.into(),
             width: x.length,
             height: rows.into(),
         };
-        let intermediate = resizer.resize(source, along_x, (x.visible, rows), algorithm)?;
+        let intermediate = resizer.resize(source, horizontal_pass_box, (x.visible_pixels, rows), algorithm)?;
         let intermediate = Pixels {
-            width: x.visible,
+            width: x.visible_pixels,
             height: rows,
             bytes: &intermediate,
         };
-        let along_y = CropBox {
+        let vertical_pass_box = CropBox {
             left: 0.0,
             top: y.start - f64::from(first_row),
-            width: x.visible.into(),
+            width: x.visible_pixels.into(),
             height: y.length,
         };
-        resizer.resize(intermediate, along_y, (x.visible, y.visible), algorithm)
+        resizer.resize(
+            intermediate,
+            vertical_pass_box,
+            (x.visible_pixels, y.visible_pixels),
+            algorithm,
+        )
     }
 
     /// Normalizes the result of [`Preprocessing::render_view`], and appends it to `out` as a 3 × height × width tensor.
@@ -313,13 +326,13 @@ fn sharpen(pixels: &mut [u8], x: AxisMapping, y: AxisMapping) {
     const FIXED_POINT_ONE: i32 = 1 << 16;
     // Later downscaling hides the blur, so sharpen less if many decoded pixels map to one output pixel.
     let strength = |axis: AxisMapping| {
-        (SHARPENING_STRENGTH * (f64::from(axis.visible) / axis.length).min(2.0).powi(2) * f64::from(FIXED_POINT_ONE))
-            as i32
+        let scale = (f64::from(axis.visible_pixels) / axis.length).min(2.0);
+        (SHARPENING_STRENGTH * scale.powi(2) * f64::from(FIXED_POINT_ONE)) as i32
     };
     let x_strength = strength(x);
     let y_strength = strength(y);
 
-    let width = 3 * x.visible as usize;
+    let width = 3 * x.visible_pixels as usize;
     let original = pixels.to_vec();
     let rows: Vec<&[u8]> = original.chunks_exact(width).collect();
     for (row, output) in pixels.chunks_exact_mut(width).enumerate() {
@@ -328,6 +341,7 @@ fn sharpen(pixels: &mut [u8], x: AxisMapping, y: AxisMapping) {
         let below = rows[(row + 1).min(rows.len() - 1)];
         // A pixel at the edge is its own neighbor.
         let padded = [&center[..3], center, &center[width - 3..]].concat();
+        // A pixel's right neighbor is two pixels, or six bytes, after its left neighbor.
         let neighbors = padded.iter().zip(&padded[6..]).zip(above.iter().zip(below));
         for ((output, center), ((left, right), (above, below))) in output.iter_mut().zip(center).zip(neighbors) {
             let [center, left, right, above, below] =

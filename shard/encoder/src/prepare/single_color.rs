@@ -13,7 +13,7 @@ const MAX_DIFFERENCE: u8 = 10;
 pub(crate) fn darken(pixels: &mut [u8]) {
     let (difference, color) = channel_range(pixels, MAX_DIFFERENCE + 1);
     if difference <= MAX_DIFFERENCE {
-        // Values from 16 to 63.
+        // Map each channel linearly from 0..=255 to the dark range 16..=63.
         let dark = color.map(|value| 16 + (u16::from(value) * 3 / 16) as u8);
         pixels.as_chunks_mut().0.fill(dark);
     }

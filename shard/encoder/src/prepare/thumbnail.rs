@@ -29,7 +29,8 @@ pub(crate) fn thumbnail(
 ) -> Result<Vec<u8>, String> {
     let width = image.width();
     let height = image.height();
-    // Allow for metadata, which is stripped below and may be larger than the image data.
+    // A small JPEG can serve as its own thumbnail once its metadata is stripped. The metadata may be larger than the
+    // image data, so files of up to four times the size limit are tried.
     let is_reusable = to_srgb.is_none()
         && file.len() < 4 * MAX_REUSED_BYTES
         && width.min(height) <= MAX_REUSED_SHORT_SIDE
@@ -48,36 +49,36 @@ pub(crate) fn thumbnail(
         return encode_jpeg(pixels, QUALITY);
     }
 
-    let whole = CropBox {
+    let whole_image = CropBox {
         left: 0.0,
         top: 0.0,
         width: width.into(),
         height: height.into(),
     };
-    let mut small = resizer.resize(
+    let mut resized_image = resizer.resize(
         pixels,
-        whole,
+        whole_image,
         (small_width, small_height),
         Algorithm::Convolution(FilterType::Hamming),
     )?;
     if let Some(to_srgb) = to_srgb {
-        to_srgb.apply(&mut small);
+        to_srgb.apply(&mut resized_image);
     }
     encode_jpeg(
         Pixels {
             width: small_width,
             height: small_height,
-            bytes: &small,
+            bytes: &resized_image,
         },
         QUALITY,
     )
 }
 
 fn thumbnail_size(width: u32, height: u32) -> (u32, u32) {
-    let short = f64::from(width.min(height));
-    let long = f64::from(width.max(height));
-    let scale = (f64::from(SHORT_SIDE) / short)
-        .min(f64::from(MAX_LONG_SIDE) / long)
+    let short_side = f64::from(width.min(height));
+    let long_side = f64::from(width.max(height));
+    let scale = (f64::from(SHORT_SIDE) / short_side)
+        .min(f64::from(MAX_LONG_SIDE) / long_side)
         .min(1.0);
     let scaled = |side: u32| ((f64::from(side) * scale).round() as u32).max(1);
     (scaled(width), scaled(height))
@@ -99,12 +100,12 @@ mod tests {
     #[test]
     fn a_thumbnail_is_a_downscaled_copy() {
         let image = RgbImage::from_fn(800, 600, |x, _| image::Rgb([if x < 400 { 250 } else { 5 }, 100, 30]));
-        let small = thumbnail(b"", &image, None, &mut Resizer::new()).unwrap();
-        assert!(small.len() < 20_000, "{}", small.len());
-        let small = image::load_from_memory(&small).unwrap().to_rgb8();
-        assert_eq!(small.dimensions(), (341, 256));
-        let near = |x, y, red: i32| (i32::from(small.get_pixel(x, y)[0]) - red).abs() < 12;
-        assert!(near(50, 50, 250) && near(300, 200, 5));
+        let resized_image = thumbnail(b"", &image, None, &mut Resizer::new()).unwrap();
+        assert!(resized_image.len() < 20_000, "{}", resized_image.len());
+        let resized_image = image::load_from_memory(&resized_image).unwrap().to_rgb8();
+        assert_eq!(resized_image.dimensions(), (341, 256));
+        let has_red_near = |x, y, red: i32| (i32::from(resized_image.get_pixel(x, y)[0]) - red).abs() < 12;
+        assert!(has_red_near(50, 50, 250) && has_red_near(300, 200, 5));
     }
 
     #[test]

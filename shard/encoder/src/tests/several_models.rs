@@ -50,8 +50,8 @@ async fn a_model_gives_the_same_embedding_alone_with_others_and_for_a_job() {
 fn the_default_model_is_not_loaded_again() {
     let copy = ModelSource::Directory(Path::new(env!("CARGO_MANIFEST_DIR")).join("models/efficientnet-lite0"));
     assert!(Arc::ptr_eq(
-        &encoder().load(&copy).unwrap().0,
-        &encoder().default_model().0
+        &encoder().load(&copy).unwrap().inner,
+        &encoder().default_model().inner
     ));
     assert_eq!(encoder().memory_needed(&copy).unwrap(), 0);
     assert!(encoder().memory_needed(&ModelSource::BuiltInCompact).unwrap() > 50 << 20);

@@ -1,8 +1,8 @@
 //! Embeds text with a model's text encoder. `settings` reads the configuration, `tokens` tokenizes the text, `session`
-//! runs the graph, and `queue` schedules and caches the work.
+//! runs the ONNX graph, and `queue` schedules and caches the work.
 //!
-//! The text encoder is not part of the vector space, so collections stay valid when it is added or replaced. It has a
-//! separate ID.
+//! Stored embeddings are tied to a vector space ID, which is a digest of the image encoder and its preprocessing. The
+//! text encoder has a separate ID, so it can be added or replaced without invalidating the stored embeddings.
 
 mod queue;
 mod session;
@@ -60,19 +60,21 @@ impl TextEncoder {
         })?;
         let tokenizer = std::fs::read(tokenizer).map_err(read_error(tokenizer))?;
         let mut settings = TextSettings::read(&files.folders)?;
-        let table = if let OnnxGraph::Safetensors(model, _) = graph {
+        // A graph that is built from safetensors takes token embeddings, which are looked up in a table on disk.
+        let token_table = if let OnnxGraph::Safetensors(model, _) = graph {
             Some(TokenTable(model.clone()))
         } else {
             None
         };
-        if let Some(table) = &table {
-            settings.max_tokens = table.max_tokens()?;
+        if let Some(token_table) = &token_table {
+            settings.max_tokens = token_table.max_tokens()?;
         }
 
-        // Compute the digest before loading the graph: this also rejects references to files outside the model folder.
+        // Computing the digest fails if the graph refers to files outside the model folder. It must therefore happen
+        // before ONNX Runtime loads the graph and opens those files.
         let digest = graph.digest("text encoder")?;
         // Parse the tokenizer in parallel: for a large vocabulary, that takes as long as loading the graph.
-        let (session, parsed) = std::thread::scope(|scope| {
+        let (session, parsed_tokenizer) = std::thread::scope(|scope| {
             let parser = std::thread::Builder::new().spawn_scoped(scope, || tokens::parse(&tokenizer))?;
             let session = crate::inference::session::open_session(runtime, "text encoder", graph, execution);
             Ok::<_, BoxError>((
@@ -81,14 +83,14 @@ impl TextEncoder {
             ))
         })?;
 
-        let mut session = TextSession::new(session?, settings.pooling, image_shape, table)?;
+        let mut session = TextSession::new(session?, settings.pooling, image_shape, token_table)?;
         let id = encoder_id(digest, &tokenizer, &settings.canonical_string(session.fixed_length));
         let tokenizer = TextTokenizer::new(
-            parsed.map_err(tokens::invalid_tokenizer_error)?,
+            parsed_tokenizer.map_err(tokens::invalid_tokenizer_error)?,
             settings,
             session.fixed_length,
         )?;
-        let dimension = test_encoder(&mut session, &tokenizer)?;
+        let dimension = run_self_test(&mut session, &tokenizer)?;
 
         let tokenizer = Arc::new(tokenizer);
         let worker_tokenizer = Arc::clone(&tokenizer);
@@ -138,20 +140,20 @@ fn encoder_id(graph: blake3::Hash, tokenizer: &[u8], settings: &str) -> String {
 /// Tests the encoder with a short text and a text of the maximum length, and returns the embedding dimension.
 ///
 /// If the graph has neither a fixed length nor an attention mask, also checks that padding does not change the result.
-fn test_encoder(session: &mut TextSession, tokenizer: &TextTokenizer) -> Result<usize, BoxError> {
+fn run_self_test(session: &mut TextSession, tokenizer: &TextTokenizer) -> Result<usize, BoxError> {
     let TextSettings {
         max_tokens,
         is_fixed_length,
         ..
     } = tokenizer.settings;
-    let mut short = tokenizer.tokenize("a photo")?;
-    let vector = session.run(&short)?;
+    let mut short_text_tokens = tokenizer.tokenize("a photo")?;
+    let vector = session.run(&short_text_tokens)?;
     session.run(&tokenizer.tokenize(&"a photo of ".repeat(max_tokens))?)?;
     if is_fixed_length || session.takes_mask() {
         return Ok(vector.len());
     }
-    tokenizer.pad(&mut short);
-    if cosine(&vector, &session.run(&short)?) < MIN_PADDING_COSINE {
+    tokenizer.pad(&mut short_text_tokens);
+    if cosine(&vector, &session.run(&short_text_tokens)?) < MIN_PADDING_COSINE {
         return Err(
             "its embeddings depend on the padding, and no file says how long texts must be: \
                     config.json is missing, or the graph was exported without its causal mask"

@@ -19,7 +19,7 @@ use table::{Table, WordVector};
 /// The maximum length of a text, in bytes.
 pub const MAX_TEXT_BYTES: usize = 1000;
 
-const BUILT_IN: &[u8] = include_bytes!("../../models/efficientnet-lite0/words.bin");
+const BUILT_IN_TABLE: &[u8] = include_bytes!("../../models/efficientnet-lite0/words.bin");
 
 /// The embedding of a text.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -28,8 +28,8 @@ pub struct TextEmbedding {
     pub embedding: Option<Vec<f32>>,
     /// Words that the model does not know, in lower case and in the text's order. They have no effect.
     pub unknown_words: Vec<String>,
-    /// The colors that the text mentions, which are not part of the embedding. Each is a list of alternative color
-    /// names.
+    /// The colors that the text mentions, which are not part of the embedding. Each color is given as the basic color
+    /// names that it can mean: for example, "teal" becomes `["blue", "green"]`.
     pub colors: Vec<&'static [&'static str]>,
 }
 
@@ -49,8 +49,8 @@ pub fn common_words(text: &str) -> Vec<String> {
         let word = std::slice::from_ref(word);
         named_colors::parse_color(word, |_| false).is_some()
             || DICTIONARY
-                .iter()
-                .any(|dictionary| dictionary.longest_phrase(word).is_some())
+                .as_ref()
+                .is_some_and(|dictionary| dictionary.longest_phrase(word).is_some())
     };
     omma_common::words::tokenize_query(text)
         .into_iter()
@@ -68,27 +68,28 @@ pub(crate) struct BagOfWordsEmbedder {
 impl BagOfWordsEmbedder {
     /// Loads the table of the built-in model. Returns `None` if it is corrupt, which a test rules out.
     pub(crate) fn built_in(projection: Option<Arc<Projection>>) -> Option<Self> {
-        Table::read(BUILT_IN).map(|table| Self { table, projection })
+        Table::read(BUILT_IN_TABLE).map(|table| Self { table, projection })
     }
 
-    /// Embeds `text` as the sum of its word vectors, each weighted by its confidence.
+    /// Embeds `text` as the sum of its word vectors, each weighted by the confidence that the table stores for it.
     pub(crate) fn embed(&self, text: &str) -> Result<TextEmbedding, ApiError> {
         let words = split(text);
         let mut embedding = vec![0.0; self.table.dimension];
         let mut unknown_words = Vec::new();
         let mut colors = Vec::new();
+        // A word names an object if the table has a vector for it. Stop words are in the table, but have no components.
         let is_object = |word: &str| {
             self.longest_phrase(&[word.to_owned()])
                 .is_some_and(|(_, word_vector)| !word_vector.components.is_empty())
         };
 
         let mut rest = words.as_slice();
-        while let [first, others @ ..] = rest {
+        while let [first_word, later_words @ ..] = rest {
             let phrase = self.longest_phrase(rest);
             // A longer phrase takes precedence: "red panda" is an animal, not a color filter.
-            let in_phrase = |length: usize| phrase.is_some_and(|(phrase_length, _)| phrase_length > length);
+            let is_in_longer_phrase = |length: usize| phrase.is_some_and(|(phrase_length, _)| phrase_length > length);
             if let Some((names, length)) =
-                named_colors::parse_color(rest, is_object).filter(|(_, length)| !in_phrase(*length))
+                named_colors::parse_color(rest, is_object).filter(|(_, length)| !is_in_longer_phrase(*length))
             {
                 colors.push(names);
                 rest = &rest[length..];
@@ -96,8 +97,8 @@ impl BagOfWordsEmbedder {
                 self.table.accumulate(word_vector, &mut embedding);
                 rest = &rest[length..];
             } else {
-                unknown_words.push(first.clone());
-                rest = others;
+                unknown_words.push(first_word.clone());
+                rest = later_words;
             }
         }
 
@@ -133,7 +134,7 @@ impl BagOfWordsEmbedder {
     }
 }
 
-/// Splits `text` into words as in the table: in lower case, without "'s" and apostrophes.
+/// Splits `text` into words, normalized like the table's keys: in lower case, without "'s" and apostrophes.
 fn split(text: &str) -> Vec<String> {
     let lower = text.to_lowercase().replace('’', "'");
     let words = lower.split(|c: char| !c.is_alphanumeric() && !is_accent(c) && c != '\'');

@@ -29,6 +29,7 @@ pub(super) enum Activation {
 /// The hyperparameters of an encoder that cannot be derived from its tensors.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Hyperparameters {
+    /// The number of attention heads.
     pub heads: usize,
     pub activation: Activation,
     /// Added to the variance in a layer normalization.
@@ -59,6 +60,7 @@ impl Config {
             "clip" => (Architecture::Clip, Activation::QuickGelu, 1e-5, 8),
             "dinov2" => (Architecture::Dinov2, Activation::Gelu, 1e-6, 12),
             other => {
+                // Fixed-resolution SigLIP 2 has the type "siglip". Only its variable-resolution variant has "siglip2".
                 let other = if other == "siglip2" { "SigLIP 2 NaFlex" } else { other };
                 return Err(format!(
                     "its architecture is {other:.40}, and Omma runs SigLIP and SigLIP 2 of a fixed resolution, CLIP and DINOv2 \
@@ -120,7 +122,8 @@ impl Hyperparameters {
         })
     }
 
-    /// Returns a description that is part of the vector space ID, so its format must never change.
+    /// Returns a description of the hyperparameters. It is hashed into the ID of the model's vector space, under which
+    /// embeddings are stored, so its format must never change.
     pub(super) fn canonical_string(&self, architecture: Architecture) -> String {
         format!(
             "{architecture:?};{};{:?};{:08x};",

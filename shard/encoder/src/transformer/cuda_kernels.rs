@@ -30,7 +30,7 @@ fn operators(source: &ModelSource, precision: Precision) -> BTreeSet<String> {
 /// Whether `names` contains the kernel class of `operator`, either untyped or instantiated for `precision`.
 fn has_kernel(names: &[&[u8]], operator: &str, precision: Precision) -> bool {
     let class = match operator {
-        // This operator reads no tensor data.
+        // `Shape` reads no tensor data, so it does not matter where it runs.
         "Shape" => return true,
         "LayerNormalization" => "LayerNorm",
         "GlobalAveragePool" | "AveragePool" => "Pool",
@@ -56,6 +56,8 @@ fn nightly_each_operator_for_a_gpu_has_a_cuda_kernel() {
     let names_after = |prefix: &'static str| {
         memchr::memmem::find_iter(&library, prefix).map(|index| &library[index + prefix.len()..])
     };
+    // These prefixes are the mangled namespaces `onnxruntime::cuda` and `onnxruntime::contrib::cuda`. Each item of
+    // `names` is the rest of the binary after such a prefix, so it begins with a mangled class name.
     let names: Vec<_> = ["\0N11onnxruntime4cuda", "\0N11onnxruntime7contrib4cuda"]
         .into_iter()
         .flat_map(names_after)
@@ -66,7 +68,10 @@ fn nightly_each_operator_for_a_gpu_has_a_cuda_kernel() {
             .filter(|operator| !has_kernel(&names, operator, precision))
             .collect::<Vec<_>>()
     };
-    assert_eq!(missing_kernels(&ModelSource::BuiltIn, Precision::Float), [""; 0]);
+    assert_eq!(
+        missing_kernels(&ModelSource::BuiltIn, Precision::Float),
+        Vec::<String>::new()
+    );
     for folder in std::fs::read_dir(fixtures())
         .unwrap()
         .flatten()
@@ -77,10 +82,11 @@ fn nightly_each_operator_for_a_gpu_has_a_cuda_kernel() {
         for precision in [Precision::Float16, Precision::Float] {
             assert_eq!(
                 missing_kernels(&source, precision),
-                [""; 0],
+                Vec::<String>::new(),
                 "{source:?} in {precision}"
             );
         }
+        // As a control, check that the search does report an operator that is known to have no CUDA kernel.
         assert!(
             missing_kernels(&source, Precision::Int8)
                 .iter()

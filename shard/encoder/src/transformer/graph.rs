@@ -10,7 +10,7 @@ use super::onnx::{self, Attribute, ValueInfo};
 
 /// The name of the in-memory external data file that holds a graph's weights.
 pub(crate) const WEIGHTS_FILE: &str = "weights";
-/// Larger constants are stored as external data, because a serialized graph is limited to 2 GiB.
+/// Constants above this size are stored as external data, because a serialized graph is limited to 2 GiB.
 const MAX_INLINE_BYTES: usize = 1024;
 const OPSET: i64 = 20;
 const IR_VERSION: i64 = 9;
@@ -27,8 +27,8 @@ pub(crate) struct BuiltGraph {
     pub weights: Arc<[u8]>,
 }
 
-/// A tensor in a graph: an input, a constant, or the output of a node. The default value stands for an omitted optional
-/// input.
+/// The name of a tensor in a graph: an input, a constant, or the output of a node. The default is the empty name, which
+/// in ONNX stands for an omitted optional input.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Value(String);
 
@@ -37,13 +37,13 @@ pub(super) struct GraphBuilder {
     graph: onnx::Graph,
     weights: Vec<u8>,
     /// Whether the graph computes in 16-bit floats. Its input and output are always 32-bit.
-    is_half: bool,
+    is_float16: bool,
 }
 
 impl GraphBuilder {
-    pub(super) fn new(is_half: bool) -> Self {
+    pub(super) fn new(is_float16: bool) -> Self {
         Self {
-            is_half,
+            is_float16,
             ..Self::default()
         }
     }
@@ -56,7 +56,7 @@ impl GraphBuilder {
 
     /// Casts between 16-bit and 32-bit floats. Does nothing in a 32-bit graph.
     fn cast(&mut self, x: Value, to: i32) -> Value {
-        if self.is_half {
+        if self.is_float16 {
             self.op_with("Cast", &[&x], [Attribute::int("to", to.into())])
         } else {
             x
@@ -66,9 +66,9 @@ impl GraphBuilder {
     /// Adds a constant that `compute` derives from other constants. It is computed in 32 bits, because ONNX Runtime
     /// folds constants on the CPU, which lacks 16-bit kernels.
     pub(super) fn precomputed(&mut self, compute: impl FnOnce(&mut Self) -> Value) -> Value {
-        let is_half = std::mem::take(&mut self.is_half);
+        let is_float16 = std::mem::replace(&mut self.is_float16, false);
         let constant = compute(self);
-        self.is_half = is_half;
+        self.is_float16 = is_float16;
         self.cast(constant, onnx::FLOAT16)
     }
 
@@ -77,6 +77,7 @@ impl GraphBuilder {
         self.op_with(operator, inputs, [])
     }
 
+    /// Adds a node with one result and the given attributes.
     pub(super) fn op_with<const N: usize>(
         &mut self,
         operator: &str,
@@ -123,7 +124,7 @@ impl GraphBuilder {
     }
 
     pub(super) fn float_constant(&mut self, shape: &[usize], values: &[f32]) -> Value {
-        if self.is_half {
+        if self.is_float16 {
             let mut halves = vec![f16::ZERO; values.len()];
             halves.convert_from_f32_slice(values);
             let bytes: Vec<[u8; 2]> = halves.into_iter().map(f16::to_le_bytes).collect();
@@ -177,8 +178,9 @@ impl GraphBuilder {
         self.graph.outputs.push(ValueInfo::floats(OUTPUT, &[None, None]));
         self.graph.name = "omma".to_owned();
 
-        let sets = [("", OPSET), (CONTRIB_DOMAIN, 1)];
-        let opset_import = sets
+        // The empty domain is the domain of the standard ONNX operators.
+        let operator_sets = [("", OPSET), (CONTRIB_DOMAIN, 1)];
+        let opset_import = operator_sets
             .map(|(domain, version)| onnx::OperatorSet {
                 domain: domain.to_owned(),
                 version,

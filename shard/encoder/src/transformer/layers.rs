@@ -13,6 +13,7 @@ use crate::error::BoxError;
 
 /// The names of a block's layers in an architecture's checkpoints.
 pub(super) struct BlockNames {
+    /// The layer normalizations before the attention and before the MLP.
     pub norms: [&'static str; 2],
     /// The query, key, value and output projections.
     pub attention: [&'static str; 4],
@@ -29,7 +30,8 @@ pub(super) const CLIP_BLOCK: BlockNames = BlockNames {
     ],
 };
 
-/// Selects the tokens that the last block computes and returns.
+/// Selects the tokens that the last block computes and returns. If the embedding is taken from a single token, the last
+/// block saves time by computing only that token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OutputTokens {
     All,
@@ -89,19 +91,19 @@ impl<'a> EncoderBuilder<'a> {
     /// Prepares `x` as the input of the linear layer `name`, by quantizing it if the precision is 8 bits. The result
     /// can be reused for other layers of the same width.
     fn prepare_operand(&mut self, x: &Value, name: &str) -> Result<Operand, BoxError> {
-        let [_, inputs] = self.tensors.shape(&format!("{name}.weight"))?;
-        Ok(Operand::new(&mut self.graph, x, inputs, self.precision))
+        let [_, input_width] = self.tensors.shape(&format!("{name}.weight"))?;
+        Ok(Operand::new(&mut self.graph, x, input_width, self.precision))
     }
 
     pub(super) fn linear(&mut self, x: &Operand, name: &str) -> Result<Value, BoxError> {
         let weights = format!("{name}.weight");
-        let [_, inputs] = self.tensors.shape(&weights)?;
+        let [_, input_width] = self.tensors.shape(&weights)?;
         let tensor = self.tensors.read(&weights)?;
         let product = x.matmul(
             &mut self.graph,
             &Matrix {
                 values: &tensor.values,
-                inputs,
+                input_width,
             },
         );
         self.apply_if_present("Add", product, &format!("{name}.bias"))
@@ -122,14 +124,15 @@ impl<'a> EncoderBuilder<'a> {
         } else {
             ["fc1", "fc2"]
         };
-        let [first, second] = names.map(|layer| format!("{name}.{layer}"));
+        let [first_layer, second_layer] = names.map(|layer| format!("{name}.{layer}"));
 
-        let x = self.prepare_operand(x, &first)?;
-        let x = self.linear(&x, &first)?;
-        let [_, width] = self.tensors.shape(&format!("{second}.weight"))?;
+        let x = self.prepare_operand(x, &first_layer)?;
+        let x = self.linear(&x, &first_layer)?;
+        let [_, width] = self.tensors.shape(&format!("{second_layer}.weight"))?;
         let x = match self.config.activation {
             Activation::Gelu => self.graph.op("Gelu", &[&x]),
             Activation::TanhGelu => self.graph.op("FastGelu", &[&x]),
+            // `x * sigmoid(1.702 * x)` is the standard sigmoid approximation of GELU.
             Activation::QuickGelu => self
                 .graph
                 .op_with("QuickGelu", &[&x], [Attribute::float("alpha", 1.702)]),
@@ -142,8 +145,8 @@ impl<'a> EncoderBuilder<'a> {
                 self.graph.op("Mul", &[&gate, &x])
             }
         };
-        let x = self.prepare_operand(&x, &second)?;
-        self.linear(&x, &second)
+        let x = self.prepare_operand(&x, &second_layer)?;
+        self.linear(&x, &second_layer)
     }
 
     /// Applies all blocks, which are named `{prefix}.0`, `{prefix}.1` and so on.
@@ -154,30 +157,31 @@ impl<'a> EncoderBuilder<'a> {
         names: &BlockNames,
         output: OutputTokens,
     ) -> Result<Value, BoxError> {
-        let exists = |index: &usize| {
+        let block_exists = |index: &usize| {
             self.tensors
                 .contains(&format!("{prefix}.{index}.{}.weight", names.norms[0]))
         };
         // Block 0 is assumed to exist. If it does not, building it reports which tensor is missing.
-        let last = (1..).take_while(exists).count();
-        (0..=last).try_fold(x, |x, index| {
+        let last_index = (1..).take_while(block_exists).count();
+        (0..=last_index).try_fold(x, |x, index| {
             self.block(
                 &x,
                 &format!("{prefix}.{index}"),
                 names,
-                if index == last { output } else { OutputTokens::All },
+                if index == last_index { output } else { OutputTokens::All },
             )
         })
     }
 
     fn block(&mut self, x: &Value, block: &str, names: &BlockNames, output: OutputTokens) -> Result<Value, BoxError> {
         let name = |layer: &str| format!("{block}.{layer}");
-        let [queries, keys, values, output_projection] = names.attention.map(name);
+        let [query_projection, key_projection, value_projection, output_projection] = names.attention.map(name);
 
         let normed = self.layer_norm(x, &name(names.norms[0]))?;
-        let all_tokens = self.prepare_operand(&normed, &keys)?;
-        let keys = self.linear(&all_tokens, &keys)?;
-        let values = self.linear(&all_tokens, &values)?;
+        let all_tokens = self.prepare_operand(&normed, &key_projection)?;
+        let keys = self.linear(&all_tokens, &key_projection)?;
+        let values = self.linear(&all_tokens, &value_projection)?;
+        // Keys and values are needed for all tokens, but queries only for the tokens that the block returns.
         let (x, query_tokens) = match output {
             OutputTokens::All => (x.clone(), all_tokens),
             OutputTokens::First | OutputTokens::Last => {
@@ -187,12 +191,13 @@ impl<'a> EncoderBuilder<'a> {
                     (-1, i64::MAX)
                 };
                 let [x, normed] = [x, &normed].map(|tokens| self.graph.slice(tokens, 1, start, end));
-                (x, self.prepare_operand(&normed, &queries)?)
+                (x, self.prepare_operand(&normed, &query_projection)?)
             }
         };
-        let queries = self.linear(&query_tokens, &queries)?;
+        let queries = self.linear(&query_tokens, &query_projection)?;
 
-        // The last token attends to all others, so it needs no causal mask.
+        // A causal encoder computes either all tokens or only the last token. The last token may attend to every
+        // token, so the causal mask is only needed when all tokens are computed.
         let attended = self.attend(
             [&queries, &keys, &values],
             self.is_causal && output == OutputTokens::All,

@@ -2,13 +2,13 @@
 
 use prost::Message;
 
-/// `TensorProto.DataType`.
+// Values of `TensorProto.DataType`.
 pub(super) const FLOAT: i32 = 1;
 pub(super) const UINT8: i32 = 2;
 pub(super) const INT8: i32 = 3;
 pub(super) const INT64: i32 = 7;
 pub(super) const FLOAT16: i32 = 10;
-/// `TensorProto.DataLocation`.
+/// The value of `TensorProto.DataLocation` for a tensor whose data is in a separate file.
 pub(super) const EXTERNAL: i32 = 1;
 // Values of `AttributeProto.AttributeType`.
 const ATTRIBUTE_FLOAT: i32 = 1;
@@ -62,6 +62,8 @@ pub(super) struct Node {
     pub domain: String,
 }
 
+/// An attribute of a node. As in `onnx.proto`, `f`, `i` and `s` hold a float, an integer and a string. `kind` is one of
+/// the `ATTRIBUTE_*` constants, and says which field is set.
 #[derive(Clone, Message)]
 pub(super) struct Attribute {
     #[prost(string, tag = "1")]

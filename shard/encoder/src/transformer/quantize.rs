@@ -21,7 +21,8 @@ const ZERO_POINT: u8 = 128;
 /// The number of channels that are rotated together. Larger blocks are slower, and gain little accuracy.
 const BLOCK_SIZE: usize = 16;
 
-/// The numeric precision in which a safetensors model runs. All precisions share the same vector space.
+/// The numeric precision in which a safetensors model runs. Embeddings computed at different precisions are
+/// comparable, and can be mixed in one index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Precision {
     /// 32-bit floats, without quantization.
@@ -55,13 +56,13 @@ impl std::fmt::Display for Precision {
     }
 }
 
-/// The weights of a linear layer, with a row of `inputs` values for each output.
+/// The weights of a linear layer, with a row of `input_width` values for each output.
 pub(super) struct Matrix<'a> {
     pub values: &'a [f32],
-    pub inputs: usize,
+    pub input_width: usize,
 }
 
-/// Activations of the shape `[batch, tokens, inputs]`, prepared for any number of matrix products.
+/// Activations of the shape `[batch, tokens, input_width]`, prepared for any number of matrix products.
 pub(super) enum Operand {
     Floats(Value),
     /// The quantized values, and the scale of each token.
@@ -69,12 +70,13 @@ pub(super) enum Operand {
 }
 
 impl Operand {
-    /// Prepares `x`, whose tokens have `inputs` channels.
-    pub(super) fn new(graph: &mut GraphBuilder, x: &Value, inputs: usize, precision: Precision) -> Self {
-        if precision != Precision::Int8 || !inputs.is_multiple_of(BLOCK_SIZE) {
+    /// Prepares `x`, whose tokens have `input_width` channels.
+    pub(super) fn new(graph: &mut GraphBuilder, x: &Value, input_width: usize, precision: Precision) -> Self {
+        if precision != Precision::Int8 || !input_width.is_multiple_of(BLOCK_SIZE) {
             return Self::Floats(x.clone());
         }
 
+        // Rotate each block of channels. Rotating the identity matrix yields the Hadamard matrix itself.
         let identity: Vec<f32> = (0..BLOCK_SIZE * BLOCK_SIZE)
             .map(|index| f32::from(index / BLOCK_SIZE == index % BLOCK_SIZE))
             .collect();
@@ -84,33 +86,35 @@ impl Operand {
         let blocks = graph.op("MatMul", &[&blocks, &rotation]);
         let x = &graph.op("Reshape", &[&blocks, &shape]);
 
+        // Scale each token so that its largest absolute value becomes `MAX_QUANTIZED`, and round it to bytes.
         let absolute = graph.op("Abs", &[x]);
         let last_axis = graph.int_constant(&[-1]);
         let max_abs = graph.op("ReduceMax", &[&absolute, &last_axis]);
         // The epsilon prevents a division by zero for an all-zero token.
-        let [epsilon, step, one] = [1e-12, 1.0 / MAX_QUANTIZED, 1.0].map(|value| graph.float_constant(&[], &[value]));
+        let [epsilon, step, unit_scale] =
+            [1e-12, 1.0 / MAX_QUANTIZED, 1.0].map(|value| graph.float_constant(&[], &[value]));
         let max_abs = graph.op("Max", &[&max_abs, &epsilon]);
         let scales = graph.op("Mul", &[&max_abs, &step]);
         let scaled = graph.op("Div", &[x, &scales]);
-        let zero = graph.constant(onnx::UINT8, &[], vec![ZERO_POINT]);
-        Self::Quantized(graph.op("QuantizeLinear", &[&scaled, &one, &zero]), scales)
+        let zero_point = graph.constant(onnx::UINT8, &[], vec![ZERO_POINT]);
+        Self::Quantized(graph.op("QuantizeLinear", &[&scaled, &unit_scale, &zero_point]), scales)
     }
 
     /// Multiplies by the transposed `weights`. The result has the shape `[batch, tokens, outputs]`.
     pub(super) fn matmul(&self, graph: &mut GraphBuilder, weights: &Matrix<'_>) -> Value {
-        let shape = [weights.inputs, weights.values.len() / weights.inputs];
+        let shape = [weights.input_width, weights.values.len() / weights.input_width];
         match self {
             Self::Floats(x) => {
-                let weights = graph.float_constant(&shape, &transpose(weights.values, weights.inputs));
+                let weights = graph.float_constant(&shape, &transpose(weights.values, weights.input_width));
                 graph.op("MatMul", &[x, &weights])
             }
             Self::Quantized(x, token_scales) => {
                 let (bytes, scales) = quantize(weights);
-                let bytes = graph.constant(onnx::INT8, &shape, transpose(&bytes, weights.inputs));
+                let bytes = graph.constant(onnx::INT8, &shape, transpose(&bytes, weights.input_width));
                 let scales = graph.float_constant(&shape[1..], &scales);
-                let one = graph.float_constant(&[], &[1.0]);
-                let zero = graph.constant(onnx::UINT8, &[], vec![ZERO_POINT]);
-                let product = graph.op("MatMulIntegerToFloat", &[x, &bytes, &one, &scales, &zero]);
+                let unit_scale = graph.float_constant(&[], &[1.0]);
+                let zero_point = graph.constant(onnx::UINT8, &[], vec![ZERO_POINT]);
+                let product = graph.op("MatMulIntegerToFloat", &[x, &bytes, &unit_scale, &scales, &zero_point]);
                 graph.op("Mul", &[&product, token_scales])
             }
         }
@@ -136,22 +140,26 @@ fn rotate(values: &[f32]) -> Vec<f32> {
 
 /// Rotates and quantizes the weights. Returns signed bytes, and the scale of each row.
 ///
-/// Without VNNI, the CPU adds adjacent products in saturating 16-bit arithmetic. The scale therefore also limits the
-/// sum of each pair of weights. After rounding, that sum is at most 128, and 128 × 255 fits in 16 bits.
+/// Without VNNI, the CPU multiplies two adjacent weights by their activations, and adds the two products in saturating
+/// 16-bit arithmetic. To prevent saturation, the scale is chosen so that the sum of each such pair of weights is also
+/// within [`MAX_QUANTIZED`]. After rounding, that sum is at most 128. An activation is at most 255, and 128 × 255 fits
+/// in an `i16`.
 fn quantize(weights: &Matrix<'_>) -> (Vec<u8>, Vec<f32>) {
     // Adding 1.5 * 2^23 to a small float leaves the rounded integer in the lowest bits of the mantissa. The compiler
     // can vectorize this addition, but not `f32::round`.
     const ROUNDING_BIAS: f32 = 12_582_912.0;
     let mut bytes = Vec::with_capacity(weights.values.len());
     let mut scales = Vec::new();
-    for row in weights.values.chunks_exact(weights.inputs).map(rotate) {
-        // Positive floats are ordered like their bits.
-        let bits = |n: f32| n.abs().to_bits();
+    for row in weights.values.chunks_exact(weights.input_width).map(rotate) {
+        // Find the largest absolute value with integer comparisons: the bit patterns of non-negative floats have the
+        // same order as the floats.
+        let abs_bits = |n: f32| n.abs().to_bits();
         let pair_maxima = row
             .as_chunks()
             .0
             .iter()
-            .map(|&[a, b]| bits(a).max(bits(b)).max(bits(a + b)));
+            .map(|&[a, b]| abs_bits(a).max(abs_bits(b)).max(abs_bits(a + b)));
+        // The lower limit prevents a division by zero for an all-zero row.
         let max_abs = f32::from_bits(pair_maxima.fold(0, u32::max)).max(1e-30);
         bytes.extend(
             row.iter()
@@ -168,10 +176,10 @@ fn transpose<T: Copy + Default>(matrix: &[T], columns: usize) -> Vec<T> {
     const BAND_ROWS: usize = 32;
     let rows = matrix.len() / columns;
     let mut result = vec![T::default(); matrix.len()];
-    for (band, first) in matrix.chunks(BAND_ROWS * columns).zip((0..).step_by(BAND_ROWS)) {
-        let end = first + band.len() / columns;
+    for (band, first_row) in matrix.chunks(BAND_ROWS * columns).zip((0..).step_by(BAND_ROWS)) {
+        let end = first_row + band.len() / columns;
         for (column, output) in result.chunks_exact_mut(rows).enumerate() {
-            for (row, value) in output[first..end].iter_mut().enumerate() {
+            for (row, value) in output[first_row..end].iter_mut().enumerate() {
                 *value = band[row * columns + column];
             }
         }
@@ -210,16 +218,20 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_activations_saturate_no_pattern_of_weights() {
-        // The rotation is its own inverse, so the kernel receives exactly these values.
-        for first in (0..81).step_by(27) {
-            let weight = |index: usize| ((first + index / 32) / 3usize.pow(index as u32 % 4) % 3) as f32 - 1.0;
+    fn products_do_not_saturate_with_maximal_activations() {
+        // Each row repeats one of the 3^4 = 81 patterns of four weights from -1, 0 and 1. The base-3 digits of the
+        // pattern's number select the weights, and each matrix tests 27 patterns.
+        //
+        // The rotation is its own inverse. Rotating the operands here cancels the rotation during quantization, so
+        // the kernel receives exactly these patterns.
+        for first_row in (0..81).step_by(27) {
+            let weight = |index: usize| ((first_row + index / 32) / 3usize.pow(index as u32 % 4) % 3) as f32 - 1.0;
             let weights: Vec<f32> = (0..27 * 32).map(weight).collect();
             let products = product(
                 rotate(&[1.0; 32]),
                 &Matrix {
                     values: &rotate(&weights),
-                    inputs: 32,
+                    input_width: 32,
                 },
             );
             for (row, product) in weights.chunks(32).zip(products) {
@@ -236,7 +248,7 @@ mod tests {
             [&[300.0][..], &ones[1..]].concat(),
             &Matrix {
                 values: &ones,
-                inputs: 32,
+                input_width: 32,
             },
         )[0];
         assert!((product - 16.0).abs() < 1.5, "{product}");
@@ -244,9 +256,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn weights_are_rounded_and_cannot_saturate_avx2(row in prop::collection::vec(-1e3f32..1e3, 48), zero: bool) {
-            let row = if zero { vec![0.0; row.len()] } else { row };
-            let (bytes, scales) = quantize(&Matrix { values: &row, inputs: row.len() });
+        fn weights_are_rounded_and_cannot_saturate_avx2(
+            row in prop::collection::vec(-1e3f32..1e3, 48),
+            is_all_zero: bool
+        ) {
+            let row = if is_all_zero { vec![0.0; row.len()] } else { row };
+            let (bytes, scales) = quantize(&Matrix { values: &row, input_width: row.len() });
             for pair in bytes.chunks(2) {
                 prop_assert!(i16::try_from(pair.iter().map(|byte| 255 * i32::from(*byte as i8)).sum::<i32>()).is_ok());
             }

@@ -1,7 +1,7 @@
 //! Reads safetensors files, which consist of a header length, a JSON header, and little-endian tensor data.
 //!
 //! The `safetensors` crate is not used because it needs the whole file in memory or mapped, whereas Omma reads the
-//! largest tensor row by row.
+//! largest tensor, the token embedding table, row by row.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -17,6 +17,8 @@ use crate::error::{BoxError, read_error};
 const SINGLE_FILE: &str = "model.safetensors";
 /// The index that lists the files of a sharded checkpoint.
 const INDEX_FILE: &str = "model.safetensors.index.json";
+/// The size of the header length, a `u64` at the start of the file.
+const LENGTH_PREFIX_BYTES: u64 = 8;
 const MAX_HEADER_BYTES: u64 = 16 << 20;
 
 /// A tensor in memory.
@@ -27,8 +29,9 @@ pub(super) struct Tensor {
     pub values: Vec<f32>,
 }
 
+/// The description of one tensor in the JSON header.
 #[derive(Debug, Deserialize)]
-struct Header {
+struct TensorHeader {
     dtype: String,
     shape: Vec<usize>,
     /// The start and end of the data, relative to the end of the header.
@@ -41,7 +44,9 @@ struct StoredTensor {
     file: Arc<File>,
     dtype: String,
     shape: Vec<usize>,
+    /// The position of the tensor's data in `file`.
     offset: u64,
+    /// The length of the tensor's data.
     bytes: usize,
 }
 
@@ -52,8 +57,14 @@ pub(super) struct Tensors(BTreeMap<String, StoredTensor>);
 /// Returns the weight files of the model in `folder`, including their index if there is one. Returns `None` if the
 /// folder has no safetensors files.
 pub(crate) fn weight_files(folder: &Path) -> Result<Option<BTreeSet<PathBuf>>, BoxError> {
-    let index = (!folder.join(SINGLE_FILE).is_file()).then(|| INDEX_FILE.to_owned());
-    Ok(file_names(folder)?.map(|names| names.into_iter().chain(index).map(|name| folder.join(name)).collect()))
+    let Some(mut names) = file_names(folder)? else {
+        return Ok(None);
+    };
+    let is_sharded = !folder.join(SINGLE_FILE).is_file();
+    if is_sharded {
+        names.insert(INDEX_FILE.to_owned());
+    }
+    Ok(Some(names.into_iter().map(|name| folder.join(name)).collect()))
 }
 
 fn file_names(folder: &Path) -> Result<Option<BTreeSet<String>>, BoxError> {
@@ -75,6 +86,7 @@ fn file_names(folder: &Path) -> Result<Option<BTreeSet<String>>, BoxError> {
         (false, false) => return Ok(None),
     };
 
+    // Reject names with a directory part, which could point outside the model's folder.
     let is_plain_name = |name: &str| Path::new(name).file_name().is_some_and(|file| *file == *name);
     match names
         .iter()
@@ -95,15 +107,16 @@ impl Tensors {
         for name in names {
             let file = File::open(folder.join(&name)).map_err(read_error(&folder.join(&name)))?;
             tensors
-                .add(file)
+                .add_file(file)
                 .map_err(|error| format!("its {name} is damaged or incomplete: {error}"))?;
         }
         Ok(Some(tensors))
     }
 
-    fn add(&mut self, file: File) -> Result<(), BoxError> {
+    /// Reads the header of `file`, and registers the tensors that it lists.
+    fn add_file(&mut self, file: File) -> Result<(), BoxError> {
         let mut length = [0; 8];
-        let size = file.metadata()?.len();
+        let file_size = file.metadata()?.len();
         file.read_exact_at(&mut length, 0)?;
         let length = u64::from_le_bytes(length);
         if length > MAX_HEADER_BYTES {
@@ -111,23 +124,23 @@ impl Tensors {
         }
 
         let mut header = vec![0; length as usize];
-        file.read_exact_at(&mut header, 8)?;
+        file.read_exact_at(&mut header, LENGTH_PREFIX_BYTES)?;
         let mut headers: BTreeMap<String, serde_json::Value> = serde_json::from_slice(&header)?;
         headers.remove("__metadata__");
 
         let file = Arc::new(file);
-        let start = 8 + length;
+        let data_start = LENGTH_PREFIX_BYTES + length;
         for (name, header) in headers {
-            let Header {
+            let TensorHeader {
                 dtype,
                 shape,
-                data_offsets: [first, end],
+                data_offsets: [begin, end],
             } = serde_json::from_value(header)?;
-            if first > end || end > size.saturating_sub(start) {
+            if begin > end || end > file_size.saturating_sub(data_start) {
                 return Err(format!("the tensor {name} ends after the file").into());
             }
-            let offset = start + first;
-            let bytes = usize::try_from(end - first)?;
+            let offset = data_start + begin;
+            let bytes = usize::try_from(end - begin)?;
             self.0.insert(
                 name,
                 StoredTensor {
@@ -146,12 +159,12 @@ impl Tensors {
         self.0.contains_key(name)
     }
 
-    /// Returns the total number of values in the tensors that `is_used` selects.
-    pub(super) fn count_values(&self, is_used: impl Fn(&str) -> bool) -> u64 {
+    /// Returns the total number of values in the tensors that `name_filter` selects.
+    pub(super) fn count_values(&self, name_filter: impl Fn(&str) -> bool) -> u64 {
         let tensors = self
             .0
             .keys()
-            .filter(|name| is_used(name))
+            .filter(|name| name_filter(name))
             .filter_map(|name| self.float_tensor(name).ok());
         tensors
             .map(|(tensor, element_size)| (tensor.bytes / element_size) as u64)
@@ -207,10 +220,10 @@ impl Tensors {
         tensor.read(row * columns * element_size, columns * element_size)
     }
 
-    /// Hashes the name, type, shape and data of each tensor that `is_used` selects, in name order.
-    pub(super) fn hash(&self, is_used: &dyn Fn(&str) -> bool, hasher: &mut blake3::Hasher) -> Result<(), BoxError> {
+    /// Hashes the name, type, shape and data of each tensor that `name_filter` selects, in name order.
+    pub(super) fn hash(&self, name_filter: &dyn Fn(&str) -> bool, hasher: &mut blake3::Hasher) -> Result<(), BoxError> {
         let mut buffer = vec![0; 1 << 20];
-        for (name, tensor) in self.0.iter().filter(|(name, _)| is_used(name)) {
+        for (name, tensor) in self.0.iter().filter(|(name, _)| name_filter(name)) {
             let dims: Vec<_> = tensor.shape.iter().map(usize::to_string).collect();
             hasher.update(format!("{name};{};{};{};", tensor.dtype, dims.join("x"), tensor.bytes).as_bytes());
             for from in (0..tensor.bytes).step_by(buffer.len()) {

@@ -42,9 +42,10 @@ impl TokenTable {
 
     /// Returns the shape and the values of the input tensor. `mask` is 0 for padding. Blocks.
     pub(crate) fn input_tensor(&self, ids: &[i64], mask: &[i64]) -> Result<([usize; 3], Vec<f32>), BoxError> {
-        // CLIP's output is taken from the end token, and SigLIP's from the last padding token.
-        let reads_padding = self.0.architecture() == Architecture::Siglip;
-        let token_count = if reads_padding {
+        // The graph takes its output from the last input token. For CLIP, that must be the end-of-text token, so the
+        // padding is cut off. SigLIP uses the last position of the padded text, so its padding is kept.
+        let keeps_padding = self.0.architecture() == Architecture::Siglip;
+        let token_count = if keeps_padding {
             ids.len()
         } else {
             mask.iter().take_while(|mask| **mask == 1).count()

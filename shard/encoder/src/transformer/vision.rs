@@ -24,22 +24,22 @@ struct EmbeddingNames {
     patches: &'static str,
     positions: &'static str,
     /// The class token, which precedes the patch tokens and represents the whole image.
-    class: Option<&'static str>,
+    class_token: Option<&'static str>,
 }
 
 const SIGLIP_EMBEDDING: EmbeddingNames = EmbeddingNames {
     patches: "vision_model.embeddings.patch_embedding",
     positions: "vision_model.embeddings.position_embedding.weight",
-    class: None,
+    class_token: None,
 };
 const CLIP_EMBEDDING: EmbeddingNames = EmbeddingNames {
-    class: Some("vision_model.embeddings.class_embedding"),
+    class_token: Some("vision_model.embeddings.class_embedding"),
     ..SIGLIP_EMBEDDING
 };
 const DINO_EMBEDDING: EmbeddingNames = EmbeddingNames {
     patches: "embeddings.patch_embeddings.projection",
     positions: "embeddings.position_embeddings",
-    class: Some("embeddings.cls_token"),
+    class_token: Some("embeddings.cls_token"),
 };
 
 /// Builds the graph for images of `size`, given as height and width.
@@ -83,7 +83,7 @@ impl EncoderBuilder<'_> {
         let [channels, _, patch_size, _] = self.tensors.shape(&kernel)?;
         let rows = height / patch_size;
         let columns = width / patch_size;
-        let inputs = 3 * patch_size * patch_size;
+        let input_width = 3 * patch_size * patch_size;
 
         // Drop the pixels that do not fill a whole patch.
         for (axis, side) in [(2, height), (3, width)]
@@ -99,10 +99,10 @@ impl EncoderBuilder<'_> {
             &[0, 3, rows, patch_size, columns, patch_size].map(|side| side as i64),
         );
         let x = self.graph.transpose(&x, &[0, 2, 4, 1, 3, 5]);
-        let x = self.graph.reshape(&x, &[0, -1, inputs as i64]);
+        let x = self.graph.reshape(&x, &[0, -1, input_width as i64]);
 
         let kernel = self.tensors.read(&kernel)?.values;
-        if kernel.len() != channels * inputs {
+        if kernel.len() != channels * input_width {
             return Err(format!(
                 "its tensor {}.weight does not have the shape for square RGB patches",
                 names.patches
@@ -113,16 +113,18 @@ impl EncoderBuilder<'_> {
             &mut self.graph,
             &Matrix {
                 values: &kernel,
-                inputs,
+                input_width,
             },
         );
         let x = self.apply_if_present("Add", x, &format!("{}.bias", names.patches))?;
 
-        let (positions, class) = self.positions(names, channels, [rows, columns])?;
+        let (positions, class_token) = self.positions(names, channels, [rows, columns])?;
         let x = self.graph.op("Add", &[&x, &positions]);
-        let Some(class) = class else { return Ok(x) };
-        let class = self.repeat_for_batch(&class, &x);
-        Ok(self.graph.op_with("Concat", &[&class, &x], [Attribute::int("axis", 1)]))
+        let Some(class_token) = class_token else { return Ok(x) };
+        let class_token = self.repeat_for_batch(&class_token, &x);
+        Ok(self
+            .graph
+            .op_with("Concat", &[&class_token, &x], [Attribute::int("axis", 1)]))
     }
 
     /// Returns the position embeddings of the patches as `[1, patches, channels]`, and the class token with its
@@ -134,7 +136,7 @@ impl EncoderBuilder<'_> {
         [rows, columns]: [usize; 2],
     ) -> Result<(Value, Option<Value>), BoxError> {
         let table = self.tensors.read(names.positions)?.values;
-        let (class_position, patch_positions) = table.split_at(if names.class.is_some() {
+        let (class_position, patch_positions) = table.split_at(if names.class_token.is_some() {
             channels.min(table.len())
         } else {
             0
@@ -144,6 +146,7 @@ impl EncoderBuilder<'_> {
             return Err(format!("its tensor {} is not a square of patches", names.positions).into());
         }
 
+        // The position embeddings were trained for a square grid of patches. Interpolate them if the grid differs.
         let grid = self.graph.precomputed(|graph| {
             let mut grid = graph.float_constant(&[1, side, side, channels], patch_positions);
             if [rows, columns] != [side, side] {
@@ -160,12 +163,12 @@ impl EncoderBuilder<'_> {
             graph.reshape(&grid, &[1, -1, channels as i64])
         });
 
-        let Some(class) = names.class else {
+        let Some(class_token) = names.class_token else {
             return Ok((grid, None));
         };
-        let class = self.weights(class)?;
+        let class_token = self.weights(class_token)?;
         let position = self.graph.float_constant(&[1, 1, channels], class_position);
-        Ok((grid, Some(self.graph.op("Add", &[&class, &position]))))
+        Ok((grid, Some(self.graph.op("Add", &[&class_token, &position]))))
     }
 
     /// Repeats a token of the shape `[1, 1, width]` for each image of the batch `x`.
@@ -187,43 +190,47 @@ impl EncoderBuilder<'_> {
     fn attention_pooling(&mut self, x: &Value, head: &str) -> Result<Value, BoxError> {
         self.precision = Precision::Float;
         let [weights, biases] = ["weight", "bias"].map(|part| format!("{head}.attention.in_proj_{part}"));
-        let [_, inputs] = self.tensors.shape(&weights)?;
+        let [_, input_width] = self.tensors.shape(&weights)?;
         let weights = self.tensors.read(&weights)?.values;
         let biases = self.tensors.read(&biases)?.values;
-        if [weights.len(), biases.len()] != [3 * inputs * inputs, 3 * inputs] {
+        if [weights.len(), biases.len()] != [3 * input_width * input_width, 3 * input_width] {
             return Err(format!(
                 "its tensors {head}.attention.in_proj_… do not have the shapes of the query, key and value projections"
             )
             .into());
         }
 
+        // The checkpoints call the learned query "probe".
         let probe = self.weights(&format!("{head}.probe"))?;
         let graph = &mut self.graph;
         let heads = self.config.heads as i64;
+        // `weights` and `biases` each concatenate three parts: the query (0), key (1) and value (2) projections.
         let [query_weights, key_weights, value_weights] =
-            [0, 1, 2].map(|part| &weights[part * inputs * inputs..][..inputs * inputs]);
+            [0, 1, 2].map(|part| &weights[part * input_width * input_width..][..input_width * input_width]);
         let [query_bias, value_bias] =
-            [0, 2].map(|part| graph.float_constant(&[inputs], &biases[part * inputs..][..inputs]));
+            [0, 2].map(|part| graph.float_constant(&[input_width], &biases[part * input_width..][..input_width]));
         let [key_weights, value_weights] = [key_weights, value_weights].map(|values| {
-            let matrix = graph.float_constant(&[inputs, inputs], values);
-            graph.reshape(&matrix, &[heads, -1, inputs as i64])
+            let matrix = graph.float_constant(&[input_width, input_width], values);
+            graph.reshape(&matrix, &[heads, -1, input_width as i64])
         });
 
+        // Project the query, divide it by the square root of the head size, and apply the key weights to it.
         let query = Operand::Floats(probe).matmul(
             graph,
             &Matrix {
                 values: query_weights,
-                inputs,
+                input_width,
             },
         );
         let query = graph.op("Add", &[&query, &query_bias]);
-        let scale = (heads as f32 / inputs as f32).sqrt();
+        let scale = (heads as f32 / input_width as f32).sqrt();
         let query = graph.reshape(&query, &[heads, 1, -1]);
         let scale = graph.float_constant(&[], &[scale]);
         let query = graph.op("Mul", &[&query, &scale]);
         let query = graph.op("MatMul", &[&query, &key_weights]);
         let query = graph.reshape(&query, &[heads, -1]);
 
+        // For each head, compute the attention-weighted mean of the tokens, and apply the value weights to that mean.
         let tokens = graph.transpose(x, &[0, 2, 1]);
         let scores = graph.op("MatMul", &[&query, &tokens]);
         let attention = graph.op("Softmax", &[&scores]);

@@ -23,7 +23,7 @@ impl PartialOrd for Float {
 
 impl Ord for Float {
     fn cmp(&self, other: &Self) -> Ordering {
-        // Adding 0.0 turns -0.0 into 0.0.
+        // `total_cmp` orders -0.0 before 0.0. Adding 0.0 turns -0.0 into 0.0, so that the two compare as equal.
         (self.0 + 0.0).total_cmp(&(other.0 + 0.0))
     }
 }
@@ -77,15 +77,18 @@ fn compare_integer_with_float(n: i64, Float(x): Float) -> Ordering {
     n.cmp(&(floor as i64)).then(order_on_tie)
 }
 
+/// One end of a range.
+#[derive(Debug, Clone, Copy)]
+enum Bound {
+    Inclusive(Scalar),
+    Exclusive(Scalar),
+}
+
 /// A range of values, which may be open at either end.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Bounds {
-    /// The lower bound, with the position of a value that equals it: `Equal` if the bound is inclusive, and `Less` if
-    /// it is exclusive.
-    lower: Option<(Scalar, Ordering)>,
-    /// The upper bound, with the position of a value that equals it: `Equal` if the bound is inclusive, and `Greater`
-    /// if it is exclusive.
-    upper: Option<(Scalar, Ordering)>,
+    lower: Option<Bound>,
+    upper: Option<Bound>,
 }
 
 impl Bounds {
@@ -93,13 +96,13 @@ impl Bounds {
     pub(super) fn from_condition(range: &RangeCondition) -> Option<Self> {
         let lower = match &range.lower {
             None => None,
-            Some(Lower::GreaterThan(value)) => Some((Scalar::from_value(value)?, Ordering::Less)),
-            Some(Lower::AtLeast(value)) => Some((Scalar::from_value(value)?, Ordering::Equal)),
+            Some(Lower::GreaterThan(value)) => Some(Bound::Exclusive(Scalar::from_value(value)?)),
+            Some(Lower::AtLeast(value)) => Some(Bound::Inclusive(Scalar::from_value(value)?)),
         };
         let upper = match &range.upper {
             None => None,
-            Some(Upper::LessThan(value)) => Some((Scalar::from_value(value)?, Ordering::Greater)),
-            Some(Upper::AtMost(value)) => Some((Scalar::from_value(value)?, Ordering::Equal)),
+            Some(Upper::LessThan(value)) => Some(Bound::Exclusive(Scalar::from_value(value)?)),
+            Some(Upper::AtMost(value)) => Some(Bound::Inclusive(Scalar::from_value(value)?)),
         };
         (lower.is_some() || upper.is_some()).then_some(Self { lower, upper })
     }
@@ -107,26 +110,32 @@ impl Bounds {
     /// Returns the range that contains only `value`.
     pub(super) fn equal_to(value: Scalar) -> Self {
         Self {
-            lower: Some((value, Ordering::Equal)),
-            upper: Some((value, Ordering::Equal)),
+            lower: Some(Bound::Inclusive(value)),
+            upper: Some(Bound::Inclusive(value)),
         }
     }
 
     /// Returns `Less` if `value` is below the range, `Equal` if it is inside, and `Greater` if it is above.
     /// Returns `None` if it is not comparable with the bounds.
     pub(super) fn compare(&self, value: Scalar) -> Option<Ordering> {
-        // Returns `outside` if the value violates the bound, and `Equal` if it satisfies the bound.
-        let check_bound = |bound: Option<(Scalar, Ordering)>, outside: Ordering| match bound {
-            None => Some(Ordering::Equal),
-            Some((bound, if_equal)) => Some(match value.compare(bound)? {
-                Ordering::Equal => if_equal,
-                order if order == outside => outside,
-                _ => Ordering::Equal,
-            }),
+        let is_below = match self.lower {
+            None => false,
+            Some(Bound::Inclusive(bound)) => value.compare(bound)?.is_lt(),
+            Some(Bound::Exclusive(bound)) => value.compare(bound)?.is_le(),
         };
-        let lower = check_bound(self.lower, Ordering::Less)?;
-        let upper = check_bound(self.upper, Ordering::Greater)?;
-        Some(lower.then(upper))
+        let is_above = match self.upper {
+            None => false,
+            Some(Bound::Inclusive(bound)) => value.compare(bound)?.is_gt(),
+            Some(Bound::Exclusive(bound)) => value.compare(bound)?.is_ge(),
+        };
+
+        if is_below {
+            Some(Ordering::Less)
+        } else if is_above {
+            Some(Ordering::Greater)
+        } else {
+            Some(Ordering::Equal)
+        }
     }
 }
 

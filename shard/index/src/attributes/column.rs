@@ -92,7 +92,8 @@ impl Column {
     }
 
     fn in_bounds(&self, bounds: &Bounds, row_count: usize) -> RoaringBitmap {
-        // A value that is not comparable with the bounds is outside of them.
+        // Numbers and timestamps are not comparable with each other. Values of the wrong type are treated as above the
+        // range, so that none of them match.
         let compare = |value: Scalar| bounds.compare(value).unwrap_or(Ordering::Greater);
         self.integers
             .in_range(row_count, |integer| compare(Scalar::Integer(integer)))

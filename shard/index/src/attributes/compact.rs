@@ -23,6 +23,7 @@ pub(super) enum Change {
     Added {
         key: u64,
         id: String,
+        /// The record's position when images are sorted by insertion time.
         insertion: Option<InsertionPosition>,
         attributes: BTreeMap<String, AttributeValue>,
     },
@@ -53,7 +54,7 @@ pub fn compact(index: &RwLock<AttributeIndex>) {
     drop(guard);
 
     let row_map = dense_row_map(&live_rows, keys.len());
-    // A compaction adds no rows, so the ID for added rows is never used.
+    // `Ids::renumbered` needs an image ID for any gaps in the new numbering. `row_map` has no gaps, so it is unused.
     let added_row_id = b"";
     let mut compacted = AttributeIndex {
         keys: live_rows.iter().map(|row| keys.key(row)).collect(),
@@ -77,7 +78,8 @@ pub fn compact(index: &RwLock<AttributeIndex>) {
 
     let mut guard = index.write();
     let changes = guard.compaction_log.take().unwrap_or_default();
-    // If the rows were renumbered in the meantime, the copy is invalid and is discarded.
+    // `generation` changes whenever the rows are renumbered, for example by an insert out of key order. If that has
+    // happened in the meantime, `row_map` was out of date, and the copy is discarded.
     if guard.generation == generation {
         compacted.catch_up(&guard, &live_rows, changes);
         std::mem::swap(&mut *guard, &mut compacted);

@@ -1,4 +1,6 @@
 //! Computes facets: the number of selected records for each value of an attribute.
+//!
+//! The index identifies a record externally by its *key*, and internally by its *row*, a dense number.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -15,7 +17,8 @@ use super::keys::Keys;
 use super::sorted_values::SortedValues;
 use super::{AttributeIndex, Selection};
 
-/// The candidates are pruned when there are this many times as many as were requested.
+/// While values are counted, the list of counts is cut back to the `limit` most frequent values whenever it grows
+/// beyond about `PRUNE_FACTOR * limit` entries.
 const PRUNE_FACTOR: usize = 8;
 
 /// The value of a facet.
@@ -46,6 +49,7 @@ impl FacetValue {
             .map(String::as_str)
     }
 
+    /// Returns the sort key that orders values with equal counts.
     fn tie_break(&self) -> TieBreak {
         match self {
             Self::Inline(value) => tie_break(value),
@@ -100,17 +104,17 @@ fn column_counts(
     period: Period,
     keys: &Keys,
 ) -> impl Iterator<Item = (FacetValue, u64)> {
-    let selected = &selection.rows;
-    let is_selected = |row: u32| selected.contains(row);
+    let selected_rows = &selection.rows;
+    let is_selected = |row: u32| selected_rows.contains(row);
 
     let booleans = [(false, &column.false_rows), (true, &column.true_rows)]
-        .map(|(value, posting)| (Kind::BoolValue(value), posting.intersection_len(selected)))
+        .map(|(value, posting)| (Kind::BoolValue(value), posting.intersection_len(selected_rows)))
         .into_iter()
         .filter(|(_, count)| *count > 0);
     let integers = count_by(&column.integers, is_selected, |integer| integer)
         .into_iter()
         .map(|(integer, count)| (Kind::IntegerValue(integer), count));
-    // Adding 0.0 turns -0.0 into 0.0.
+    // Floats are not hashable, so they are grouped by their bits. Adding 0.0 puts -0.0 in the same group as 0.0.
     let floats = count_by(&column.floats, is_selected, |float| (float.0 + 0.0).to_bits())
         .into_iter()
         .map(|(bits, count)| (Kind::FloatValue(f64::from_bits(bits)), count));
@@ -118,11 +122,11 @@ fn column_counts(
         .into_iter()
         .map(|((seconds, nanos), count)| (Kind::TimestampValue(Timestamp { seconds, nanos }), count));
 
-    let strings = column.texts.strings.iter().filter_map(|(key, rows)| {
-        let (count, first_row) = rows.intersection_len_and_first(selected);
+    let strings = column.texts.strings.iter().filter_map(|(dictionary_key, rows)| {
+        let (count, first_row) = rows.intersection_len_and_first(selected_rows);
         let value = FacetValue::StringRef {
             record_key: keys.key(first_row?),
-            digest: super::texts::digest_from_key(key),
+            digest: super::texts::digest_from_key(dictionary_key),
         };
         Some((value, count))
     });
@@ -200,13 +204,13 @@ mod tests {
         ]) {
             index.insert(key, &BTreeMap::from([("a".to_owned(), time(text))]));
         }
-        for (period, first, count) in [
+        for (period, period_start, count) in [
             (Period::Day, "1969-12-31", 2),
             (Period::Month, "1969-12-01", 3),
             (Period::Year, "1969-01-01", 4),
         ] {
             let (counts, _) = index.facet_counts("a", &index.select(&Filter::default()), period, 1);
-            assert_eq!(counts, [(FacetValue::Inline(time(first)), count)]);
+            assert_eq!(counts, [(FacetValue::Inline(time(period_start)), count)]);
         }
     }
 
@@ -242,8 +246,8 @@ mod tests {
             texts.contains(&"red") && texts.contains(&"blue") && texts.len() == 2,
             "{counts:?}"
         );
-        let (one, truncated) = index.facet_counts("a", &selection, Period::Unspecified, 1);
-        assert_eq!((one.len(), one[0].1, truncated), (1, 2, true));
+        let (top_counts, truncated) = index.facet_counts("a", &selection, Period::Unspecified, 1);
+        assert_eq!((top_counts.len(), top_counts[0].1, truncated), (1, 2, true));
         assert!(
             index
                 .facet_counts("other", &selection, Period::Unspecified, 1)

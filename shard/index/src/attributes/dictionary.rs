@@ -1,10 +1,9 @@
 //! A term dictionary: a sorted map from byte strings to sets of rows. It holds the strings or the words of an
 //! attribute.
 //!
-//! Most keys have a single row, so entries are packed into blocks, where such an entry takes only six bytes more than
-//! its
-//! key. An entry consists of the key's length (one byte), the key, the number of rows (one byte), and the rows as
-//! ascending little-endian `u32`s. A key with many rows has an entry without rows, and a bitmap in a separate table.
+//! Most keys have a single row. To store them compactly, entries are packed into blocks of bytes. An entry consists of
+//! the key's length (one byte), the key, the number of rows (one byte), and the rows as ascending little-endian `u32`s.
+//! If a key has many rows, its entry lists none, and the rows are kept as a bitmap in a separate hash map.
 //!
 //! A *row* is the dense number that identifies a record within the attribute index.
 
@@ -153,6 +152,7 @@ impl Dictionary {
     /// Iterates in order over the keys that are greater than or equal to `first`, with their rows.
     pub(super) fn iter_from<'a>(&'a self, first: &[u8]) -> impl Iterator<Item = (&'a [u8], Rows<'a>)> + use<'a> {
         let position = self.find(first);
+        // Read the first block from the key's position, and all later blocks from their start.
         let offsets = std::iter::once(position.offset).chain(std::iter::repeat(0));
         self.blocks[position.block_index..]
             .iter()
@@ -294,20 +294,21 @@ impl Dictionary {
 
     /// Estimates the allocated memory.
     pub(super) fn memory_bytes(&self) -> usize {
-        let allocation = |bytes: usize| {
+        let allocation_bytes = |bytes: usize| {
             if bytes == 0 {
                 0
             } else {
                 bytes + ALLOCATION_OVERHEAD_BYTES
             }
         };
-        let blocks: usize = self.blocks.iter().map(|block| allocation(block.capacity())).sum();
+        let blocks: usize = self.blocks.iter().map(|block| allocation_bytes(block.capacity())).sum();
         let bitmaps: usize = self
             .bitmaps
             .iter()
-            .map(|(key, bitmap)| allocation(key.len()) + bitmap_bytes(bitmap))
+            .map(|(key, bitmap)| allocation_bytes(key.len()) + bitmap_bytes(bitmap))
             .sum();
-        allocation(self.blocks.capacity() * size_of::<Vec<u8>>()) + blocks + hash_table_bytes(&self.bitmaps) + bitmaps
+        let block_list_bytes = allocation_bytes(self.blocks.capacity() * size_of::<Vec<u8>>());
+        block_list_bytes + blocks + hash_table_bytes(&self.bitmaps) + bitmaps
     }
 }
 

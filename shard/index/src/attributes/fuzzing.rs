@@ -7,7 +7,7 @@ use super::{AttributeIndex, export};
 /// An arbitrary key to remove before the export, so that the export may have to skip a removed record.
 const REMOVED_KEY: u64 = 4096;
 
-/// If `bytes` are a valid index, exports and restores it, then inserts and removes a record.
+/// The fuzz target. If `bytes` are a valid index, exports and restores it, then inserts and removes a record.
 ///
 /// # Panics
 /// If the index changes when it is exported and restored.

@@ -56,6 +56,8 @@ pub(super) fn rows_within<'a>(
     let min_latitude = circle.latitude - radius_degrees;
     let max_latitude = circle.latitude + radius_degrees;
 
+    // Collect the rows in the band. `visit` skips the values for which its first closure is true, and then passes the
+    // values in ascending order to its second closure, until that closure breaks.
     let mut latitude_by_row = HashMap::new();
     let mut add_candidate = |latitude: f64, row| {
         latitude_by_row.insert(row, latitude);

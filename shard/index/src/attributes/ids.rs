@@ -25,8 +25,8 @@ impl Ids {
     /// Appends the ID of the next row.
     pub(super) fn push(&mut self, id: &[u8]) {
         if self.len().is_multiple_of(CHUNK_ROWS) {
-            if let Some(full) = self.0.last_mut() {
-                full.text.shrink_to_fit();
+            if let Some(full_chunk) = self.0.last_mut() {
+                full_chunk.text.shrink_to_fit();
             }
             self.0.push(Chunk::default());
         }
@@ -47,7 +47,8 @@ impl Ids {
     /// Returns a copy with `row_count` rows, in which the ID of each old row has moved to `row_map[row]`. The mapping
     /// must preserve the order of rows.
     ///
-    /// Any rows that the mapping leaves unfilled get the ID `added_row_id`.
+    /// Old rows that map to `None` are dropped. To insert a record between existing rows, the caller leaves a gap in
+    /// the new numbering, and passes the record's ID as `added_row_id`, which fills every gap.
     pub(super) fn renumbered(&self, row_map: &[Option<u32>], row_count: usize, added_row_id: &[u8]) -> Self {
         let mut ids = Self::default();
         for (old_row, new_row) in (0..).zip(row_map) {

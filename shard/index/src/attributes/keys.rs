@@ -15,7 +15,8 @@ const BLOCK_KEYS: usize = 32;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Keys {
     full_chunks: Vec<Arc<[u64]>>,
-    /// The first key of each full chunk. Unlike the keys themselves, this and `block_starts` fit into the CPU cache.
+    /// The first key of each full chunk. Lookups search `chunk_starts` and `block_starts` first, because these are
+    /// small enough to stay in the CPU cache, whereas the full list of keys is not.
     chunk_starts: Vec<u64>,
     /// For each full chunk, the first key of each of its blocks.
     block_starts: Vec<Arc<[u64]>>,
@@ -63,14 +64,17 @@ impl Keys {
         (chunk * CHUNK_KEYS + keys.partition_point(|&existing| existing <= key)) as u32
     }
 
+    /// Returns the row of `key`, or `None` if the key is unknown.
     pub(super) fn row_of(&self, key: u64) -> Option<u32> {
-        let last_at_most = |starts: &[u64]| starts.partition_point(|&start| start <= key).checked_sub(1);
+        // Given the first keys of some chunks or blocks, returns the index of the only one that can contain `key`.
+        let find_containing_index = |starts: &[u64]| starts.partition_point(|&start| start <= key).checked_sub(1);
         let (first_row, keys) = match self.tail.first() {
             Some(&first) if first <= key => (self.full_chunks.len() * CHUNK_KEYS, self.tail.as_slice()),
             _ => {
-                let chunk = last_at_most(&self.chunk_starts)?;
-                let offset = last_at_most(&self.block_starts[chunk])? * BLOCK_KEYS;
+                let chunk = find_containing_index(&self.chunk_starts)?;
+                let offset = find_containing_index(&self.block_starts[chunk])? * BLOCK_KEYS;
                 let block = &self.full_chunks[chunk][offset..offset + BLOCK_KEYS];
+                // Start loading the block into the CPU cache for the binary search below.
                 crate::codec::int8::prefetch(block);
                 (chunk * CHUNK_KEYS + offset, block)
             }

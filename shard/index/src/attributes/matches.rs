@@ -10,26 +10,30 @@ use omma_proto::v1::{AttributeValue, Filter};
 
 use super::bounds::{Bounds, Scalar};
 
-/// Whether an image with this `id` and these `attributes` satisfies `filter`. A filter without a condition is always satisfied.
+/// Whether an image with this `id` and these `attributes` satisfies `filter`.
+///
+/// A filter without a condition is always satisfied. `ID_ATTRIBUTE` is a reserved attribute name, with which a
+/// condition on words or on a prefix refers to the image ID.
 pub fn matches(filter: &Filter, id: &str, attributes: &BTreeMap<String, AttributeValue>) -> bool {
     match &filter.condition {
         None => true,
-        // The coordinator parses a text filter into other conditions before it reaches a shard.
+        // `Text` is an unparsed filter expression. It does not occur here, because the coordinator parses it into
+        // other conditions before it sends the filter to a shard.
         Some(Condition::Text(_)) => false,
         Some(Condition::Equals(condition)) => attributes
             .get(&condition.attribute)
             .zip(condition.value.as_ref())
-            .is_some_and(|(stored, wanted)| values_equal(stored, wanted)),
+            .is_some_and(|(record_value, filter_value)| values_equal(record_value, filter_value)),
         Some(Condition::In(condition)) => attributes
             .get(&condition.attribute)
-            .is_some_and(|stored| condition.values.iter().any(|wanted| values_equal(stored, wanted))),
+            .is_some_and(|record_value| condition.values.iter().any(|value| values_equal(record_value, value))),
         Some(Condition::Range(condition)) => {
             let value = attributes.get(&condition.attribute).and_then(Scalar::from_value);
             value
                 .zip(Bounds::from_condition(condition))
                 .is_some_and(|(value, bounds)| bounds.compare(value) == Some(Ordering::Equal))
         }
-        Some(Condition::Ids(condition)) => condition.ids.iter().any(|wanted| wanted == id),
+        Some(Condition::Ids(condition)) => condition.ids.iter().any(|filter_value| filter_value == id),
         Some(Condition::Exists(condition)) => attributes.contains_key(&condition.attribute),
         Some(Condition::Within(circle)) => super::geo::matches(circle, attributes),
         Some(Condition::HasWords(condition)) if condition.attribute == ID_ATTRIBUTE => {
@@ -52,13 +56,13 @@ pub fn matches(filter: &Filter, id: &str, attributes: &BTreeMap<String, Attribut
     }
 }
 
-fn values_equal(stored: &AttributeValue, wanted: &AttributeValue) -> bool {
-    match (&stored.kind, &wanted.kind) {
+fn values_equal(record_value: &AttributeValue, filter_value: &AttributeValue) -> bool {
+    match (&record_value.kind, &filter_value.kind) {
         (Some(Kind::StringValue(a)), Some(Kind::StringValue(b))) => a == b,
         (Some(Kind::StringListValue(list)), Some(Kind::StringValue(b))) => list.values.contains(b),
         (Some(Kind::BoolValue(a)), Some(Kind::BoolValue(b))) => a == b,
-        _ => Scalar::from_value(stored)
-            .zip(Scalar::from_value(wanted))
+        _ => Scalar::from_value(record_value)
+            .zip(Scalar::from_value(filter_value))
             .is_some_and(|(a, b)| a.compare(b) == Some(Ordering::Equal)),
     }
 }

@@ -68,7 +68,9 @@ pub type KeyLookup<'a> = &'a dyn Fn(&str) -> Option<u64>;
 /// Keys should be inserted in ascending order. Inserting a smaller key works, but renumbers all rows.
 #[derive(Default)]
 pub struct AttributeIndex {
+    /// The record key of each row.
     keys: Keys,
+    /// The image ID of each row: the string under which the client stored the image. Empty if the record has no ID.
     ids: Ids,
     /// The rows of the records that have not been removed.
     live_rows: RoaringBitmap,
@@ -134,6 +136,8 @@ impl AttributeIndex {
             }
         }
 
+        // The ID and the insertion time are indexed under reserved attribute names, so that keyword search and sorting
+        // can treat them like other attributes.
         if !id.is_empty() {
             let column = self.columns.entry(ID_ATTRIBUTE.to_owned()).or_default();
             column.texts.insert_id(row, id);
@@ -192,11 +196,11 @@ impl AttributeIndex {
         }
     }
 
-    /// Keeps only the records whose IDs `is_wanted` accepts, by scanning the whole selection. The index must not have
+    /// Keeps only the records whose IDs `id_filter` accepts, by scanning the whole selection. The index must not have
     /// changed since `selection` was computed.
-    pub fn retain_ids(&self, selection: &mut Selection, is_wanted: impl Fn(&str) -> bool) {
-        let has_wanted_id = |row: &u32| std::str::from_utf8(self.ids.get(*row)).is_ok_and(&is_wanted);
-        selection.rows = selection.rows.iter().filter(has_wanted_id).collect();
+    pub fn retain_ids(&self, selection: &mut Selection, id_filter: impl Fn(&str) -> bool) {
+        let passes_id_filter = |row: &u32| std::str::from_utf8(self.ids.get(*row)).is_ok_and(&id_filter);
+        selection.rows = selection.rows.iter().filter(passes_id_filter).collect();
     }
 
     /// Returns the distinct integer values of `attribute` among the selected records, in ascending order. The index
@@ -212,7 +216,8 @@ impl AttributeIndex {
             .map(|(value, _)| value)
             .collect();
 
-        // The values form two sorted runs, which the stable sort detects and merges in linear time.
+        // `integers` yields two sorted runs: its main list and its buffer of recent inserts. The stable sort detects
+        // the runs, and merges them in linear time.
         values.sort();
         values.dedup();
         values
@@ -248,7 +253,8 @@ impl AttributeIndex {
         let row_count = self.keys.len();
         match &filter.condition {
             None => self.live_rows.clone(),
-            // The coordinator parses a text filter into other conditions before it reaches a shard.
+            // `Text` is an unparsed filter expression. It does not occur here, because the coordinator parses it into
+            // other conditions before it sends the filter to a shard.
             Some(Condition::Text(_)) => RoaringBitmap::new(),
             Some(Condition::Equals(equals)) => match &equals.value {
                 Some(value) => self.query_column(&equals.attribute, |column| column.equal_to(value, row_count)),
@@ -267,8 +273,8 @@ impl AttributeIndex {
                     .filter_map(|id| self.keys.row_of(key_lookup(id)?))
                     .collect(),
                 None => {
-                    let wanted: HashSet<&[u8]> = list.ids.iter().map(String::as_bytes).collect();
-                    self.scan_ids(|id| wanted.contains(id))
+                    let requested_ids: HashSet<&[u8]> = list.ids.iter().map(String::as_bytes).collect();
+                    self.scan_ids(|id| requested_ids.contains(id))
                 }
             },
             Some(Condition::Range(range)) => {
@@ -320,14 +326,15 @@ impl AttributeIndex {
         let mut keys = self.keys.to_vec();
         let position = keys.partition_point(|&existing| existing < key);
         let row_map: Vec<_> = (0..keys.len())
-            .map(|row| Some((row + usize::from(row >= position)) as u32))
+            .map(|row| if row < position { row } else { row + 1 })
+            .map(|new_row| Some(new_row as u32))
             .collect();
         keys.insert(position, key);
         self.renumber(keys, &row_map, id);
     }
 
     /// Renumbers all rows according to `row_map`, which must preserve their order. Rows that map to `None` are dropped.
-    /// Any rows that the mapping leaves unfilled get the ID `added_row_id`.
+    /// A gap in the new numbering is the row of a newly inserted record, and gets the image ID `added_row_id`.
     fn renumber(&mut self, keys: Vec<u64>, row_map: &[Option<u32>], added_row_id: &str) {
         self.ids = self.ids.renumbered(row_map, keys.len(), added_row_id.as_bytes());
         self.keys = keys.into_iter().collect();

@@ -12,14 +12,15 @@ use super::AttributeIndex;
 use super::bounds::{Float, Scalar, Time};
 use super::sorted_values::SortedValues;
 
-/// The length of an encoded attribute value in a [`SortKey`].
+/// The length of an encoded attribute value in a [`SortKey`]: a one-byte type tag, a `u64` and a `u32`.
 const SORT_VALUE_BYTES: usize = 13;
 /// The sign bit of an `i64` or an `f64`.
 const SIGN_BIT: u64 = 1 << 63;
 
 /// The position of an image in a sorted list: its encoded sort value, if any, followed by its ID.
 ///
-/// Sort keys compare bytewise in list order. They do not depend on which group or record holds the image.
+/// Sort keys compare bytewise in list order. They contain neither record keys nor rows, which are local to one shard,
+/// so sort keys from different shards are comparable.
 pub type SortKey = Vec<u8>;
 
 /// The internal attribute that holds the insertion time. It cannot collide with a user's attribute, whose name may not
@@ -49,7 +50,7 @@ pub struct Order<'a> {
     /// The attribute to sort by. Numbers come before timestamps, and records with any other value are omitted.
     ///
     /// [`INSERTION_TIME_ATTRIBUTE`] sorts by insertion time, which an image keeps when it is replaced or moves to
-    /// another group.
+    /// another shard.
     pub attribute: &'a str,
     /// Whether the greatest value comes first. Ties are always broken by ascending ID.
     pub descending: bool,
@@ -77,19 +78,19 @@ impl AttributeIndex {
         let Some(column) = self.columns.get(order.attribute) else {
             return Vec::new();
         };
-        let selected = options.selection.map_or(&self.live_rows, |selection| &selection.rows);
+        let selected_rows = options.selection.map_or(&self.live_rows, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
-        page.offer_values(&column.integers, Scalar::Integer, order.descending, selected);
-        page.offer_values(&column.floats, Scalar::Float, order.descending, selected);
-        page.offer_values(&column.times, Scalar::Time, order.descending, selected);
+        page.offer_values(&column.integers, Scalar::Integer, order.descending, selected_rows);
+        page.offer_values(&column.floats, Scalar::Float, order.descending, selected_rows);
+        page.offer_values(&column.times, Scalar::Time, order.descending, selected_rows);
         page.finish()
     }
 
     /// Returns the sort keys and record keys of one page, sorted by ID. This visits every selected record.
     pub fn page_by_id(&self, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
-        let selected = options.selection.map_or(&self.live_rows, |selection| &selection.rows);
+        let selected_rows = options.selection.map_or(&self.live_rows, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
-        for row in selected {
+        for row in selected_rows {
             // Without a sort value, the ID alone decides the order.
             page.offer([], row);
         }
@@ -99,9 +100,9 @@ impl AttributeIndex {
     /// Returns the sort keys and record keys of one page, sorted by a hash of the ID. This visits every selected
     /// record.
     pub fn page_shuffled(&self, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
-        let selected = options.selection.map_or(&self.live_rows, |selection| &selection.rows);
+        let selected_rows = options.selection.map_or(&self.live_rows, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
-        for row in selected {
+        for row in selected_rows {
             page.offer(omma_common::slot::shuffle_key(self.ids.get(row)), row);
         }
         page.finish()
@@ -116,8 +117,8 @@ struct Candidate<'a, const N: usize> {
     row: u32,
 }
 
-/// Collects the first images after the previous page, from rows that are offered in any order. `N` is the length of the
-/// sort value.
+/// A top-k collector for one page. It receives rows in any order, and keeps the `options.count` images with the
+/// smallest sort keys after the previous page. `N` is the length of the encoded sort value in bytes.
 struct PageBuilder<'a, const N: usize> {
     index: &'a AttributeIndex,
     options: PageOptions<'a>,
@@ -138,12 +139,13 @@ impl<'a, const N: usize> PageBuilder<'a, N> {
         }
     }
 
-    /// Whether the page is full, and ends before this position.
+    /// Whether the page is full, and its last image sorts before an image with this `value` and `id`.
     fn ends_before(&self, value: &[u8; N], id: &[u8]) -> bool {
         let is_full = self.heap.len() >= self.options.count;
         is_full && self.heap.peek().is_none_or(|last| (&last.value, last.id) < (value, id))
     }
 
+    /// Adds `row` to the page if it belongs there. If the page is then too long, evicts its last image.
     fn offer(&mut self, value: [u8; N], row: u32) {
         let id = self.index.ids.get(row);
         let is_outside = self.ends_before(&value, id) || (&value[..], id) <= self.after;
@@ -167,28 +169,28 @@ impl<'a, const N: usize> PageBuilder<'a, N> {
 }
 
 impl PageBuilder<'_, SORT_VALUE_BYTES> {
-    /// Offers the `selected` rows, from the previous page's last value up to this page's last value.
+    /// Offers the selected rows, from the previous page's last value up to this page's last value.
     ///
     /// Rows with equal values are not sorted by ID, so all of them have to be offered.
     fn offer_values<T: Ord + Copy>(
         &mut self,
         values: &SortedValues<T>,
-        scalar: impl Fn(T) -> Scalar,
+        to_scalar: impl Fn(T) -> Scalar,
         descending: bool,
-        selected: &RoaringBitmap,
+        selected_rows: &RoaringBitmap,
     ) {
-        let encode = |value| encode_sort_value(scalar(value), descending);
-        let start = self.after.0;
+        let encode = |value| encode_sort_value(to_scalar(value), descending);
+        let (previous_page_value, _) = self.after;
         values.visit(
             descending,
-            |value| encode(value)[..] < *start,
+            |value| encode(value)[..] < *previous_page_value,
             |value, row| {
                 let value = encode(value);
                 // The empty ID sorts first, so this stops when no image with this value can be on the page.
                 if self.ends_before(&value, b"") {
                     return ControlFlow::Break(());
                 }
-                if selected.contains(row) {
+                if selected_rows.contains(row) {
                     self.offer(value, row);
                 }
                 ControlFlow::Continue(())
@@ -204,6 +206,7 @@ fn encode_sort_value(value: Scalar, descending: bool) -> [u8; SORT_VALUE_BYTES] 
     bytes[0] = kind;
     bytes[1..9].copy_from_slice(&major.to_be_bytes());
     bytes[9..].copy_from_slice(&minor.to_be_bytes());
+    // Inverting all bits reverses the order.
     if descending { bytes.map(|byte| !byte) } else { bytes }
 }
 
@@ -235,8 +238,9 @@ fn to_sortable_tuple(value: Scalar) -> (u8, u64, u32) {
 
 /// Maps a float to an integer with the same order.
 fn sortable_float(x: f64) -> u64 {
-    // Adding 0.0 turns -0.0 into 0.0.
+    // Adding 0.0 turns -0.0 into 0.0, so that both get the same sort key.
     let bits = (x + 0.0).to_bits();
+    // Setting the sign bit puts positive floats last. Inverting negative floats puts the largest magnitude first.
     if bits & SIGN_BIT == 0 { bits | SIGN_BIT } else { !bits }
 }
 

@@ -38,7 +38,7 @@ impl PostingList {
         match self {
             Self::One(single_row) if *single_row == row => *self = Self::default(),
             Self::One(_) => {}
-            // An emptied bitmap would keep its allocation.
+            // When the last row is removed, replace the bitmap, because an emptied bitmap would keep its allocation.
             Self::Many(rows) if rows.len() == 1 && rows.contains(row) => *self = Self::default(),
             Self::Many(rows) => {
                 rows.remove(row);
@@ -97,9 +97,13 @@ impl PostingList {
 
 /// Estimates the memory that a non-empty bitmap has allocated.
 pub(super) fn bitmap_bytes(rows: &RoaringBitmap) -> usize {
-    // The vector of containers has at least four slots of 40 bytes, and each container has its own allocation.
-    let containers = rows.statistics().n_containers as usize;
-    containers.next_power_of_two().max(4) * 40 + containers * ALLOCATION_OVERHEAD_BYTES + rows.serialized_size()
+    // A Roaring bitmap is a `Vec` of containers, each of which has its own heap allocation for its rows.
+    const CONTAINER_STRUCT_BYTES: usize = 40;
+    const MIN_VEC_CAPACITY: usize = 4;
+
+    let container_count = rows.statistics().n_containers as usize;
+    let vec_bytes = container_count.next_power_of_two().max(MIN_VEC_CAPACITY) * CONTAINER_STRUCT_BYTES;
+    vec_bytes + container_count * ALLOCATION_OVERHEAD_BYTES + rows.serialized_size()
 }
 
 /// Replaces each row with `row_map[row]`, and drops the rows that map to `None` or are beyond the end of the map.

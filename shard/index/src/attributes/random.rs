@@ -25,6 +25,7 @@ fn value(rng: &mut StdRng) -> AttributeValue {
             seconds: rng.random_range(-1..2),
             nanos: 7,
         }),
+        // The float 2^53 and the integer 2^53 + 1 would be equal if a comparison rounded the integer to a float.
         5 => Kind::FloatValue(*[-0.0, 0.5, 1.0, 9_007_199_254_740_992.0, -1e300].choose(rng).unwrap()),
         6 => Kind::IntegerValue(*[9_007_199_254_740_993, i64::MIN, i64::MAX].choose(rng).unwrap()),
         _ => Kind::IntegerValue(rng.random_range(-1..2)),
@@ -33,6 +34,7 @@ fn value(rng: &mut StdRng) -> AttributeValue {
 }
 
 fn text(rng: &mut StdRng) -> String {
+    // The index truncates long strings, so include two that differ only at the end.
     let long_text = |end: &str| format!("{}{end}", "red ".repeat(40));
     [
         String::new(),
@@ -57,7 +59,7 @@ pub(crate) fn attributes(rng: &mut StdRng) -> BTreeMap<String, AttributeValue> {
 
 /// Generates a filter with at most `depth` levels of nested clauses.
 pub(crate) fn filter(rng: &mut StdRng, depth: usize) -> Filter {
-    // The last three kinds of condition contain other filters.
+    // Cases 6 to 8 below contain nested filters, so they are excluded when no depth is left.
     let kind_count = if depth == 0 { 6 } else { 9 };
     let clauses = |rng: &mut StdRng| FilterList {
         filters: (0..rng.random_range(1..4)).map(|_| filter(rng, depth - 1)).collect(),

@@ -14,6 +14,7 @@ use crate::AllowList;
 #[derive(Clone)]
 pub struct Selection {
     pub(super) rows: RoaringBitmap,
+    /// The keys of all rows in the index, selected or not, at the time of the selection.
     pub(super) keys: Keys,
     /// Identifies the numbering of `rows`. The index increments its generation whenever it renumbers its rows.
     pub(super) generation: u64,
@@ -30,14 +31,15 @@ impl Selection {
         self.rows.is_empty()
     }
 
-    /// Returns the selectivity, from 0 to 1. The denominator includes removed records that have not been compacted
-    /// away.
+    /// Returns the fraction of the index's rows that are selected, from 0 to 1. Removed records count toward the total
+    /// until a compaction drops their rows.
     pub fn selectivity(&self) -> f64 {
         self.len() as f64 / self.keys.len().max(1) as f64
     }
 
     /// Converts a range of keys to the corresponding range of rows.
     fn row_range(&self, keys: RangeInclusive<u64>) -> Range<u32> {
+        // Rows are in key order, so the first row of the range equals the number of keys that precede the range.
         let start = keys
             .start()
             .checked_sub(1)
@@ -87,6 +89,7 @@ impl Selection {
     }
 }
 
+/// Lets a vector search use the selection as its filter.
 impl AllowList for Selection {
     fn contains(&self, key: u64) -> bool {
         self.keys.row_of(key).is_some_and(|row| self.rows.contains(row))

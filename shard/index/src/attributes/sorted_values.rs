@@ -1,8 +1,7 @@
 //! A range index for numbers and timestamps: a sorted list of values with their rows.
 //!
 //! Inserting into one long sorted list would be slow, so new values go to a short sorted buffer, which is merged into
-//! the
-//! main list from time to time. A range of values is one contiguous slice in each of the two lists.
+//! the main list from time to time. A range of values is one contiguous slice in each of the two lists.
 //!
 //! A *row* is the dense number that identifies a record within the attribute index.
 
@@ -19,7 +18,8 @@ const MERGE_MIN_VALUES: usize = 2048;
 const MERGE_DIVISOR: usize = 512;
 /// If at most `1 / SPARSE_DIVISOR` of all rows match, sorting them is faster than filling a dense bitset.
 const SPARSE_DIVISOR: usize = 512;
-/// The number of segments of the main list that have a precomputed bitset. Each bitset takes one bit per row.
+/// To speed up queries for wide ranges, the main list is divided into this many segments of equal length, each with a
+/// precomputed bitset in `prefix_bitsets`. Each bitset takes one bit per row.
 const SEGMENT_COUNT: usize = 16;
 
 /// Sorted values of one type, each with its row. A row has at most one value.
@@ -30,6 +30,7 @@ pub(super) struct SortedValues<T> {
     /// The rows whose entries in `main` are deleted. Removing an entry immediately would shift the rest of the list.
     tombstones: RoaringBitmap,
     /// The number of entries at the start of `main` that are known to be deleted, or to belong to removed records.
+    /// [`SortedValues::any_at_most`] caches this number, so that it does not scan these entries again.
     dead_prefix_len: AtomicUsize,
     /// For each segment of `main`, a bitset of all rows from the start of `main` to the end of that segment. The
     /// bitsets are built lazily, when a query first matches a wide range.
@@ -112,7 +113,8 @@ impl<T: Ord + Copy> SortedValues<T> {
         self.invalidate_caches();
     }
 
-    /// Whether any live row has a value that is less than or equal to `limit`.
+    /// Whether any live row has a value that is less than or equal to `limit`. `is_live` must return `false` for the
+    /// rows of removed records.
     pub(super) fn any_at_most(&self, limit: T, is_live: impl Fn(u32) -> bool) -> bool {
         let start = self.dead_prefix_len.load(MemoryOrdering::Relaxed);
         let remaining = &self.main[start..];
@@ -136,8 +138,7 @@ impl<T: Ord + Copy> SortedValues<T> {
     /// Returns the rows whose values are in a range.
     ///
     /// `compare` returns `Less` for a value below the range, `Equal` inside it, and `Greater` above it. `row_count`
-    /// must be
-    /// greater than every row.
+    /// must be greater than every row.
     pub(super) fn in_range(&self, row_count: usize, compare: impl Fn(T) -> Ordering) -> RoaringBitmap {
         let [main_range, buffer_range] = [&self.main, &self.buffer].map(|entries| {
             let start = entries.partition_point(|(value, _)| compare(*value) == Ordering::Less);
@@ -145,7 +146,8 @@ impl<T: Ord + Copy> SortedValues<T> {
             start..start + length
         });
 
-        let main_rows = if main_range.len() * SEGMENT_COUNT > row_count {
+        let is_wide_range = main_range.len() * SEGMENT_COUNT > row_count;
+        let main_rows = if is_wide_range {
             self.wide_range_rows(row_count, main_range)
         } else {
             collect_rows(row_count, &self.main[main_range])
@@ -155,9 +157,8 @@ impl<T: Ord + Copy> SortedValues<T> {
 
     /// Returns the rows of a long `range` of the main list, using the precomputed bitsets.
     ///
-    /// A row occurs at most once in the list, so the result is the XOR of the rows before the range's start and the
-    /// rows
-    /// before its end.
+    /// The result is the rows of `main[..range.end]` minus the rows of `main[..range.start]`. A row occurs at most once
+    /// in the list, so this difference is the XOR of the two prefixes' bitsets.
     fn wide_range_rows(&self, row_count: usize, range: Range<usize>) -> RoaringBitmap {
         let segment_len = self.main.len().div_ceil(SEGMENT_COUNT);
         let mut bits = vec![0u8; row_count.div_ceil(8)];
@@ -171,6 +172,7 @@ impl<T: Ord + Copy> SortedValues<T> {
             bitsets
         });
 
+        // Each prefix consists of whole segments, whose bitset is precomputed, and a part of one more segment.
         for end in [range.start, range.end] {
             let partial_segment = &self.main[end - end % segment_len..end];
             toggle_rows(&mut bits, partial_segment);
@@ -285,6 +287,7 @@ proptest::proptest! {
                 _ => sorted.renumber(&(0..row_count).map(|row| row.checked_sub(1)).collect::<Vec<_>>()),
             }
 
+            // Query the quarter of all `u8` values that contains `parameter`.
             let compare = |value: u8| (value / 64).cmp(&(parameter / 64));
             let expected = sorted.iter().filter_map(|(value, row)| compare(value).is_eq().then_some(row));
             assert_eq!(sorted.in_range(row_count as usize, compare), expected.collect());

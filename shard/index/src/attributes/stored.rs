@@ -5,7 +5,7 @@
 //! chunk marks the end. Removed records are left out, so the stored rows are consecutive.
 //!
 //! The index identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key
-//! order.
+//! order. Each record also has an image ID, which is a string. A *column* is the index of one attribute.
 
 use std::io::{Read, Write};
 
@@ -31,15 +31,14 @@ const MAX_CHUNK_ITEMS: usize = if cfg!(test) { 50 } else { 1 << 16 };
 #[error("the attribute index is damaged or of another version: {0}")]
 pub struct RestoreError(String);
 
-fn damaged(reason: impl std::fmt::Display) -> RestoreError {
+fn corruption_error(reason: impl std::fmt::Display) -> RestoreError {
     RestoreError(reason.to_string())
 }
 
 /// Serializes the index for [`AttributeIndex::restore`]. The output has no checksum.
 ///
 /// Searches and writes are blocked for at most the time it takes to copy one column. A record that is updated during
-/// the
-/// export may therefore be written with a mix of old and new values.
+/// the export may therefore be written with a mix of old and new values.
 ///
 /// # Errors
 /// Fails if `out` fails, or if [`compact()`](super::compact()) renumbers the rows during the export.
@@ -51,6 +50,8 @@ pub fn export(index: &RwLock<AttributeIndex>, out: &mut dyn Write) -> std::io::R
     let names: Vec<String> = guard.columns.keys().cloned().collect();
     drop(guard);
 
+    // Takes the read lock again. Fails if the generation has changed, which means that the rows were renumbered, and
+    // no longer match the copies above.
     let lock_same_generation = || {
         let guard = index.read();
         if guard.generation != generation {
@@ -103,10 +104,10 @@ fn write_chunk(out: &mut dyn Write, mut chunk: StoredAttributes) -> std::io::Res
 
 /// Writes a column as one chunk with its bitmaps, followed by as many chunks as its values need.
 fn write_column(out: &mut dyn Write, name: &str, column: &Column) -> std::io::Result<()> {
-    let mut write = |mut stored: StoredColumn| {
-        stored.name = name.to_owned();
+    let mut write = |mut stored_column: StoredColumn| {
+        stored_column.name = name.to_owned();
         let chunk = StoredAttributes {
-            columns: vec![stored],
+            columns: vec![stored_column],
             ..StoredAttributes::default()
         };
         write_chunk(out, chunk)
@@ -127,19 +128,20 @@ fn write_column(out: &mut dyn Write, name: &str, column: &Column) -> std::io::Re
         .iter()
         .map(|((seconds, nanos), row)| (seconds, nanos as u32, row));
     loop {
-        let mut stored = StoredColumn {
+        let mut stored_column = StoredColumn {
             strings: strings.by_ref().take(MAX_CHUNK_ITEMS).collect(),
             words: words.by_ref().take(MAX_CHUNK_ITEMS).collect(),
             ..StoredColumn::default()
         };
-        (stored.integers, stored.integer_rows) = integers.by_ref().take(MAX_CHUNK_ITEMS).unzip();
-        (stored.floats, stored.float_rows) = floats.by_ref().take(MAX_CHUNK_ITEMS).unzip();
-        (stored.seconds, stored.nanos, stored.time_rows) = times.by_ref().take(MAX_CHUNK_ITEMS).collect();
+        (stored_column.integers, stored_column.integer_rows) = integers.by_ref().take(MAX_CHUNK_ITEMS).unzip();
+        (stored_column.floats, stored_column.float_rows) = floats.by_ref().take(MAX_CHUNK_ITEMS).unzip();
+        (stored_column.seconds, stored_column.nanos, stored_column.time_rows) =
+            times.by_ref().take(MAX_CHUNK_ITEMS).collect();
 
-        if stored == StoredColumn::default() {
+        if stored_column == StoredColumn::default() {
             return Ok(());
         }
-        write(stored)?;
+        write(stored_column)?;
     }
 }
 
@@ -180,13 +182,14 @@ impl AttributeIndex {
 
             index.read_rows(&chunk)?;
             let row_count = index.keys.len() as u32;
-            for stored in chunk.columns {
-                let column = index.columns.entry(stored.name.clone()).or_default();
-                read_column(column, stored, row_count)?;
+            for stored_column in chunk.columns {
+                let column = index.columns.entry(stored_column.name.clone()).or_default();
+                read_column(column, stored_column, row_count)?;
             }
         }
 
         index.live_rows.insert_range(0..index.keys.len() as u32);
+        // `read_column` appended the values unsorted, and `merge` sorts them.
         for column in index.columns.values_mut() {
             column.integers.merge();
             column.floats.merge();
@@ -199,19 +202,20 @@ impl AttributeIndex {
     fn read_rows(&mut self, chunk: &StoredAttributes) -> Result<(), RestoreError> {
         for delta in &chunk.key_deltas {
             let key = self.keys.last().unwrap_or(0).checked_add(*delta).filter(|_| *delta > 0);
-            self.keys.push(key.ok_or_else(|| damaged("the keys do not ascend"))?);
+            self.keys
+                .push(key.ok_or_else(|| corruption_error("the keys do not ascend"))?);
         }
 
-        let mut remaining = &chunk.ids[..];
+        let mut remaining_id_bytes = &chunk.ids[..];
         for length in &chunk.id_lengths {
-            let id = remaining
+            let id = remaining_id_bytes
                 .split_off(..*length as usize)
-                .ok_or_else(|| damaged("an ID is truncated"))?;
+                .ok_or_else(|| corruption_error("an ID is truncated"))?;
             self.ids.push(id);
         }
 
-        if self.ids.len() != self.keys.len() || !remaining.is_empty() {
-            return Err(damaged("the numbers of IDs and keys differ"));
+        if self.ids.len() != self.keys.len() || !remaining_id_bytes.is_empty() {
+            return Err(corruption_error("the numbers of IDs and keys differ"));
         }
         Ok(())
     }
@@ -219,58 +223,68 @@ impl AttributeIndex {
 
 fn read_chunk(input: &mut impl Read) -> Result<StoredAttributes, RestoreError> {
     let mut length = [0; 4];
-    input.read_exact(&mut length).map_err(damaged)?;
+    input.read_exact(&mut length).map_err(corruption_error)?;
     let length = u32::from_le_bytes(length) as usize;
 
     // The buffer grows as data arrives, so a damaged length cannot cause a huge allocation.
     let mut bytes = Vec::new();
-    input.take(length as u64).read_to_end(&mut bytes).map_err(damaged)?;
+    input
+        .take(length as u64)
+        .read_to_end(&mut bytes)
+        .map_err(corruption_error)?;
 
-    let chunk = StoredAttributes::decode(&bytes[..]).map_err(damaged)?;
+    let chunk = StoredAttributes::decode(&bytes[..]).map_err(corruption_error)?;
     if bytes.len() != length || chunk.format != FORMAT_VERSION {
-        return Err(damaged("a chunk is truncated, or has a different format version"));
+        return Err(corruption_error(
+            "a chunk is truncated, or has a different format version",
+        ));
     }
     Ok(chunk)
 }
 
-/// Adds one chunk to `column`. After the last chunk, the caller must merge the column's sorted lists.
-fn read_column(column: &mut Column, stored: StoredColumn, row_count: u32) -> Result<(), RestoreError> {
-    let lengths_agree = stored.integers.len() == stored.integer_rows.len()
-        && stored.floats.len() == stored.float_rows.len()
-        && stored.nanos.len() == stored.seconds.len()
-        && stored.time_rows.len() == stored.seconds.len();
-    let rows_exist = [&stored.integer_rows, &stored.float_rows, &stored.time_rows]
-        .into_iter()
-        .flatten()
-        .all(|row| *row < row_count);
+/// Adds one chunk to `column`. After the last chunk, the caller must sort the column's numbers and timestamps by
+/// calling `merge` on them.
+fn read_column(column: &mut Column, stored_column: StoredColumn, row_count: u32) -> Result<(), RestoreError> {
+    let lengths_agree = stored_column.integers.len() == stored_column.integer_rows.len()
+        && stored_column.floats.len() == stored_column.float_rows.len()
+        && stored_column.nanos.len() == stored_column.seconds.len()
+        && stored_column.time_rows.len() == stored_column.seconds.len();
+    let rows_exist = [
+        &stored_column.integer_rows,
+        &stored_column.float_rows,
+        &stored_column.time_rows,
+    ]
+    .into_iter()
+    .flatten()
+    .all(|row| *row < row_count);
     if !lengths_agree || !rows_exist {
-        return Err(damaged("values and rows do not agree"));
+        return Err(corruption_error("values and rows do not agree"));
     }
 
     // Only the first chunk of a column has the bitmaps.
-    if !stored.present_rows.is_empty() {
-        column.present = read_bitmap(&stored.present_rows, row_count)?;
-        column.false_rows = read_bitmap(&stored.false_rows, row_count)?;
-        column.true_rows = read_bitmap(&stored.true_rows, row_count)?;
+    if !stored_column.present_rows.is_empty() {
+        column.present = read_bitmap(&stored_column.present_rows, row_count)?;
+        column.false_rows = read_bitmap(&stored_column.false_rows, row_count)?;
+        column.true_rows = read_bitmap(&stored_column.true_rows, row_count)?;
     }
 
-    let floats = stored.floats.into_iter().map(Float);
-    let nanos = stored.nanos.into_iter().map(|nanos| nanos as i32);
-    let times = stored.seconds.into_iter().zip(nanos);
+    let floats = stored_column.floats.into_iter().map(Float);
+    let nanos = stored_column.nanos.into_iter().map(|nanos| nanos as i32);
+    let times = stored_column.seconds.into_iter().zip(nanos);
     column
         .integers
-        .append(stored.integers.into_iter().zip(stored.integer_rows));
-    column.floats.append(floats.zip(stored.float_rows));
-    column.times.append(times.zip(stored.time_rows));
+        .append(stored_column.integers.into_iter().zip(stored_column.integer_rows));
+    column.floats.append(floats.zip(stored_column.float_rows));
+    column.times.append(times.zip(stored_column.time_rows));
 
-    read_postings(&mut column.texts.strings, stored.strings, row_count)?;
-    read_postings(&mut column.texts.words, stored.words, row_count)
+    read_postings(&mut column.texts.strings, stored_column.strings, row_count)?;
+    read_postings(&mut column.texts.words, stored_column.words, row_count)
 }
 
 fn read_bitmap(bytes: &[u8], row_count: u32) -> Result<PostingList, RestoreError> {
-    let rows = RoaringBitmap::deserialize_from(bytes).map_err(damaged)?;
+    let rows = RoaringBitmap::deserialize_from(bytes).map_err(corruption_error)?;
     if rows.max().is_some_and(|row| row >= row_count) {
-        return Err(damaged("a row does not exist"));
+        return Err(corruption_error("a row does not exist"));
     }
     Ok(PostingList::Many(rows))
 }
@@ -282,15 +296,15 @@ fn read_postings(
 ) -> Result<(), RestoreError> {
     for StoredPosting { key, mut rows, bitmap } in postings {
         if !bitmap.is_empty() {
-            // A damaged bitmap can have billions of rows, so read at most `row_count + 1`. That many rows cannot all be
-            // valid, and fail the check below.
-            let bitmap = RoaringBitmap::deserialize_from(&bitmap[..]).map_err(damaged)?;
+            // A damaged bitmap can have billions of rows, so read at most `row_count + 1`. Only `row_count` rows exist,
+            // so a bitmap that is cut short here still contains an invalid row, and fails the check below.
+            let bitmap = RoaringBitmap::deserialize_from(&bitmap[..]).map_err(corruption_error)?;
             rows = bitmap.iter().take(row_count as usize + 1).collect();
         }
 
         let are_valid = rows.is_sorted_by(|a, b| a < b) && rows.last().is_some_and(|last| *last < row_count);
         if !are_valid || !dictionary.push(&key, &rows) {
-            return Err(damaged("a row does not exist, or keys are out of order"));
+            return Err(corruption_error("a row does not exist, or keys are out of order"));
         }
     }
     Ok(())

@@ -24,23 +24,29 @@ const FIRST_CJK_CHARACTER: &str = "\u{2e80}";
 pub(super) struct TextIndex {
     /// Whole strings, including the items of lists, indexed by their [`dictionary_key`].
     pub(super) strings: Dictionary,
+    /// The tokens of those strings, for keyword search.
     pub(super) words: Dictionary,
 }
 
 /// Returns the dictionary key of a string: the string itself if it is short, and otherwise its prefix and its digest.
 fn dictionary_key(text: &str) -> Cow<'_, [u8]> {
-    match text.as_bytes().split_at_checked(MAX_PREFIX_BYTES) {
-        Some((prefix, [_, ..])) => [prefix, &string_digest(text)].concat().into(),
-        _ => text.as_bytes().into(),
+    let bytes = text.as_bytes();
+    if bytes.len() > MAX_PREFIX_BYTES {
+        let prefix = &bytes[..MAX_PREFIX_BYTES];
+        [prefix, &string_digest(text)].concat().into()
+    } else {
+        bytes.into()
     }
 }
 
 /// Returns the digest of the string with this [`dictionary_key`].
 pub(super) fn digest_from_key(key: &[u8]) -> StringDigest {
-    let stored = key.last_chunk().filter(|_| key.len() > MAX_PREFIX_BYTES);
-    stored
-        .copied()
-        .unwrap_or_else(|| string_digest(&String::from_utf8_lossy(key)))
+    match key.last_chunk() {
+        // The key of a long string ends with the digest.
+        Some(digest) if key.len() > MAX_PREFIX_BYTES => *digest,
+        // The key of a short string is the string itself.
+        _ => string_digest(&String::from_utf8_lossy(key)),
+    }
 }
 
 impl TextIndex {
@@ -94,16 +100,25 @@ impl TextIndex {
 
     /// Returns the rows that match the query word exactly, by prefix, and with a typo. The sets may overlap: for
     /// example, an exact match can also be a prefix match.
+    ///
+    /// The word's `compounds`, its concatenations with an adjacent query word, count as exact matches. Its singular
+    /// form counts as a prefix match.
     pub(super) fn matching_rows(&self, query: &Word) -> [(TextMatchKind, RoaringBitmap); 3] {
         let text = &query.text;
-        let get = |word: &str| self.words.get(word.as_bytes());
+        let rows_with_word = |word: &str| self.words.get(word.as_bytes());
         let prefix_matches = words::allows_prefix_match(query).then(|| self.words.rows_with_prefix(text.as_bytes()));
-        let singular = words::singular(query).and_then(get);
+        let singular = words::singular(query).and_then(rows_with_word);
         let typo_matches = words::allows_typo(query).then(|| self.within_one_edit(text));
         [
             (
                 TextMatchKind::Exact,
-                union(query.compounds.iter().chain([text]).filter_map(|word| get(word))),
+                union(
+                    query
+                        .compounds
+                        .iter()
+                        .chain([text])
+                        .filter_map(|word| rows_with_word(word)),
+                ),
             ),
             (
                 TextMatchKind::Prefix,
@@ -126,9 +141,9 @@ impl TextIndex {
             let (next, rest) = split_first_char(after);
             look_up(&[before, after]); // Deletion
             look_up(&[before, next, current, rest]); // Transposition
-            for other in self.characters_after(before) {
-                look_up(&[before, other, after]); // Substitution
-                look_up(&[before, other, suffix]); // Insertion
+            for new_char in self.characters_after(before) {
+                look_up(&[before, new_char, after]); // Substitution
+                look_up(&[before, new_char, suffix]); // Insertion
             }
         }
         matches
@@ -142,13 +157,13 @@ impl TextIndex {
         std::iter::from_fn(move || {
             let (key, _) = self.words.iter_from(&seek_key).next()?;
             let (next, _) = split_first_char(str::from_utf8(key).ok()?.strip_prefix(prefix)?);
-            // Skip all other words that continue with this character.
+            // Skip all other words that continue with this character: 0xFF sorts after every byte of valid UTF-8.
             seek_key = [prefix.as_bytes(), next.as_bytes(), &[u8::MAX]].concat();
             (next < FIRST_CJK_CHARACTER).then_some(next)
         })
     }
 
-    /// See [`Dictionary::map_rows`].
+    /// Replaces each row with `new_row(row)`, or drops it if that is `None`. The mapping must preserve the row order.
     pub(super) fn map_rows(&mut self, new_row: impl Fn(u32) -> Option<u32>) {
         self.strings.map_rows(&new_row);
         self.words.map_rows(new_row);

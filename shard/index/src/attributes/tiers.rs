@@ -1,5 +1,5 @@
 //! Finds the records that match a keyword query, and groups them by score. The scores must equal those of
-//! [`score::score_image`].
+//! [`score::score_image`], which scores a single record without an index.
 //!
 //! A record earns integer *points* for each query word that it matches, and its score follows from their sum. The index
 //! identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key order.
@@ -29,6 +29,7 @@ impl AttributeIndex {
         matches_by_word.sort_by_key(|word_rows| std::cmp::Reverse(best_points(word_rows)));
 
         // Add one word at a time, and drop rows that cannot reach the minimum score with the remaining words.
+        // `points_to_score` returns `None` for a total below that minimum.
         let mut remaining_points = matches_by_word.iter().map(best_points).sum::<u32>();
         let mut rows_by_total = RowsByPoints::new();
         let mut matched_rows = RoaringBitmap::new();
@@ -45,9 +46,9 @@ impl AttributeIndex {
             // Rows that matched an earlier word gain this word's points if they match it too.
             for (sum, mut rows) in rows_by_total {
                 for (points, word_rows) in word_matches {
-                    let both = &rows & word_rows;
-                    rows -= &both;
-                    add(sum + points, both);
+                    let common_rows = &rows & word_rows;
+                    rows -= &common_rows;
+                    add(sum + points, common_rows);
                 }
                 add(sum, rows);
             }
@@ -89,6 +90,7 @@ impl AttributeIndex {
     fn match_word(&self, word: &Word, attributes: &[String]) -> RowsByPoints {
         let mut matches = RowsByPoints::new();
         for (name, column) in attributes.iter().filter_map(|name| self.columns.get_key_value(name)) {
+            // A query word that is a number also matches integer attributes with that value.
             let integer_match = parse_integer(&word.text).map(|value| {
                 (
                     TextMatchKind::Exact,
@@ -116,22 +118,24 @@ impl AttributeIndex {
         }
 
         // Keep each row only under its highest number of points.
-        let mut ranked_rows = RoaringBitmap::new();
+        let mut rows_with_more_points = RoaringBitmap::new();
         for rows in matches.values_mut().rev() {
-            *rows -= &ranked_rows;
+            *rows -= &rows_with_more_points;
             *rows &= &self.live_rows;
-            ranked_rows |= &*rows;
+            rows_with_more_points |= &*rows;
         }
         matches.retain(|_, rows| !rows.is_empty());
         matches
     }
 
-    /// Returns the keys of the first `limit` selected records in ID order that satisfy `is_wanted`. This scans the
+    /// Returns the keys of the first `limit` selected records in ID order that satisfy `predicate`. This scans the
     /// whole selection. The selection may be older than the index; records that have since been compacted away are
     /// skipped.
-    pub fn first_by_id(&self, selection: &Selection, limit: usize, is_wanted: impl Fn(u64, &str) -> bool) -> Vec<u64> {
+    pub fn first_by_id(&self, selection: &Selection, limit: usize, predicate: impl Fn(u64, &str) -> bool) -> Vec<u64> {
+        // A max-heap of the smallest IDs found so far, with their rows.
         let mut heap = BinaryHeap::new();
         for selected_row in &selection.rows {
+            // A different generation means that the rows have been renumbered, so the row must be found by its key.
             let current_row = if selection.generation == self.generation {
                 Some(selected_row)
             } else {
@@ -141,7 +145,7 @@ impl AttributeIndex {
 
             let id = self.ids.get(row);
             let is_among_first = heap.len() < limit || heap.peek().is_some_and(|(last, _)| id < *last);
-            if is_among_first && str::from_utf8(id).is_ok_and(|id| is_wanted(self.keys.key(row), id)) {
+            if is_among_first && str::from_utf8(id).is_ok_and(|id| predicate(self.keys.key(row), id)) {
                 heap.push((id, row));
                 if heap.len() > limit {
                     heap.pop();
@@ -193,6 +197,7 @@ mod tests {
             let mut live_records = Vec::new();
             for (key, (id, old, new, operation)) in (1..).zip(&records) {
                 index.insert_image(key, id, crate::attributes::InsertionPosition { time: 0, tie_break: 0 }, old);
+                // Remove the record (0), update it (1 and 2), or leave it unchanged (3 and 4).
                 match operation {
                     0 => index.remove(key),
                     1 | 2 => index.update(key, old, new),
@@ -204,9 +209,9 @@ mod tests {
             }
             let index = RwLock::new(index);
             let restored = AttributeIndex::restore(&export_to_bytes(&index)[..]).unwrap();
-            for (text, bits) in queries {
+            for (text, random_bits) in queries {
                 // Two random bits for each word decide whether it is common, quoted, or neither.
-                let flags = |position: usize| bits >> (position % 32 * 2) & 3;
+                let flags = |position: usize| random_bits >> (position % 32 * 2) & 3;
                 let word = |(position, text)| Word { text, is_common: flags(position) == 0, is_quoted: flags(position) == 1, ..Word::default() };
                 let mut words: Vec<_> = words::tokenize_query(&text).into_iter().enumerate().map(word).collect();
                 words::add_compounds(&mut words);

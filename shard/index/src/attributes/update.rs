@@ -1,7 +1,10 @@
 //! Updates the attributes of records in place, without changing their rows.
 //!
 //! The index identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key
-//! order.
+//! order. A *column* is the index of one attribute.
+//!
+//! A compaction builds a copy of the index without the removed records, while writes continue. Changes during that time
+//! are added to `compaction_log`, and replayed on the copy at the end.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +35,8 @@ impl AttributeIndex {
                 continue;
             };
             column.remove(row, value);
-            // Without this, updates that keep introducing new attribute names would leak memory.
+            // Drop the column once no row has the attribute. Otherwise, updates that keep introducing new attribute
+            // names would leak memory.
             if column.present.is_empty() {
                 self.columns.remove(name);
             }
@@ -51,7 +55,12 @@ impl AttributeIndex {
         let rows: RoaringBitmap = keys.filter_map(|key| self.keys.row_of(key)).collect();
         if !rows.is_empty() {
             self.columns.retain(|name, column| {
-                name == INSERTION_TIME_ATTRIBUTE || name == ID_ATTRIBUTE || column.remove_all(&rows)
+                // The records keep their insertion times and image IDs, which are indexed as reserved attributes.
+                if name == INSERTION_TIME_ATTRIBUTE || name == ID_ATTRIBUTE {
+                    return true;
+                }
+                // `remove_all` returns whether any row is left, so a column that becomes empty is dropped.
+                column.remove_all(&rows)
             });
         }
     }
@@ -66,15 +75,15 @@ impl AttributeIndex {
 
     /// Replays an update on the copy of the index that a compaction has built.
     ///
-    /// The columns were copied at different times, so each column may or may not contain this update already, and even
-    /// later updates.
+    /// The compaction copied the columns one at a time. Depending on when a column was copied, it may already reflect
+    /// this update, or even later updates of the same record.
     pub(super) fn replay_update(&mut self, key: u64, mut old: Attributes, mut new: Attributes) {
-        let unchanged: Vec<String> = old
+        let unchanged_names: Vec<String> = old
             .iter()
             .filter(|(name, value)| new.get(*name) == Some(value))
             .map(|(name, _)| name.clone())
             .collect();
-        for name in &unchanged {
+        for name in &unchanged_names {
             old.remove(name);
             new.remove(name);
         }

@@ -13,41 +13,42 @@ use super::decode::WORKING_MEMORY_BYTES;
 use super::decoders::{png, webp};
 use super::format::Format;
 
-/// A frame has visible content if the values of some color channel span at least this range. A fade-in reaches it after
-/// about a third of its duration, which is enough for the model to recognize the image.
+/// A frame has visible content if the values of some color channel span at least this range. A fade-in reaches this
+/// contrast after about a third of its duration, when the embedding model can already recognize the image.
 const MIN_CONTRAST: u8 = 96;
 /// The maximum number of frames that are examined.
 const MAX_FRAMES: usize = 500;
 /// The maximum number of pixels in all examined frames. This covers the first one or two seconds of common animations.
 const MAX_PIXELS: u64 = 16_000_000;
 /// The memory for examining frames, in bytes per pixel of the canvas: five RGBA frames, and the best frame in RGB.
-pub(super) const BYTES_PER_PIXEL: u64 = 23;
+pub(super) const BYTES_PER_PIXEL: u64 = 5 * RGBA_BYTES_PER_PIXEL + 3;
+const RGBA_BYTES_PER_PIXEL: u64 = 4;
 
 /// Returns the first frame with visible content or, if no examined frame has any, the one with the highest contrast.
 ///
-/// `first` is the first frame, already decoded. The search ends at the first damaged frame.
-pub(super) fn representative_frame(first: RgbImage, format: Format, file: &[u8]) -> RgbImage {
-    if contrast(&first) >= MIN_CONTRAST {
-        return first;
+/// The search ends at the first damaged frame.
+pub(super) fn representative_frame(first_frame: RgbImage, format: Format, file: &[u8]) -> RgbImage {
+    if contrast(&first_frame) >= MIN_CONTRAST {
+        return first_frame;
     }
 
-    let area = u64::from(first.width()) * u64::from(first.height());
+    let area = u64::from(first_frame.width()) * u64::from(first_frame.height());
     let max_frames = usize::try_from(MAX_PIXELS / area.max(1))
         .unwrap_or(MAX_FRAMES)
         .min(MAX_FRAMES);
     let Some(frames) = decode_frames(format, file, area) else {
-        return first;
+        return first_frame;
     };
 
     let frames = frames
         .take(max_frames)
         .map_while(|frame| Some(frame.ok()?.into_buffer()));
-    best_frame(first, frames)
+    best_frame(first_frame, frames)
 }
 
-fn best_frame(first: RgbImage, frames: impl Iterator<Item = RgbaImage>) -> RgbImage {
-    let mut best_contrast = contrast(&first);
-    let mut best = first;
+fn best_frame(first_frame: RgbImage, frames: impl Iterator<Item = RgbaImage>) -> RgbImage {
+    let mut best_contrast = contrast(&first_frame);
+    let mut best = first_frame;
     for frame in frames {
         let frame = flatten_alpha(&frame);
         let frame_contrast = contrast(&frame);
@@ -62,6 +63,7 @@ fn best_frame(first: RgbImage, frames: impl Iterator<Item = RgbaImage>) -> RgbIm
     best
 }
 
+/// Returns the widest range of values in any color channel. Scanning stops once the range reaches [`MIN_CONTRAST`].
 fn contrast(frame: &RgbImage) -> u8 {
     let (range, _) = channel_range(frame.as_raw(), MIN_CONTRAST);
     range
@@ -74,14 +76,15 @@ fn decode_frames(format: Format, file: &[u8], area: u64) -> Option<Frames<'_>> {
         Format::Gif => {
             let mut decoder = GifDecoder::new(Cursor::new(file)).ok()?;
             // Allow three RGBA frames. This bounds the memory for frames that declare a larger size than the canvas.
-            limits.max_alloc = Some(area * 12);
+            limits.max_alloc = Some(3 * area * RGBA_BYTES_PER_PIXEL);
             decoder.set_limits(limits).ok()?;
             Some(decoder.into_frames())
         }
         Format::Png => {
             // Allow five RGBA frames.
-            limits.max_alloc = Some(WORKING_MEMORY_BYTES + area * 20);
-            let decoder = PngDecoder::with_limits(Cursor::new(png::without_metadata(file).0), limits).ok()?;
+            limits.max_alloc = Some(WORKING_MEMORY_BYTES + 5 * area * RGBA_BYTES_PER_PIXEL);
+            let (stripped_file, _) = png::without_metadata(file);
+            let decoder = PngDecoder::with_limits(Cursor::new(stripped_file), limits).ok()?;
             Some(decoder.apng().ok()?.into_frames())
         }
         Format::WebP => {
@@ -99,7 +102,7 @@ mod tests {
 
     use super::*;
 
-    fn gray(background: u8, foreground: u8) -> RgbaImage {
+    fn gray_frame(background: u8, foreground: u8) -> RgbaImage {
         RgbaImage::from_fn(9, 9, |x, _| {
             let value = if x == 4 { foreground } else { background };
             Rgba([value, value, value, 255])
@@ -107,25 +110,25 @@ mod tests {
     }
 
     /// Returns the background and foreground levels of the frame that is chosen from `frames`.
-    fn chosen(frames: &[(u8, u8)]) -> [u8; 2] {
+    fn chosen_frame_levels(frames: &[(u8, u8)]) -> [u8; 2] {
         let mut frames = frames
             .iter()
-            .map(|&(background, foreground)| gray(background, foreground));
-        let first = flatten_alpha(&frames.next().unwrap());
-        let best = best_frame(first, frames);
+            .map(|&(background, foreground)| gray_frame(background, foreground));
+        let first_frame = flatten_alpha(&frames.next().unwrap());
+        let best = best_frame(first_frame, frames);
         [best.get_pixel(0, 0)[0], best.get_pixel(4, 0)[0]]
     }
 
     #[test]
     fn chooses_the_first_frame_with_visible_content() {
-        assert_eq!(chosen(&[(0, 0), (0, 30), (0, 150), (0, 255)]), [0, 150]);
-        assert_eq!(chosen(&[(255, 255), (255, 0), (0, 255)]), [255, 0]);
+        assert_eq!(chosen_frame_levels(&[(0, 0), (0, 30), (0, 150), (0, 255)]), [0, 150]);
+        assert_eq!(chosen_frame_levels(&[(255, 255), (255, 0), (0, 255)]), [255, 0]);
         assert_eq!(
-            chosen(&[(9, 9), (9, 50), (9, 40), (9, 50)]),
+            chosen_frame_levels(&[(9, 9), (9, 50), (9, 40), (9, 50)]),
             [9, 50],
             "falls back to the highest contrast"
         );
-        assert_eq!(chosen(&[(9, 9)]), [9, 9]);
+        assert_eq!(chosen_frame_levels(&[(9, 9)]), [9, 9]);
     }
 
     #[test]

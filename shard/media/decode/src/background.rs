@@ -1,10 +1,10 @@
-//! Composites transparent images onto a background. It is normally white, as in image viewers and browsers.
+//! Composites transparent images onto a background. The background is normally white, as in viewers and browsers.
 
 use image::{RgbImage, RgbaImage};
 
 const WHITE: u8 = 255;
-/// The background for white drawings, which would vanish on white. The model recognizes a white shape on this gray as
-/// well as it recognizes a black shape on white.
+/// The background for white drawings, which would vanish on white. The embedding model recognizes a white shape on this
+/// gray as well as it recognizes a black shape on white.
 const GRAY: u8 = 128;
 /// The smallest difference from white that is visible, and also the smallest alpha at which a pixel counts as drawn.
 const VISIBILITY_THRESHOLD: u32 = 32;
@@ -23,20 +23,27 @@ pub(super) fn flatten_alpha(image: &RgbaImage) -> RgbImage {
         *output = [r, g, b];
         if alpha < u8::MAX {
             let alpha = u32::from(alpha);
+            // Blend with the background. Adding 127 makes the division round to the nearest integer.
             *output = output.map(|value| ((u32::from(value) * alpha + background * (255 - alpha) + 127) / 255) as u8);
         }
     }
     flat
 }
 
+/// Whether nearly all non-transparent pixels would be invisible on a white background, as with a white logo.
 fn is_white_drawing(pixels: &[[u8; 4]]) -> bool {
-    let mut drawn_count = 0;
-    let mut visible_count = 0;
+    let mut drawn_count: usize = 0;
+    let mut visible_count: usize = 0;
     for [r, g, b, alpha] in pixels {
         let distance_from_white = 255 - u32::from(*r.min(g).min(b));
         let alpha = u32::from(*alpha);
-        drawn_count += usize::from(alpha >= VISIBILITY_THRESHOLD);
-        visible_count += usize::from(distance_from_white * alpha >= VISIBILITY_THRESHOLD * 255);
+        if alpha >= VISIBILITY_THRESHOLD {
+            drawn_count += 1;
+        }
+        // Blending onto white scales the pixel's distance from white by `alpha / 255`.
+        if distance_from_white * alpha >= VISIBILITY_THRESHOLD * 255 {
+            visible_count += 1;
+        }
     }
     visible_count * DRAWN_PIXELS_PER_VISIBLE_PIXEL < drawn_count
 }
@@ -56,23 +63,23 @@ mod tests {
     }
 
     /// Flattens a square of `color`, and returns the red values of the background and of the square.
-    fn flattened(color: [u8; 4]) -> [u8; 2] {
+    fn flattened_red_values(color: [u8; 4]) -> [u8; 2] {
         let flat = flatten_alpha(&square(color));
         [flat.get_pixel(0, 0)[0], flat.get_pixel(20, 20)[0]]
     }
 
     #[test]
     fn drawings_are_visible_on_their_background() {
-        assert_eq!(flattened([0, 0, 0, 255]), [255, 0]);
-        assert_eq!(flattened([0, 0, 0, 128]), [255, 127]);
+        assert_eq!(flattened_red_values([0, 0, 0, 255]), [255, 0]);
+        assert_eq!(flattened_red_values([0, 0, 0, 128]), [255, 127]);
         assert_eq!(
-            flattened([255, 255, 0, 255]),
+            flattened_red_values([255, 255, 0, 255]),
             [255, 255],
             "yellow differs from white in the blue channel"
         );
-        assert_eq!(flattened([255, 255, 255, 255]), [128, 255]);
-        assert_eq!(flattened([240, 240, 240, 200]), [128, 216]);
-        assert_eq!(flattened([7, 7, 7, 0]), [255, 255], "fully transparent");
+        assert_eq!(flattened_red_values([255, 255, 255, 255]), [128, 255]);
+        assert_eq!(flattened_red_values([240, 240, 240, 200]), [128, 216]);
+        assert_eq!(flattened_red_values([7, 7, 7, 0]), [255, 255], "fully transparent");
     }
 
     #[test]

@@ -56,18 +56,20 @@ impl SrgbConversion {
     fn from_parsed_profile(profile: ColorProfile, is_gray: bool) -> Option<Self> {
         match profile.color_space {
             DataColorSpace::Rgb => {
-                let transform = to_srgb(&profile, Layout::Rgb)?;
-                // A grid of 6 x 6 x 6 colors shows whether the transform has a visible effect.
-                let probe: Vec<u8> = (0..216u8)
+                let transform = create_srgb_transform(&profile, Layout::Rgb)?;
+                // A grid of 6 x 6 x 6 colors shows whether the transform has a visible effect. Each channel takes the
+                // values from 0 to 255 in steps of 51.
+                let test_colors: Vec<u8> = (0..216u8)
                     .flat_map(|n| [n % 6, n / 6 % 6, n / 36])
                     .map(|step| step * 51)
                     .collect();
-                let converted = apply_transform(&transform, &probe, 1)?;
-                differs_visibly(&probe, &converted).then_some(Self::Rgb(transform))
+                let converted = apply_transform(&transform, &test_colors, 1)?;
+                differs_visibly(&test_colors, &converted).then_some(Self::Rgb(transform))
             }
             DataColorSpace::Gray if is_gray => {
                 let grays: [u8; 256] = std::array::from_fn(|gray| gray as u8);
-                let converted = apply_transform(&to_srgb(&profile, Layout::Gray)?, &grays, 3)?;
+                let converted = apply_transform(&create_srgb_transform(&profile, Layout::Gray)?, &grays, 3)?;
+                // The transform returns an RGB pixel for each gray level. Use its green channel as the new level.
                 let table = Box::new(std::array::from_fn(|gray| converted[3 * gray + 1]));
                 differs_visibly(&grays, &table[..]).then_some(Self::Gray(table))
             }
@@ -96,10 +98,11 @@ impl SrgbConversion {
 /// Builds a transform from CMYK, four bytes per pixel, to sRGB. Returns `None` if `profile` is not a CMYK profile.
 pub(super) fn cmyk_to_srgb(profile: &[u8]) -> Option<Arc<Transform8BitExecutor>> {
     let profile = parse_profile(profile).filter(|profile| profile.color_space == DataColorSpace::Cmyk)?;
-    to_srgb(&profile, Layout::Rgba)
+    // moxcms uses `Layout::Rgba` for the four channels of CMYK too.
+    create_srgb_transform(&profile, Layout::Rgba)
 }
 
-/// Converts a YCbCr color, as JPEG stores it, to RGB. ITU-T T.871, 7.
+/// Converts a YCbCr color, as JPEG stores it, to RGB. The formula is from ITU-T T.871, section 7.
 pub(crate) fn ycbcr_to_rgb([y, cb, cr]: [u8; 3]) -> [u8; 3] {
     let y = f32::from(y);
     let cb = f32::from(cb) - 128.0;
@@ -118,7 +121,7 @@ fn parse_profile(profile: &[u8]) -> Option<ColorProfile> {
     }
 }
 
-fn to_srgb(profile: &ColorProfile, from: Layout) -> Option<Arc<Transform8BitExecutor>> {
+fn create_srgb_transform(profile: &ColorProfile, from: Layout) -> Option<Arc<Transform8BitExecutor>> {
     profile
         .create_transform_8bit(
             from,
@@ -129,9 +132,9 @@ fn to_srgb(profile: &ColorProfile, from: Layout) -> Option<Arc<Transform8BitExec
         .ok()
 }
 
-/// Applies `transform` to `values`. The output has `factor` bytes for each input byte.
-fn apply_transform(transform: &Arc<Transform8BitExecutor>, values: &[u8], factor: usize) -> Option<Vec<u8>> {
-    let mut converted = vec![0; values.len() * factor];
+/// Applies `transform` to `values`. The output has `size_ratio` bytes for each input byte.
+fn apply_transform(transform: &Arc<Transform8BitExecutor>, values: &[u8], size_ratio: usize) -> Option<Vec<u8>> {
+    let mut converted = vec![0; values.len() * size_ratio];
     transform.transform(values, &mut converted).ok()?;
     Some(converted)
 }

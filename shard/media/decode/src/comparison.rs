@@ -22,7 +22,7 @@ const MIN_TEXT_QUALITY: u8 = 50;
 pub struct Comparison {
     /// A position `(x, y)` in the smaller image at which the two differ by more than the copy's compression explains.
     pub difference: Option<(u32, u32)>,
-    /// The sizes differ, and the larger image could have been made by upscaling the smaller one.
+    /// Whether the sizes differ, and the larger image could have been made by upscaling the smaller one.
     pub may_be_upscaled: bool,
     /// The metadata of the copy and of the kept file.
     pub metadata: [FileMetadata; 2],
@@ -40,12 +40,13 @@ pub(crate) fn compare([mut copy, mut kept]: [DecodedImage; 2]) -> Result<Compari
     }
 
     let tolerance = Tolerance::for_quality(lossy_quality(&copy.metadata));
-    let mut by_size = [&copy, &kept];
-    by_size.sort_by_key(|image| area(image.pixels.dimensions()));
-    let [small, large] = by_size.map(|image| as_pixels(&image.pixels));
-    let small_quality = jpeg_quality(&by_size[0].metadata);
-    // Assume a quality for lossy formats other than JPEG too, so that their compression noise does not count as detail.
-    let large_quality = lossy_quality(&by_size[1].metadata);
+    let mut images_by_size = [&copy, &kept];
+    images_by_size.sort_by_key(|image| area(image.pixels.dimensions()));
+    let [small, large] = images_by_size.map(|image| as_pixels(&image.pixels));
+    let small_quality = jpeg_quality(&images_by_size[0].metadata);
+    // The upscaling check looks for detail that only the larger image has, and must not mistake compression noise for
+    // such detail. The larger image therefore gets a quality even if its lossy format is not JPEG.
+    let large_quality = lossy_quality(&images_by_size[1].metadata);
 
     let is_resized = copy.pixels.dimensions() != kept.pixels.dimensions();
     let difference = if is_resized {
@@ -77,14 +78,16 @@ fn jpeg_quality(metadata: &FileMetadata) -> Option<u8> {
 
 /// Returns the JPEG quality whose noise is tolerated in a file, or `None` if the file is lossless.
 fn lossy_quality(metadata: &FileMetadata) -> Option<u8> {
-    let recorded = metadata.get("quality").and_then(Value::as_u64);
-    let quality = recorded
+    let recorded_quality = metadata.get("quality").and_then(Value::as_u64);
+    let quality = recorded_quality
         .and_then(|quality| quality.try_into().ok())
         .unwrap_or(ASSUMED_QUALITY);
+    // The metadata records a quality of 100 for lossless files. A JPEG is lossy even at that quality.
     if quality == 100 && metadata.get("format").is_some_and(|format| format != "JPEG") {
         return None;
     }
 
+    // `traits` lists properties that were detected during decoding. It contains "text" for a page of text.
     let traits = metadata.get("traits").and_then(Value::as_array);
     let is_text = traits.is_some_and(|traits| traits.contains(&"text".into()));
     Some(if is_text {

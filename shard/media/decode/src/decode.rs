@@ -84,7 +84,7 @@ impl DecodeRequest<'_> {
 
     fn run_inner(mut self, file: &[u8], with_forensics: bool) -> Result<DecodedImage, DecodeError> {
         let format = detect_format(file)?;
-        // After a panic, nothing that the closure may have left inconsistent is used again.
+        // Catching a panic is safe here: this function then returns, and drops any state that was left inconsistent.
         let decoded = catch_panic(|| self.decode(format, file));
         let decoded = decoded.unwrap_or_else(|| Err(unreadable(format.name(), "its decoder failed")))?;
 
@@ -95,6 +95,7 @@ impl DecodeRequest<'_> {
             Some(reduction) => reduction.full_size,
             None => decoded.pixels.dimensions(),
         };
+        // With a divisor of 1, `Extent` only applies the orientation, which may swap the width and the height.
         let divisor = 1;
         let upright_size = Extent::new(full_size, divisor, decoded.orientation).full_size;
 
@@ -102,8 +103,8 @@ impl DecodeRequest<'_> {
         let exif = decoded.exif.as_deref();
         let mut metadata = catch_panic(|| metadata::read(file, format, upright_size, exif)).unwrap_or_default();
         if with_forensics {
-            let evidence = catch_panic(|| metadata::evidence::collect(file, format, &decoded, &metadata));
-            metadata.extend(evidence.unwrap_or_default());
+            let forensic_metadata = catch_panic(|| metadata::evidence::collect(file, format, &decoded, &metadata));
+            metadata.extend(forensic_metadata.unwrap_or_default());
         }
         metadata.extend(decoded.metadata);
 
@@ -142,12 +143,13 @@ impl DecodeRequest<'_> {
     fn decode_png(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
         let format = Format::Png;
 
-        // Compressed metadata before the pixels is stripped, and chunks after the pixels are never inflated. The limit
-        // therefore only has to cover rows and small chunks.
-        let (stripped, profile_chunk) = png::without_metadata(file);
+        // Compressed metadata chunks can inflate to a huge size. Chunks of this kind that precede the pixel data are
+        // stripped here, and the decoder never inflates chunks that follow it. The allocation limit therefore only has
+        // to cover row buffers and small chunks.
+        let (stripped_file, profile_chunk) = png::without_metadata(file);
         let mut limits = Limits::no_limits();
         limits.max_alloc = Some(WORKING_MEMORY_BYTES);
-        let decoder = codecs::png::PngDecoder::with_limits(Cursor::new(&*stripped), limits)
+        let decoder = codecs::png::PngDecoder::with_limits(Cursor::new(&*stripped_file), limits)
             .map_err(|e| map_image_error(format, e))?;
 
         let is_animated = decoder.is_apng().unwrap_or(false);
@@ -161,7 +163,7 @@ impl DecodeRequest<'_> {
         decoded.color_conversion = color_conversion;
 
         // Free the stripped copy before decoding more frames, because the memory reservation does not cover it.
-        drop(stripped);
+        drop(stripped_file);
         Ok(select_frame(decoded, is_animated, format, file))
     }
 
@@ -220,7 +222,7 @@ impl DecodeRequest<'_> {
             .or(small_preview)
             .ok_or_else(|| unsupported("a camera raw file with compressed sensor data and without a preview"))?;
         let mut decoded = self.decode_jpeg(preview)?;
-        // Most previews have no orientation tag.
+        // Most previews have no orientation tag, so fall back to the orientation of the raw file.
         if decoded.orientation == Orientation::NoTransforms {
             decoded.orientation = file_orientation;
         }
@@ -228,6 +230,7 @@ impl DecodeRequest<'_> {
     }
 
     fn decode_tiff(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
+        // `page` is a version of the file in which the requested page is the first page.
         let (page, page_count) =
             tiff::select_page(file, self.page).ok_or_else(|| damaged("TIFF", "a page is missing"))?;
 
@@ -268,8 +271,9 @@ impl DecodeRequest<'_> {
         self.check_size(format, decoder.dimensions())?;
         let map_error = |e| map_image_error(format, e);
 
-        // `Limits::reserve` lowers the limit, so the output size is checked on a clone. The decoder needs the full
-        // limit, because the TIFF decoder subtracts the output size itself.
+        // Check that the decoder's output fits into the allocation limit, which allows four bytes per pixel. The check
+        // uses a clone, because `Limits::reserve` also subtracts the size from the limit. The TIFF decoder subtracts
+        // its output size too, so the output would otherwise be counted twice.
         let mut limits = Limits::default();
         limits.max_alloc = Some(self.max_pixels.saturating_mul(4).saturating_add(WORKING_MEMORY_BYTES));
         limits.clone().reserve(decoder.total_bytes()).map_err(map_error)?;
@@ -278,7 +282,8 @@ impl DecodeRequest<'_> {
         let copy_bytes = area(decoder.dimensions()) * 3;
         (self.reserve_memory)(decoder.total_bytes().saturating_add(copy_bytes + extra_bytes))?;
         if format == Format::Gif {
-            // The GIF decoder counts only its frame buffer, which must fit into the memory reserved for it.
+            // The GIF decoder applies the limit only to its frame buffer, not to its output. The memory for that buffer
+            // was reserved as `extra_bytes`.
             limits.max_alloc = Some(extra_bytes);
         }
         decoder.set_limits(limits).map_err(map_error)?;
@@ -286,7 +291,7 @@ impl DecodeRequest<'_> {
         let header = DecoderOutput::from_header(&mut decoder);
         let image = DynamicImage::from_decoder(decoder).map_err(map_error)?;
         let is_high_depth = image.color().bytes_per_pixel() > image.color().channel_count();
-        let has_transparency = is_transparent(&image);
+        let has_transparency = has_transparent_pixels(&image);
         let pixels = if has_unused_alpha(format, &image) {
             image.into_rgb8()
         } else {
@@ -318,7 +323,7 @@ impl DecodeRequest<'_> {
             });
         }
 
-        // No camera or scanner produces such images.
+        // This limit is fixed, because no camera or scanner produces images with a longer side.
         if width.max(height) > MAX_SIDE {
             let message = format!("the image is {width} x {height}; no side may be longer than {MAX_SIDE} pixels");
             return Err(DecodeError::TooLarge {
@@ -376,7 +381,8 @@ pub(super) struct DecoderOutput {
     pub(super) exif: Option<Vec<u8>>,
     /// Format-specific metadata that the generic parsers cannot find.
     pub(super) metadata: FileMetadata,
-    /// Values for the file attribute `traits`, which lists features that are lost in `pixels`, such as transparency.
+    /// The names of properties that the file has but `pixels` cannot show, such as "transparency" or "animation". They
+    /// are reported in the file's metadata under the key `traits`.
     pub(super) traits: Vec<&'static str>,
 }
 
@@ -429,6 +435,7 @@ impl DecoderOutput {
         output
     }
 
+    /// Adds `name` to `traits` if `condition` is true.
     pub(super) fn with_trait_if(mut self, name: &'static str, condition: bool) -> Self {
         if condition {
             self.traits.push(name);
@@ -446,8 +453,9 @@ pub(super) fn flatten_to_rgb(image: DynamicImage) -> RgbImage {
     }
 }
 
-fn is_transparent(image: &DynamicImage) -> bool {
+fn has_transparent_pixels(image: &DynamicImage) -> bool {
     let pixel_bytes = usize::from(image.color().bytes_per_pixel());
+    // Alpha is the last channel, so check the last byte of each pixel.
     let mut alpha_bytes = image.as_bytes().iter().skip(pixel_bytes - 1).step_by(pixel_bytes);
     image.has_alpha() && alpha_bytes.any(|&alpha| alpha != 255)
 }

@@ -21,9 +21,9 @@ impl Extent {
     /// Computes the extent of an image with the given stored size, after dividing its sides by `divisor` and then
     /// applying `orientation`.
     pub fn new((width, height): (u32, u32), divisor: u32, orientation: Orientation) -> Self {
-        let uncovered = |side: u32| f64::from(side.div_ceil(divisor)) - f64::from(side) / f64::from(divisor);
-        let right_gap = uncovered(width);
-        let bottom_gap = uncovered(height);
+        let uncovered_fraction = |side: u32| f64::from(side.div_ceil(divisor)) - f64::from(side) / f64::from(divisor);
+        let right_gap = uncovered_fraction(width);
+        let bottom_gap = uncovered_fraction(height);
 
         let (full_size, start) = match orientation {
             Orientation::NoTransforms => ((width, height), (0.0, 0.0)),
@@ -53,18 +53,23 @@ mod tests {
     /// not covered by the image.
     #[test]
     fn partly_covered_pixels_rotate_with_the_image() {
+        // Bit 0 marks the pixels of the last column, and bit 1 those of the last row.
         let edge_flags = image::GrayImage::from_fn(3, 2, |x, y| Luma([(x == 2) as u8 + 2 * (y == 1) as u8]));
         for exif_value in 1..=8 {
             let orientation = Orientation::from_exif(exif_value).unwrap();
             let mut rotated = DynamicImage::from(edge_flags.clone());
             rotated.apply_orientation(orientation);
             let rotated = rotated.into_luma8();
-            let uncovered = |value: u8| [0.0, 0.5, 0.25, 0.75][usize::from(value)];
-            // The top left pixel may be partly uncovered in x, in y, or in both.
-            let first = rotated.get_pixel(0, 0)[0];
+            let uncovered_fraction = |value: u8| [0.0, 0.5, 0.25, 0.75][usize::from(value)];
+            // A flag that the top left pixel has and its right neighbor lacks means that a partly covered edge is now
+            // on the left. Likewise, a flag that the neighbor below lacks means that such an edge is at the top.
+            let top_left = rotated.get_pixel(0, 0)[0];
             let right = rotated.get_pixel(1, 0)[0];
             let below = rotated.get_pixel(0, 1)[0];
-            let start = (uncovered(first & !right), uncovered(first & !below));
+            let start = (
+                uncovered_fraction(top_left & !right),
+                uncovered_fraction(top_left & !below),
+            );
             let extent = Extent::new((10, 7), 4, orientation);
             assert_eq!(
                 (extent.start, extent.full_size.0.div_ceil(4)),

@@ -57,8 +57,11 @@ type DetectedFormat = Result<Format, &'static str>;
 /// files, and must not mistake text or an accidental match for an image.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum DetectionMode {
+    /// Valid for both [`detect_format`] and [`sniff`].
     Both,
+    /// Valid only for [`detect_format`].
     Decoding,
+    /// Valid only for [`sniff`].
     Sniffing,
 }
 
@@ -100,7 +103,8 @@ const SIGNATURES: &[(&[u8], DetectedFormat, DetectionMode)] = &[
     (b"\xFF\x4F\xFF\x51", Err("JPEG 2000"), Both),
 ];
 
-/// The brands of the ISO base media file format that denote images, most specific first. Most other brands are videos.
+/// The brands that denote images, most specific first. A brand is a four-byte code in the `ftyp` box of an ISO base
+/// media file, the container that HEIF shares with MP4. Most other brands denote videos.
 const BRANDS: &[(&[&[u8; 4]], DetectedFormat, DetectionMode)] = &[
     (&[b"avif", b"avis"], Ok(Format::Avif), Both),
     (
@@ -173,9 +177,10 @@ pub(super) fn detect_format(file: &[u8]) -> Result<Format, DecodeError> {
 /// Detects the format from the `ftyp` box, which lists the major brand, its version, and the compatible brands.
 fn detect_by_ftyp_box(file: &[u8]) -> Option<DetectedFormat> {
     let size = usize::try_from(u32::from_be_bytes(*file.first_chunk()?)).ok()?;
-    let brands = file
-        .get(8..size.min(file.len()))
-        .filter(|_| file.get(4..8) == Some(b"ftyp"))?;
+    if file.get(4..8) != Some(b"ftyp") {
+        return None;
+    }
+    let brands = file.get(8..size.min(file.len()))?;
     detect_by_brand(brands, Decoding)
 }
 
@@ -185,6 +190,7 @@ pub(super) fn has_raw_signature(file: &[u8]) -> bool {
         || (file.get(4..8) == Some(b"ftyp") && file.get(8..12) == Some(CANON_RAW))
 }
 
+/// Whether a file starts like a standard DICOM file: with 128 arbitrary bytes (the preamble), followed by `DICM`.
 pub(super) fn has_dicom_preamble(start: &[u8]) -> bool {
     start.get(128..SNIFFED_BYTES) == Some(b"DICM")
 }
@@ -216,7 +222,7 @@ fn detect_by_brand(brands: &[u8], mode: DetectionMode) -> Option<DetectedFormat>
     let brands = brands.as_chunks::<4>().0;
     let mut candidates = BRANDS.iter().filter(|(.., valid_for)| [Both, mode].contains(valid_for));
     candidates
-        .find(|(known, ..)| known.iter().any(|known| brands.contains(known)))
+        .find(|(format_brands, ..)| format_brands.iter().any(|brand| brands.contains(brand)))
         .map(|(_, format, _)| *format)
 }
 

@@ -4,7 +4,7 @@
 //! BT.2408.
 
 /// The luminance of diffuse white in an HDR image, in cd/m².
-const REFERENCE_WHITE: f32 = 203.0;
+const REFERENCE_WHITE_NITS: f32 = 203.0;
 /// Light up to this fraction of the reference white is unchanged. Brighter light is compressed into the remaining
 /// range.
 const KNEE: f32 = 0.75;
@@ -41,6 +41,7 @@ impl ToneMap {
     /// Builds the lookup tables. `is_wide_gamut` means that the input has BT.2020 primaries instead of sRGB primaries.
     pub fn new(transfer: Transfer, is_wide_gamut: bool) -> Self {
         let light = std::array::from_fn(|value| linear_light(transfer, value as f32 / 255.0));
+        // The sRGB transfer function (IEC 61966-2-1).
         let encode = |light: f32| {
             if light <= 0.003_130_8 {
                 12.92 * light
@@ -64,14 +65,16 @@ impl ToneMap {
         for pixel in pixels.as_chunks_mut::<3>().0 {
             let mut light = pixel.map(|value| self.light[usize::from(value)]);
             if self.transfer == Transfer::Hlg {
-                // Converts scene light to the light of a display of 1,000 cd/m².
-                let gain = dot([0.2627, 0.678, 0.0593], light).powf(0.2) * 1000.0 / REFERENCE_WHITE;
+                // HLG encodes the light in the scene. Convert it to the light that a display of 1,000 cd/m² emits,
+                // using the luminance weights and the system gamma of 1.2 from BT.2100.
+                let gain = dot([0.2627, 0.678, 0.0593], light).powf(0.2) * 1000.0 / REFERENCE_WHITE_NITS;
                 light = light.map(|channel| channel * gain);
             }
             if self.is_wide_gamut {
                 light = BT2020_TO_SRGB.map(|row| dot(row, light));
             }
 
+            // Compress highlights above `KNEE` with the curve x / (1 + x), so that the brightest channel stays below 1.
             // All channels are scaled by the same factor to preserve the hue.
             let peak = light[0].max(light[1]).max(light[2]);
             let excess = (peak - KNEE) / (1.0 - KNEE);
@@ -88,13 +91,13 @@ impl ToneMap {
 }
 
 /// Decodes a signal from 0 to 1. For PQ, the result is display light, where 1 is the reference white. For HLG, it is
-/// scene light from 0 to 1.
+/// scene light from 0 to 1. The constants are from ITU-R BT.2100, tables 4 and 5.
 fn linear_light(transfer: Transfer, signal: f32) -> f32 {
     match transfer {
         Transfer::Pq => {
             let power = signal.powf(1.0 / 78.843_75);
             let relative = ((power - 0.835_937_5).max(0.0) / (18.851_563 - 18.6875 * power)).powf(1.0 / 0.159_301_76);
-            relative * 10_000.0 / REFERENCE_WHITE
+            relative * 10_000.0 / REFERENCE_WHITE_NITS
         }
         Transfer::Hlg if signal <= 0.5 => signal * signal / 3.0,
         Transfer::Hlg => (((signal - 0.559_910_7) / 0.178_832_77).exp() + 0.284_668_92) / 12.0,

@@ -1,7 +1,8 @@
 //! Reads the metadata of an image file from its Exif block, its XMP packets and its IPTC record.
 //!
 //! The modules `exif`, `xmp` and `iptc` each parse one standard into searchable values, and [`read`] merges the
-//! results. `evidence` and `digests` add the values that duplicate detection needs.
+//! results. Duplicate detection needs two more kinds of values: `evidence` measures the quality of the file, and
+//! `digests` hashes its metadata.
 
 mod digests;
 pub(crate) mod evidence;
@@ -55,7 +56,7 @@ pub(crate) fn read(
     // The two byte ranges that are searched for metadata blocks.
     let (head, tail) = match format {
         Format::Png => (&png_blocks[..], &[][..]),
-        // Any part of a DICOM file may contain patient data.
+        // A DICOM file is not searched, because any part of it may contain patient data.
         Format::Dicom => (&[][..], &[][..]),
         // A search would find the metadata of an embedded image instead of the document's.
         Format::Pdf | Format::Svg => (&[][..], &[][..]),
@@ -103,13 +104,15 @@ pub(crate) fn read(
 
 /// Adds the values of `secondary` that `primary` lacks.
 ///
-/// There are two exceptions: keyword lists are combined, and a capture time replaces a creation or digitization time.
-/// The key `taken_source` is present if `taken` holds only a creation or digitization time.
+/// There are two exceptions. First, keyword lists are combined. Second, a real capture time in `secondary` replaces a
+/// fallback time in `primary`. The key `taken` holds the time at which the photo was taken or, as a fallback, the time
+/// at which it was created or digitized. The key `taken_source` is present only for such a fallback.
 fn merge(mut primary: FileMetadata, mut secondary: FileMetadata) -> FileMetadata {
     let secondary_has_capture_time = secondary.contains_key("taken") && !secondary.contains_key("taken_source");
     if primary.contains_key("taken_source") && secondary_has_capture_time {
         primary.retain(|name, _| !name.starts_with("taken"));
     }
+    // If `primary` keeps its time, the fallback marker of `secondary` must not be attached to that time.
     if primary.contains_key("taken") {
         secondary.retain(|name, _| name != "taken_source");
     }
@@ -226,8 +229,8 @@ fn parse_three_numbers(text: &str) -> [u16; 3] {
     let parsed = text
         .split([':', '-', '/'])
         .map_while(|part| part.trim().parse::<u16>().ok());
-    for (slot, number) in numbers.iter_mut().zip(parsed) {
-        *slot = number;
+    for (component, number) in numbers.iter_mut().zip(parsed) {
+        *component = number;
     }
     numbers
 }

@@ -18,13 +18,13 @@ use crate::metadata::FileMetadata;
 
 /// The maximum number of pages that are read from one file.
 pub const MAX_PAGES: u32 = 10_000;
-/// The maximum number of pixels that are decoded. Each takes 3 to 14 bytes.
+/// The maximum number of pixels that are decoded. Most formats need 3 to 14 bytes of memory per pixel.
 const MAX_INPUT_PIXELS: u64 = 400_000_000;
 const MAX_MEMORY_BYTES: u64 = 6 << 30;
 const TIME_LIMIT: Duration = Duration::from_secs(300);
 /// The time limit for a page of a PDF or SVG. It is lower because a tiny file can keep the renderer busy until the time
 /// limit on each of its pages.
-const VECTOR_TIME_LIMIT: Duration = Duration::from_secs(20);
+const VECTOR_GRAPHICS_TIME_LIMIT: Duration = Duration::from_secs(20);
 
 // The maximum size of a rendition, in pixels.
 const MAX_SHORT_SIDE: u32 = 1024;
@@ -33,7 +33,7 @@ const MAX_AREA: u64 = 8_000_000;
 /// A rendition whose longer side has at most this many pixels is not shrunk further to meet the limit on bytes.
 const MIN_LONG_SIDE: u32 = 64;
 const JPEG_QUALITY: u8 = 90;
-/// As `min_short_side`, prevents decoding at a reduced size.
+/// A value for `DecodeRequest::min_short_side` that no image reaches, so that none is decoded at a reduced size.
 const FULL_RESOLUTION: u32 = u32::MAX;
 const FIRST_PAGE: u32 = 0;
 
@@ -66,7 +66,8 @@ impl Renderer {
     /// upload an unreadable file, because the server gives the best error message.
     pub fn inspect(&mut self, file: &[u8], limits: RenditionLimits) -> (bool, Option<u32>) {
         // Most files are JPEGs. Parsing their header here is cheaper than copying them to the sandbox.
-        let jpeg_size = jpeg::size(file).filter(|_| detect_format(file) == Ok(Format::Jpeg));
+        let is_jpeg = detect_format(file) == Ok(Format::Jpeg);
+        let jpeg_size = if is_jpeg { jpeg::size(file) } else { None };
         let request = Request::Inspect {
             max_pixels: limits.pixels,
         };
@@ -130,12 +131,16 @@ impl Renderer {
     /// Runs a request in the sandbox, and returns the response and its binary payload.
     fn send(&mut self, request: &Request, file: &[u8], is_same_file: bool) -> Result<(Response, Vec<u8>), String> {
         let deadline = Instant::now() + 2 * TIME_LIMIT;
-        let is_vector = matches!(detect_format(file), Ok(Format::Pdf | Format::Svg));
+        let is_pdf_or_svg = matches!(detect_format(file), Ok(Format::Pdf | Format::Svg));
         let task = Task {
             request,
             file,
             is_same_file,
-            time_limit: if is_vector { VECTOR_TIME_LIMIT } else { TIME_LIMIT },
+            time_limit: if is_pdf_or_svg {
+                VECTOR_GRAPHICS_TIME_LIMIT
+            } else {
+                TIME_LIMIT
+            },
             deadline,
             max_payload_bytes: 4 * MAX_AREA,
             reserve: &mut |bytes: u64| Some(bytes.min(MAX_MEMORY_BYTES)),
@@ -157,7 +162,8 @@ enum Request {
         page: u32,
         size: u32,
     },
-    /// The input is the copy, which has `copy_bytes` bytes, followed by the kept file.
+    /// The input is two concatenated files: the duplicate that would be deleted, which is `copy_bytes` long, and the
+    /// duplicate that would be kept.
     Compare {
         copy_bytes: usize,
     },
@@ -220,7 +226,8 @@ fn handle(request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> Result
             let (copy, kept) = file.split_at(copy_bytes.min(file.len()));
             let copy = decode(copy, FULL_RESOLUTION, FIRST_PAGE, reserve)?;
 
-            // Also reserve memory for the decoded copy, and for resizing one of the two images.
+            // A reservation replaces the previous one. The reservation for the second file must therefore also cover
+            // the pixels of `copy`, which stay in memory, and the resizing of one of the two images.
             let held_bytes = 3 * copy.pixels.len() as u64;
             let kept = decode(kept, FULL_RESOLUTION, FIRST_PAGE, &mut |bytes| {
                 reserve(bytes + held_bytes)
@@ -249,7 +256,8 @@ fn decode(file: &[u8], min_short_side: u32, page: u32, reserve: &mut dyn FnMut(u
 }
 
 fn inspect_header(file: &[u8], max_pixels: u64, reserve: &mut dyn FnMut(u64)) -> Response {
-    // Decoders reserve memory after the header and before the pixels, so a failing reservation stops them there.
+    // Only the header should be read. Decoders reserve memory between reading the header and decoding the pixels, so
+    // rejecting the reservation stops them there. The error `Cancelled` thus means that the header was valid.
     let request = DecodeRequest {
         max_pixels,
         min_short_side: FULL_RESOLUTION,
@@ -271,6 +279,7 @@ fn inspect_header(file: &[u8], max_pixels: u64, reserve: &mut dyn FnMut(u64)) ->
     };
     Response::Header {
         is_too_large,
+        // An unreadable file has no page count, except that 0 is kept to report a file that contains no image.
         pages: pages.filter(|pages| is_readable || *pages == 0),
     }
 }

@@ -10,16 +10,17 @@ const COLOR_BLOCK_SIDE: usize = 16;
 /// The side of the large blocks in which mean colors are compared. Noise averages out over such a block, which reveals
 /// even a slight change of white balance.
 const TONE_BLOCK_SIDE: usize = 96;
-/// The fraction of an edge's contrast by which two resampling filters may differ.
+/// Different resampling filters give different pixels near edges. A resized copy may therefore exceed the tolerance by
+/// this fraction of the local contrast.
 const RESAMPLING_ERROR: f32 = 0.14;
 
 /// How much a copy may differ from its original, in levels from 0 to 255.
 #[derive(Debug, Clone, Copy)]
 pub struct Tolerance {
     /// The tolerance for the mean luma of 3 x 3 pixels, and for the mean color of a small block.
-    local: f32,
+    max_local_difference: f32,
     /// The tolerance for the mean color of a large block.
-    tone: f32,
+    max_tone_difference: f32,
     is_resized: bool,
 }
 
@@ -32,12 +33,12 @@ impl Tolerance {
             Some(quality) if quality < 50.0 => 50.0 / quality,
             Some(quality) => 2.0 - quality / 50.0,
         };
-        let rounding = if quality.is_some() { 2.1 } else { 0.1 };
+        let rounding_error = if quality.is_some() { 2.1 } else { 0.1 };
 
         // Both tolerances have a constant term, and a term that grows with the quantization steps.
         Self {
-            local: rounding + 24.0 * step_scale.sqrt(),
-            tone: 1.3 + 2.0 * step_scale,
+            max_local_difference: rounding_error + 24.0 * step_scale.sqrt(),
+            max_tone_difference: 1.3 + 2.0 * step_scale,
             is_resized: false,
         }
     }
@@ -45,7 +46,7 @@ impl Tolerance {
     /// Returns a wider tolerance for a resized copy, which allows for the differences between resampling filters.
     pub fn with_resampling_margin(self) -> Self {
         Self {
-            local: self.local + 3.9,
+            max_local_difference: self.max_local_difference + 3.9,
             is_resized: true,
             ..self
         }
@@ -60,14 +61,14 @@ pub fn first_difference(original: Pixels<'_>, copy: Pixels<'_>, tolerance: Toler
         return Some((0, 0));
     }
 
-    let (x, y) = luma_difference(original, copy, tolerance)
-        .or_else(|| block_difference(original, copy, COLOR_BLOCK_SIDE, tolerance.local))
-        .or_else(|| block_difference(original, copy, TONE_BLOCK_SIDE, tolerance.tone))?;
+    let (x, y) = find_luma_difference(original, copy, tolerance)
+        .or_else(|| find_block_difference(original, copy, COLOR_BLOCK_SIDE, tolerance.max_local_difference))
+        .or_else(|| find_block_difference(original, copy, TONE_BLOCK_SIDE, tolerance.max_tone_difference))?;
     Some((x as u32, y as u32))
 }
 
 /// Compares the mean luma in each window of 3 x 3 pixels. This averages out noise, but still detects a thin pen stroke.
-fn luma_difference(original: Pixels<'_>, copy: Pixels<'_>, tolerance: Tolerance) -> Option<(usize, usize)> {
+fn find_luma_difference(original: Pixels<'_>, copy: Pixels<'_>, tolerance: Tolerance) -> Option<(usize, usize)> {
     let width = original.width as usize;
     // The differences in the last three rows, padded with zeros on the right.
     let mut rows: [Vec<f32>; 3] = std::array::from_fn(|_| vec![0.0; width + 2]);
@@ -79,7 +80,7 @@ fn luma_difference(original: Pixels<'_>, copy: Pixels<'_>, tolerance: Tolerance)
 
         for x in 0..width {
             let sum: f32 = rows.iter().map(|row| row[x] + row[x + 1] + row[x + 2]).sum();
-            let excess = sum.abs() / 9.0 - tolerance.local;
+            let excess = sum.abs() / 9.0 - tolerance.max_local_difference;
             if excess > 0.0 && (!tolerance.is_resized || excess > RESAMPLING_ERROR * contrast(original, x, y)) {
                 return Some((x, y));
             }
@@ -88,7 +89,8 @@ fn luma_difference(original: Pixels<'_>, copy: Pixels<'_>, tolerance: Tolerance)
     None
 }
 
-/// Returns the range of the luma in and around the window of 3 x 3 pixels that has this bottom left corner.
+/// Returns the difference between the highest and the lowest luma in a window of 3 x 3 pixels and a border of one pixel
+/// around it. `(left, bottom)` is the window's bottom left pixel.
 fn contrast(image: Pixels<'_>, left: usize, bottom: usize) -> f32 {
     let mut darkest = 255.0_f32;
     let mut brightest = 0.0_f32;
@@ -103,7 +105,12 @@ fn contrast(image: Pixels<'_>, left: usize, bottom: usize) -> f32 {
 }
 
 /// Returns the top left corner of the first block in which the mean of a channel differs by more than `max_levels`.
-fn block_difference(original: Pixels<'_>, copy: Pixels<'_>, side: usize, max_levels: f32) -> Option<(usize, usize)> {
+fn find_block_difference(
+    original: Pixels<'_>,
+    copy: Pixels<'_>,
+    side: usize,
+    max_levels: f32,
+) -> Option<(usize, usize)> {
     let width = original.width as usize;
     let height = original.height as usize;
     let max_sum = max_levels * (side * side) as f32;

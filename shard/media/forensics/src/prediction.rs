@@ -1,4 +1,5 @@
-//! Predicts one image from another one of a different size, with the linear filter that fits best.
+//! Predicts a *target* image from a *source* image of a different size, with the linear filter that fits best.
+//! Duplicate detection uses the prediction error (the residual) to tell which image was resized from the other.
 //!
 //! The filter is fitted by least squares, so it reproduces any combination of resampling, sharpening and blurring. If
 //! the target was made from the source in that way, only the noise of the target's own compression remains.
@@ -21,7 +22,8 @@ const MIN_SAMPLES: usize = 500;
 /// Pixels outside this range may have been clipped, which a linear filter cannot model.
 const UNCLIPPED_LEVELS: RangeInclusive<u8> = 6..=249;
 
-/// The basis resamplers, each with the radius of the kernel that is fitted to its output.
+/// The resampling algorithms whose outputs are combined linearly into the prediction. Each is paired with the radius,
+/// in pixels, of the filter kernel that is fitted to its output.
 const BASIS_RESAMPLERS: [(Algorithm, usize); 4] = [
     (Algorithm::Convolution(FilterType::Lanczos3), FILTER_RADIUS),
     (Algorithm::Convolution(FilterType::Bilinear), 1),
@@ -56,26 +58,31 @@ pub(crate) fn predict(
         .positions()
         .map(|(x, y)| rgb(target, region.left + x, region.top + y))
         .collect();
-    let samples: Vec<usize> = (0..pixels.len())
+    let sample_indices: Vec<usize> = (0..pixels.len())
         .filter(|index| pixels[*index].iter().all(|level| UNCLIPPED_LEVELS.contains(level)))
         .collect();
-    if samples.len() < MIN_SAMPLES {
+    if sample_indices.len() < MIN_SAMPLES {
         return Ok(None);
     }
 
+    // Build the input variables of the regression: one for each resampler and ring. A ring is a set of neighbors that
+    // lie symmetrically around a pixel, and therefore share one filter weight.
     let mut features = Vec::new();
     for (algorithm, radius) in BASIS_RESAMPLERS {
         let resized = region.resize_with_margin(source, target, algorithm)?;
         features.extend(rings(radius).iter().map(|ring| region.ring_means(&resized, ring)));
     }
-    let actual: Vec<f32> = pixels.into_iter().map(luma).collect();
-    let predicted = fit(&features, &actual, &samples);
+    let target_luma: Vec<f32> = pixels.into_iter().map(luma).collect();
+    let predicted = fit(&features, &target_luma, &sample_indices);
 
     let distance = |left: &[f32], right: &[f32]| {
-        let total: f32 = samples.iter().map(|&index| (left[index] - right[index]).abs()).sum();
-        total / samples.len() as f32
+        let total: f32 = sample_indices
+            .iter()
+            .map(|&index| (left[index] - right[index]).abs())
+            .sum();
+        total / sample_indices.len() as f32
     };
-    let residual = distance(&predicted, &actual);
+    let residual = distance(&predicted, &target_luma);
     let Some(quality) = quality else {
         return Ok(Some(PredictionResiduals {
             residual,
@@ -90,7 +97,7 @@ pub(crate) fn predict(
     let on_same_grid = region.compress(&predicted, quality, 0)?;
     Ok(Some(PredictionResiduals {
         residual,
-        compressed_residual: distance(&on_same_grid, &actual),
+        compressed_residual: distance(&on_same_grid, &target_luma),
         expected_noise: distance(&on_shifted_grid, &predicted),
     }))
 }
@@ -199,7 +206,8 @@ impl Region {
 ///
 /// The offsets are relative to the top left corner of a window with the radius [`FILTER_RADIUS`].
 fn rings(radius: usize) -> Vec<Vec<(usize, usize)>> {
-    /// Weights change slowly beyond this distance, so each square around the center is one ring.
+    /// Beyond this distance from the center, filter weights vary little. To fit fewer weights, all pixels on the
+    /// outline of a square around the center then form a single ring.
     const DETAILED_RADIUS: usize = 3;
 
     let mut rings = BTreeMap::<_, Vec<_>>::new();
@@ -214,8 +222,11 @@ fn rings(radius: usize) -> Vec<Vec<(usize, usize)>> {
     rings.into_values().collect()
 }
 
-/// Returns the weighted sum of `features` that is closest to `actual` at the `samples`. The weights add up to 1.
-fn fit(features: &[Vec<f32>], actual: &[f32], samples: &[usize]) -> Vec<f32> {
+/// Returns the weighted sum of `features` that is closest to `target_luma` at the pixels in `sample_indices`. The
+/// weights add up to 1.
+fn fit(features: &[Vec<f32>], target_luma: &[f32], sample_indices: &[usize]) -> Vec<f32> {
+    // To make the weights add up to 1, start from the first feature, and fit weights only for the differences between
+    // each other feature and the first.
     let baseline = &features[0];
     let corrections = &features[1..];
     let count = corrections.len();
@@ -226,11 +237,11 @@ fn fit(features: &[Vec<f32>], actual: &[f32], samples: &[usize]) -> Vec<f32> {
         equation[index] = 1.0;
     }
     let mut values = Vec::new();
-    for &sample in samples {
+    for &sample in sample_indices {
         let levels = corrections
             .iter()
             .map(|feature| feature[sample])
-            .chain([actual[sample]]);
+            .chain([target_luma[sample]]);
         values.clear();
         values.extend(levels.map(|level| f64::from(level - baseline[sample])));
         for (equation, factor) in equations.iter_mut().zip(&values) {

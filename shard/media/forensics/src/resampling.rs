@@ -4,6 +4,10 @@
 //! Each image is predicted by resizing the other. The residual is the mean difference between an image and its
 //! prediction. For the derived image, the residual is just compression noise. For the original, it includes lost
 //! detail.
+//!
+//! An image's *expected noise* is the error that JPEG compression at its quality setting adds. Its *remaining fraction*
+//! is the share of its residual that is left after the prediction has been JPEG-compressed like the image itself. A low
+//! fraction means that the image is *reproduced*: resizing and compressing the other image yields the same artifacts.
 
 use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
 
@@ -21,8 +25,8 @@ const MAX_NOISE_RATIO: f32 = 1.3;
 const MAX_FILTER_ERROR: f32 = 1.5;
 /// The minimum residual that indicates real detail, even in a lossless image.
 const MIN_DETAIL_RESIDUAL: f32 = 2.0;
-/// If an image's residual is below this multiple of its expected noise, the prediction has reproduced the noise. The
-/// other image must then have inherited that noise from it.
+/// If the large image's residual is below this multiple of its expected noise, the small image predicts even the large
+/// image's compression noise. The small image must then have been made from the large one.
 const MAX_INHERITED_NOISE_RATIO: f32 = 0.85;
 /// An image counts as reproduced if JPEG-compressing its prediction reduces the residual to at most this fraction.
 const MAX_REMAINING_FRACTION: f32 = 0.85;
@@ -34,13 +38,13 @@ const MIN_REPRODUCTION_MARGIN: f32 = 1.1;
 /// # Errors
 /// Fails if `image` has fewer bytes than its size requires.
 pub fn downscale(image: Pixels<'_>, size: (u32, u32)) -> Result<Vec<u8>, String> {
-    let whole = CropBox {
+    let whole_image = CropBox {
         left: 0.0,
         top: 0.0,
         width: image.width.into(),
         height: image.height.into(),
     };
-    Resizer::new().resize(image, whole, size, BICUBIC)
+    Resizer::new().resize(image, whole_image, size, BICUBIC)
 }
 
 /// Whether `large` could have been made by upscaling `small`, with or without sharpening.
@@ -74,8 +78,8 @@ pub fn may_be_upscaled(
 /// Whether the prediction residuals show that the small image was derived from the large one.
 fn is_clearly_downscaled(large: PredictionResiduals, small: PredictionResiduals) -> bool {
     let exceeds_noise = |residuals: PredictionResiduals| {
-        let explained = MAX_NOISE_RATIO * residuals.expected_noise + MAX_FILTER_ERROR;
-        residuals.residual > explained.max(MIN_DETAIL_RESIDUAL)
+        let max_noise_residual = MAX_NOISE_RATIO * residuals.expected_noise + MAX_FILTER_ERROR;
+        residuals.residual > max_noise_residual.max(MIN_DETAIL_RESIDUAL)
     };
     let remaining_fraction =
         |residuals: PredictionResiduals| residuals.compressed_residual / residuals.residual.max(f32::EPSILON);
@@ -101,7 +105,7 @@ fn is_clearly_downscaled(large: PredictionResiduals, small: PredictionResiduals)
 fn resize_error(source: Pixels<'_>, target: Pixels<'_>, algorithm: Algorithm) -> Result<f64, String> {
     let source_row = |target_row: u32| f64::from(target_row) * f64::from(source.height) / f64::from(target.height);
     let columns: Vec<u32> = (0..target.width)
-        .filter(|x| !is_ambiguous(*x, source.width, target.width))
+        .filter(|x| !is_between_source_pixels(*x, source.width, target.width))
         .collect();
     let mut resizer = Resizer::new();
     let mut squared_error = 0.0;
@@ -123,7 +127,7 @@ fn resize_error(source: Pixels<'_>, target: Pixels<'_>, algorithm: Algorithm) ->
             ..target
         };
 
-        for y in (top..bottom).filter(|y| !is_ambiguous(*y, source.height, target.height)) {
+        for y in (top..bottom).filter(|y| !is_between_source_pixels(*y, source.height, target.height)) {
             for &x in &columns {
                 let actual = luma(rgb(resized, x as usize, (y - top) as usize));
                 let expected = luma(rgb(target, x as usize, y as usize));
@@ -138,7 +142,7 @@ fn resize_error(source: Pixels<'_>, target: Pixels<'_>, algorithm: Algorithm) ->
 
 /// Whether the center of an upscaled pixel lies exactly between two source pixels. Implementations of nearest-neighbor
 /// scaling break this tie differently.
-fn is_ambiguous(index: u32, source_side: u32, target_side: u32) -> bool {
+fn is_between_source_pixels(index: u32, source_side: u32, target_side: u32) -> bool {
     let scaled_center = (2 * u64::from(index) + 1) * u64::from(source_side);
     source_side < target_side && scaled_center.is_multiple_of(2 * u64::from(target_side))
 }

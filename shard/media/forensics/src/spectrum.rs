@@ -10,14 +10,15 @@ use omma_resize::Pixels;
 
 use crate::{luma, rgb};
 
-/// The number of pixels in a segment.
+/// The number of pixels in a segment: a short horizontal or vertical run of pixels. The spectra of all are averaged.
 const SEGMENT_LENGTH: usize = 32;
 /// The number of frequencies, from one cycle per segment to the Nyquist frequency.
 const FREQUENCY_COUNT: usize = SEGMENT_LENGTH / 2;
 /// The number of segments that are sampled in each direction, horizontal and vertical.
 const SEGMENT_COUNT: usize = 768;
-/// Multiples of the golden ratio spread the segments evenly and without a period.
-const GOLDEN_RATIO: f32 = 0.618_034;
+/// The fractional part of the golden ratio. Its multiples modulo 1 give start positions for the segments that are
+/// evenly spread and never repeat.
+const GOLDEN_FRACTION: f32 = 0.618_034;
 
 /// The cosine coefficients of all frequencies, followed by the sine coefficients.
 type Coefficients = [f32; 2 * FREQUENCY_COUNT];
@@ -36,8 +37,10 @@ pub fn spectrum(image: Pixels<'_>, region: [u32; 4]) -> Option<[u8; FREQUENCY_CO
     let basis = windowed_basis();
     let mut power: Coefficients = [0.0; 2 * FREQUENCY_COUNT];
     for index in 0..SEGMENT_COUNT {
+        // Segments lie on evenly spaced rows or columns, and start at a quasi-random position within them.
         let line = |line_count: usize| (2 * index + 1) * line_count / (2 * SEGMENT_COUNT);
-        let start = |length: usize| ((index as f32 * GOLDEN_RATIO).fract() * (length - SEGMENT_LENGTH) as f32) as usize;
+        let start =
+            |length: usize| ((index as f32 * GOLDEN_FRACTION).fract() * (length - SEGMENT_LENGTH) as f32) as usize;
         let horizontal = from_fn(|offset| luma(rgb(image, left + start(width) + offset, top + line(height))));
         let vertical = from_fn(|offset| luma(rgb(image, left + line(width), top + start(height) + offset)));
 

@@ -42,6 +42,8 @@ pub fn is_page_of_text(image: Pixels<'_>) -> bool {
 
         sampled_pixels += levels.len();
         paper_pixels += levels.iter().filter(|level| is_paper(level)).count();
+        // Examine each run of non-paper pixels that contains ink. A narrow run counts as the stroke of a letter, and a
+        // wide run as evidence against text.
         for run in levels.split(is_paper).filter(|run| run.iter().any(is_ink)) {
             if run.len() <= max_stroke_width {
                 stroke_pixels += run.len();

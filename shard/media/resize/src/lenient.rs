@@ -22,8 +22,8 @@ pub struct RecoveredJpeg {
 
 /// Decodes a JPEG that may be corrupt.
 ///
-/// `accept_size` is called with the width and height before any pixels are decoded. Returns `None` if it returns
-/// `false`, or if nothing can be recovered.
+/// `accept_size` is called with the width and height before any pixels are decoded. The result is `None` if
+/// `accept_size` rejects the size, or if nothing can be recovered.
 pub fn decode_jpeg_lenient(jpeg: &[u8], accept_size: impl FnOnce((u32, u32)) -> bool) -> Option<RecoveredJpeg> {
     let decoder = turbo_decoder(jpeg)?;
     let width = u32::try_from(decoder.output_width()).ok()?;

@@ -29,7 +29,8 @@ fn serve<W: Worker>() -> io::Result<()> {
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let mut worker = W::start();
 
-    // The address space is read from a file, which is only possible before entering the sandbox.
+    // The parent bases the child's memory limit on the size of its address space while idle. That size is read from
+    // /proc, which is only possible before entering the sandbox.
     let idle_address_space = isolation::address_space_bytes();
     let isolation_error = isolation::enter_sandbox().err();
     let ready = ChildMessage::<()>::Ready {
@@ -45,6 +46,7 @@ fn serve<W: Worker>() -> io::Result<()> {
     };
     let mut file = Vec::new();
     loop {
+        // If a request is for the same file as the previous one, the parent does not send the file again.
         let ((request, is_same_file), new_file) = receive::<(W::Request, bool)>(&mut &socket, u64::MAX)?;
         if !is_same_file {
             file = new_file;

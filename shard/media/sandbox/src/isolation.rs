@@ -36,6 +36,7 @@ pub(crate) fn prepare_process(name: &str) {
         libc::signal(libc::SIGTERM, libc::SIG_IGN);
         #[cfg(target_os = "linux")]
         {
+            // Close every file descriptor except standard input, output and error (0 to 2).
             libc::syscall(libc::SYS_close_range, 3, u32::MAX, 0);
             libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
             libc::prctl(libc::PR_SET_NAME, format!("{name}\0").as_ptr());
@@ -43,7 +44,8 @@ pub(crate) fn prepare_process(name: &str) {
     }
 }
 
-/// Exits without running exit handlers, which belong to a program whose `main` never started.
+/// Exits without running exit handlers. A sandbox process is a second instance of its parent's executable that does all
+/// its work before `main`, so the handlers belong to a program that never started.
 pub(crate) fn exit_immediately() -> ! {
     // SAFETY: `_exit` has no preconditions.
     unsafe { libc::_exit(0) }

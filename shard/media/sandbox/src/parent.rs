@@ -1,4 +1,7 @@
 //! The parent's side of the sandbox: it starts a child process, sends it tasks, and enforces their limits.
+//!
+//! Before a large allocation, the child sends a *reservation*: a request for an amount of memory. The parent waits
+//! until that memory is available, raises the child's memory limit, and lets the child continue.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::marker::PhantomData;
@@ -20,7 +23,7 @@ const UNRESERVED_BYTES: u64 = 256 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The minimum stall timeout. A child has stalled if it uses no CPU time for this long or for its task's time limit,
 /// whichever is longer.
-const MIN_STALL_TIME: Duration = Duration::from_secs(2);
+const MIN_STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum time that a child may take to start.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum number of memory reservations per task. It must be bounded because each one restarts the time limit.
@@ -192,6 +195,8 @@ impl ChildProcess {
         };
 
         child.idle_address_space = idle_address_space;
+        // The message completes a log line about all child processes: "... in separate processes, but their memory
+        // ...".
         let memory_limit_error = child
             .set_memory_limit(0)
             .err()
@@ -212,7 +217,7 @@ impl ChildProcess {
         let file_bytes = task.file.len() as u64;
         let file_memory = self.cached_file_bytes + 3 * file_bytes;
         self.cached_file_bytes = file_bytes;
-        // If memory cannot be limited on this system, `Sandbox::check_isolation` reports it.
+        // The error is ignored here, because `Sandbox::check_isolation` reports systems that cannot limit memory.
         let _ = self.set_memory_limit(file_memory);
 
         let mut channel = self.channel(task.time_limit, task.deadline);
@@ -243,7 +248,7 @@ impl ChildProcess {
         Channel {
             child: self,
             max_cpu_time: cpu_time(self.process.id()).saturating_add(time_limit),
-            stall_time: time_limit.max(MIN_STALL_TIME),
+            stall_timeout: time_limit.max(MIN_STALL_TIMEOUT),
             deadline,
         }
     }
@@ -318,10 +323,10 @@ fn spawn(worker_name: &str, child_socket: UnixStream) -> io::Result<Child> {
 /// The socket to a child, with time limits. Once a limit is exceeded, I/O fails with an error that wraps a [`Failure`].
 struct Channel<'a> {
     child: &'a ChildProcess,
-    /// The child's total CPU time at which the task is too slow.
+    /// The task fails with [`Failure::TooSlow`] once the child's total CPU time exceeds this value.
     max_cpu_time: Duration,
     /// How long the child may go without using any CPU time.
-    stall_time: Duration,
+    stall_timeout: Duration,
     deadline: Instant,
 }
 
@@ -329,7 +334,8 @@ impl Channel<'_> {
     /// Retries a read or write whenever the socket times out, and checks the time limits before each attempt.
     fn with_time_limits(&self, mut transfer: impl FnMut(&UnixStream) -> io::Result<usize>) -> io::Result<usize> {
         let mut previous_cpu_time = None;
-        // The idle time is counted in polls, so that a pause of the whole machine does not look like a stall.
+        // Add up the idle time from poll intervals instead of reading a clock. Otherwise, a pause of the whole machine
+        // would look like a stalled child.
         let mut idle_time = Duration::ZERO;
 
         loop {
@@ -344,7 +350,7 @@ impl Channel<'_> {
                 idle_time = Duration::ZERO;
             }
             previous_cpu_time = Some(current_cpu_time);
-            if idle_time > self.stall_time {
+            if idle_time > self.stall_timeout {
                 return Err(io::Error::other(Failure::Stalled));
             }
 

@@ -1,6 +1,6 @@
 //! Points and 2D affine transforms. In pixel coordinates, the center of the top left pixel is (0.5, 0.5).
 
-/// Rotations up to this angle, in degrees, are treated as alignment error.
+/// A rotation up to this angle, in degrees, is attributed to imprecise alignment, and does not count as a rotation.
 const ROTATION_TOLERANCE: f32 = 0.7;
 
 /// A point or vector `[x, y]`, or a size `[width, height]`.
@@ -102,7 +102,8 @@ impl Affine {
     /// Returns the difference between the largest and the smallest scale factor, relative to their mean.
     /// It is 0 for a transform that preserves shapes.
     pub(crate) fn anisotropy(self) -> f32 {
-        // Every 2 x 2 matrix is the sum of a scaled rotation and a scaled reflection.
+        // Every 2 x 2 matrix is the sum of a scaled rotation and a scaled reflection. The largest scale factor is the
+        // sum of their two magnitudes, and the smallest is the difference, which gives the ratio below.
         let [a, b, c, d, ..] = self.0;
         let rotation = (a + d).hypot(b - c);
         let reflection = (a - d).hypot(b + c);

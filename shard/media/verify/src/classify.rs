@@ -1,5 +1,9 @@
 //! Classifies two aligned images as copies, as a crop, or as similar shots. The [`Verification`] combines the pixel
 //! comparison inside their overlap with their framing, that is, what each image shows outside the overlap.
+//!
+//! *Similar shots* show the same scene, but neither is a copy of the other. *Global alignment* maps one whole image
+//! onto the other. *Feature alignment* fits a transform to matched SIFT keypoints, and so also handles crops. Its
+//! *inliers* are the matches that agree with the transform. An overlap is *featureless* if it has almost no texture.
 
 use crate::affine::Affine;
 use crate::align::TransformEstimate;
@@ -49,6 +53,7 @@ pub(crate) fn with_global_alignment(first: &Thumbnail, second: &Thumbnail, trans
         });
     }
 
+    // A copy can look like a similar shot if it is misaligned, so that result is only final with a precise alignment.
     let is_conclusive = verification.kind != Kind::SimilarShot || comparison.is_aligned;
     let is_related = is_conclusive || comparison.correlation >= SAME_SCENE_CORRELATION;
     is_related.then_some(GlobalResult {
@@ -70,7 +75,8 @@ pub(crate) fn with_feature_alignment(
 
     let mut overlap = Overlap::new(first, second, estimate.transform)?;
     let mut comparison = pixels::refine_and_compare(&mut overlap);
-    // A featureless overlap is no evidence that one image is a part of the other.
+    // A featureless overlap is no evidence that one image is a part of the other. Treat it as different content, so
+    // that the pair cannot be classified as a copy or a crop.
     comparison.content_differs |= comparison.is_featureless;
     let verification = build_verification(first, second, overlap.transform(), &comparison);
 

@@ -1,7 +1,7 @@
 //! Compares the framing of two aligned images: does one extend beyond the other, and what does it show there?
 //!
 //! The part of an image that lies outside the other image is called its *margin*. Distances are in pixels of the
-//! lower-resolution image.
+//! lower-resolution image. A *caption bar* is a strip of plain background with text that was added to an image.
 
 use crate::affine::{Affine, Point, corners, distance};
 use crate::thumbnail::Thumbnail;
@@ -21,7 +21,8 @@ const SOLID_BORDER_BACKGROUND_FRACTION: f32 = 0.97;
 const CAPTION_BAR_BACKGROUND_FRACTION: f32 = 0.6;
 /// The maximum fraction of an image that caption bars can cover.
 const MAX_CAPTION_BAR_AREA: f32 = 0.45;
-/// The maximum anisotropy of a crop. Cropping preserves shapes, while a change of viewpoint does not.
+/// The maximum anisotropy (relative difference in scale between directions) of a crop. Cropping preserves shapes, while
+/// a change of viewpoint does not.
 const MAX_ANISOTROPY: f32 = 0.015;
 /// The horizontal and vertical stride at which a margin is sampled.
 const SAMPLE_STRIDE: usize = 3;
@@ -111,6 +112,7 @@ fn center_offset(first: &Thumbnail, second: &Thumbnail, transform: Affine) -> f3
 /// Measures the part of `image` that lies outside `other`. `transform` maps pixels of `image` to pixels of `other`.
 fn measure_margin(image: &Thumbnail, other: &Thumbnail, transform: Affine) -> Margin {
     let [other_width, other_height] = other.size();
+    // The size of a pixel of the lower-resolution image, in pixels of `other`.
     let pixel_size = transform.scale().max(1.0);
     // The signed distance from the edge of `other`: positive outside, and negative inside.
     let distance_outside = |point: Point| {
@@ -132,17 +134,23 @@ fn measure_margin(image: &Thumbnail, other: &Thumbnail, transform: Affine) -> Ma
     }
 
     // Build histograms of the margin, and of a thin strip just inside the overlap.
-    let mut margin_histogram = [0.0; 256];
-    let mut strip_histogram = [0.0; 256];
-    let mut samples_outside = 0.0;
+    let mut margin_histogram = [0.0_f32; 256];
+    let mut strip_histogram = [0.0_f32; 256];
+    let mut samples_outside = 0.0_f32;
     let mut sample_count = 0.0;
     for y in (0..image.gray.height).step_by(SAMPLE_STRIDE) {
         for x in (0..image.gray.width).step_by(SAMPLE_STRIDE) {
             let distance = distance_outside([x as f32 + 0.5, y as f32 + 0.5]);
             let level = usize::from(image.gray.at(x, y));
-            margin_histogram[level] += f32::from(distance > 2.0 * EDGE_TOLERANCE);
-            strip_histogram[level] += f32::from((-4.0 * EDGE_TOLERANCE..-EDGE_TOLERANCE).contains(&distance));
-            samples_outside += f32::from(distance > 0.0);
+            if distance > 2.0 * EDGE_TOLERANCE {
+                margin_histogram[level] += 1.0;
+            }
+            if (-4.0 * EDGE_TOLERANCE..-EDGE_TOLERANCE).contains(&distance) {
+                strip_histogram[level] += 1.0;
+            }
+            if distance > 0.0 {
+                samples_outside += 1.0;
+            }
             sample_count += 1.0;
         }
     }

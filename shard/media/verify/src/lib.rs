@@ -81,6 +81,8 @@ fn compare_ordered(first: &Thumbnail, second: &Thumbnail) -> Option<Verification
         return classify::without_alignment(first, second);
     }
 
+    // Try the cheap alignment of the downscaled images first. An inconclusive result is kept as a fallback, in case the
+    // alignment by keypoint features gives no result.
     let global_result = align::align_globally(first, second)
         .and_then(|transform| classify::with_global_alignment(first, second, transform));
     let fallback = match global_result {

@@ -14,7 +14,7 @@ use crate::plane::Plane;
 use crate::thumbnail::{CHROMA_SUBSAMPLING, Thumbnail};
 
 /// One stage of the coarse-to-fine refinement.
-struct Stage {
+struct RefinementStage {
     /// The number of top candidates that enter the stage.
     max_candidates: usize,
     /// The approximate number of cells in the sampling grid.
@@ -23,18 +23,18 @@ struct Stage {
     min_score: f32,
 }
 
-const STAGES: [Stage; 3] = [
-    Stage {
+const STAGES: [RefinementStage; 3] = [
+    RefinementStage {
         max_candidates: 12,
         grid_cells: 160.0,
         min_score: 0.35,
     },
-    Stage {
+    RefinementStage {
         max_candidates: 4,
         grid_cells: 640.0,
         min_score: 0.5,
     },
-    Stage {
+    RefinementStage {
         max_candidates: 1,
         grid_cells: 3000.0,
         min_score: 0.7,
@@ -82,6 +82,7 @@ pub fn locate(part: &Thumbnail, whole: &Thumbnail) -> Option<[f32; 4]> {
         return None;
     }
 
+    // Map the part's corners into the whole, and take their extent along the x axis (0) and the y axis (1).
     let [(left, right), (top, bottom)] = [0, 1].map(|axis| {
         let coordinates =
             corners(part.size()).map(|corner| (transform.apply(corner)[axis] / whole.size()[axis]).clamp(0.0, 1.0));
@@ -121,14 +122,14 @@ impl Grid {
 }
 
 /// Returns the area of the part, in pixels of whichever image shows it at the lower resolution.
-fn overlap_pixels(part: &Thumbnail, transform: Affine) -> f32 {
+fn overlap_pixel_count(part: &Thumbnail, transform: Affine) -> f32 {
     part.gray.values.len() as f32 * transform.scale().min(1.0).powi(2)
 }
 
 /// Returns whether a full pixel comparison finds different content. This separates, for example, two filled-in copies
 /// of the same form, which match on a coarse grid. Returns `false` if the overlap is too small to tell.
 fn content_differs(part: &Thumbnail, whole: &Thumbnail, transform: Affine) -> bool {
-    overlap_pixels(part, transform) >= MIN_PIXELS_FOR_COMPARISON
+    overlap_pixel_count(part, transform) >= MIN_PIXELS_FOR_COMPARISON
         && Overlap::new(part, whole, transform)
             .is_some_and(|mut overlap| pixels::refine_and_compare(&mut overlap).content_differs)
 }
@@ -136,7 +137,7 @@ fn content_differs(part: &Thumbnail, whole: &Thumbnail, transform: Affine) -> bo
 /// Returns whether the chroma matches in every cell. No outliers are allowed, because two variants of a product may
 /// differ only in one patch of color.
 fn colors_match(part: &Thumbnail, whole: &Thumbnail, transform: Affine) -> bool {
-    let chroma_samples = overlap_pixels(part, transform) / CHROMA_SUBSAMPLING.pow(2) as f32;
+    let chroma_samples = overlap_pixel_count(part, transform) / CHROMA_SUBSAMPLING.pow(2) as f32;
     let grid = Grid::new(part.size(), MAX_CHROMA_CELLS.min(chroma_samples));
     let [part_cb, part_cr] = sample_chroma(part, grid.to_part, grid.size);
     let [whole_cb, whole_cr] = sample_chroma(whole, grid.to_part.then(transform), grid.size);

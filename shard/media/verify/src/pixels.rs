@@ -3,6 +3,10 @@
 //! First, the global differences that a copy may have are compensated: blur (module `sharpness`), and brightness and
 //! contrast (module `tone`). What remains is then checked for local motion (`motion`), for changed regions (`changes`),
 //! which may be captions or watermarks (`overlay`), and for changed colors (`color`).
+//!
+//! The *overlap* is the area that the two aligned images have in common, resampled to one pixel grid. Image 0 is the
+//! image that shows this area at the lower resolution, and image 1 is the other. A *block* is a small square of the
+//! overlap. A *copy* is an image that was derived from the other one, for example by resizing or recompressing it.
 
 mod blocks;
 mod changes;
@@ -26,6 +30,8 @@ use tone::ToneDifference;
 const MAX_REFINEMENTS: usize = 3;
 /// Images count as aligned if the remaining correction is smaller than this, in pixels.
 const ALIGNMENT_TOLERANCE: f32 = 0.3;
+/// Refinement stops when the remaining correction is smaller than this, in pixels.
+const CONVERGENCE_THRESHOLD: f32 = ALIGNMENT_TOLERANCE / 3.0;
 /// Below this gradient correlation, no amount of refinement or compensation will reveal a copy.
 const MIN_INITIAL_CORRELATION: f32 = 0.3;
 /// The minimum gradient correlation of a copy without noise.
@@ -40,7 +46,8 @@ const VISIBLE_NOISE: f32 = 1.8;
 const VISIBLE_BLUR_SIGMA: f32 = 0.8;
 /// The fraction of the blocks that may appear to have moved in a copy.
 const MAX_MOVED_FRACTION: f32 = 0.06;
-/// The increase of [`MAX_MOVED_FRACTION`] per gray level of tone change, because clipping shifts edges.
+/// The increase of [`MAX_MOVED_FRACTION`] per gray level of tone change. A tone change can clip pixels to black or
+/// white, which makes edges appear to have moved.
 const MOVED_FRACTION_PER_TONE_CHANGE: f32 = 0.001;
 /// An image whose background covers more than this fraction may be a product photo.
 const PRODUCT_BACKGROUND_FRACTION: f32 = 0.12;
@@ -83,7 +90,7 @@ pub(crate) fn refine_and_compare(overlap: &mut Overlap) -> PixelComparison {
     let mut blocks = blocks::measure(overlap);
     for _ in 0..MAX_REFINEMENTS {
         let correction = motion::estimate_correction(&blocks, overlap.size());
-        let has_converged = correction.max_displacement(overlap.size()) < ALIGNMENT_TOLERANCE / 3.0;
+        let has_converged = correction.max_displacement(overlap.size()) < CONVERGENCE_THRESHOLD;
         if has_converged || blocks::gradient_correlation(&blocks) < MIN_INITIAL_CORRELATION {
             break;
         }
@@ -115,6 +122,7 @@ fn compare_blocks(overlap: &mut Overlap, mut blocks: Vec<Block>) -> PixelCompari
     // Compensate for blur and tone.
     let blur = sharpness::equalize(overlap, &mut blocks);
     let tone = tone::equalize(overlap, &blocks);
+    // `mean_change` is exactly 0 unless the tone change is visible.
     let brightness_differs = tone.mean_change > 0.0;
     if brightness_differs {
         blocks = blocks::measure(overlap);
@@ -125,6 +133,7 @@ fn compare_blocks(overlap: &mut Overlap, mut blocks: Vec<Block>) -> PixelCompari
     let correction = motion::estimate_correction(&blocks, overlap.size());
     result.is_aligned = correction.max_displacement(overlap.size()) < ALIGNMENT_TOLERANCE;
     let noise = changes::estimate_noise(overlap, &blocks).min(MAX_NOISE);
+    // Noise lowers the correlation of a true copy, so the threshold falls linearly as the noise rises.
     let min_correlation = MIN_CORRELATION_WITHOUT_NOISE
         + (MIN_CORRELATION_AT_MAX_NOISE - MIN_CORRELATION_WITHOUT_NOISE) * noise / MAX_NOISE;
     let max_moved_fraction = MAX_MOVED_FRACTION + MOVED_FRACTION_PER_TONE_CHANGE * tone.mean_change;

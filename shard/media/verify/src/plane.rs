@@ -1,4 +1,6 @@
 //! A single-channel image, with interpolation, Gaussian blur and resizing.
+//!
+//! In continuous coordinates, the center of the pixel `(x, y)` lies at `(x + 0.5, y + 0.5)`.
 
 use std::ops::Range;
 
@@ -82,6 +84,7 @@ impl Plane {
         let mut x = to_fixed(start[0] - 0.5);
         let mut y = to_fixed(start[1] - 0.5);
         for value in output {
+            // The low 16 bits of a coordinate are its fractional part, and the bits above them are the pixel index.
             let x_fraction = f32::from(x as u16) / FIXED_POINT_ONE;
             let y_fraction = f32::from(y as u16) / FIXED_POINT_ONE;
             let top_left = (y >> 16) as usize * self.width + (x >> 16) as usize;
@@ -176,7 +179,7 @@ impl Interpolation {
         let lower = (position as i32).min(last);
         Self {
             lower: lower as usize,
-            upper: lower as usize + usize::from(lower < last),
+            upper: (lower + 1).min(last) as usize,
             fraction: position - lower as f32,
         }
     }
@@ -194,6 +197,7 @@ fn gaussian_half_kernel(sigma: f32) -> Vec<f32> {
         .map(|offset| (-0.5 * (offset as f32 / sigma.max(0.01)).powi(2)).exp())
         .collect();
 
+    // In the full kernel, every weight except the center occurs twice.
     let sum = 2.0 * kernel.iter().sum::<f32>() - kernel[0];
     for weight in &mut kernel {
         *weight /= sum;

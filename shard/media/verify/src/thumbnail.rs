@@ -29,13 +29,15 @@ const CR_SCALE: f32 = 0.713;
 
 /// An image, preprocessed for [`compare`](crate::compare) and [`locate`](crate::locate()).
 ///
-/// Features and an image pyramid are computed on first use and then cached, so reuse a `Thumbnail` across comparisons.
+/// Keypoint features and an image pyramid are computed on first use and then cached, so reuse a `Thumbnail` across
+/// comparisons.
 #[derive(Debug)]
 pub struct Thumbnail {
     pub(crate) gray: Plane<u8>,
     /// The subsampled Cb and Cr planes, centered on 0.
     pub(crate) chroma: [Plane<i8>; 2],
-    /// The grayscale image, resized to a square of [`PREVIEW_SIDE`] pixels.
+    /// The grayscale image, resized to a square of [`PREVIEW_SIDE`] pixels, for the first, coarse alignment of two
+    /// images.
     pub(crate) preview: Plane,
     is_blank: bool,
     features: OnceLock<Vec<Feature>>,

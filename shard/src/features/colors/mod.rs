@@ -8,6 +8,7 @@ use omma_proto::v1::Filter;
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
+/// Registers this module as a source of field values, which the server computes for each image.
 pub(super) const SOURCE: Source = Source::new("colors", &Colors);
 
 struct Colors;

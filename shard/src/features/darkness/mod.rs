@@ -4,6 +4,7 @@ use omma_encoder::RgbImage;
 
 use super::deriver::{PixelMetric, Source};
 
+/// Registers this module as a source of field values, which the server computes for each image.
 pub(super) const SOURCE: Source = Source::numeric(
     "darkness",
     "from 0 for an image with bright areas to 1 for black",

@@ -1,7 +1,11 @@
 //! Forms and stores the duplicate groups for one batch of connected components of the match graph.
 //!
+//! In the *match graph*, an edge connects two images that the job's search phase has found to be duplicates.
+//!
 //! Each group has a *representative*, its best image. Every member must be verified as a duplicate of the
-//! representative, by comparing their thumbnails.
+//! representative, by comparing their thumbnails. A comparison yields the pair's *relation*, such as a resized copy or
+//! a crop. Verification runs in *rounds*: each one forms tentative groups from the known relations, and then compares
+//! the representatives with the images that match a member.
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
@@ -29,12 +33,15 @@ const MAX_ROUNDS: usize = 16;
 pub(super) const PAGE_SIZE: usize = 128;
 /// The maximum number of images that one task compares with a representative.
 const MAX_CANDIDATES_PER_TASK: usize = 16;
+/// The maximum number of matches that are loaded for one image. It is well above the number that a job stores.
+const MAX_LOADED_MATCHES: usize = 4 * MAX_DUPLICATES_PER_IMAGE;
 /// The fields that grouping reads.
 pub(super) const GROUPING_FIELDS: [FieldId; 3] = [FILE_ATTRIBUTES, DUPLICATES, DUPLICATE_MATCHES];
 /// The estimated memory of one relation, in a hash table that has just doubled its capacity.
 const RELATION_BYTES: usize = 300;
 
-/// The remaining work of a batch. Images pass through the first four fields in order.
+/// The remaining work of a batch. It has four phases: read the `unread_ids` into `images`, build the match graph from
+/// the `images`, run the `verification`, and store the resulting `pending_changes`.
 #[derive(Default)]
 pub(super) struct Batch {
     unread_ids: Vec<String>,
@@ -126,8 +133,10 @@ impl Verification {
         }
     }
 
-    /// Plans the comparisons for the next round. If no more are needed, returns the changes to store instead, in
-    /// reverse order.
+    /// Plans the comparisons for the next round, and returns `(Some(self), no changes)`.
+    ///
+    /// If the groups are final, returns `(None, changes to store)` instead. The changes are in reverse order, because
+    /// [`Batch::advance`] takes them from the end.
     fn next_round(mut self) -> (Option<Self>, Vec<DuplicateChange>) {
         let Self {
             graph,
@@ -142,7 +151,7 @@ impl Verification {
             return (None, changes);
         }
 
-        let mut unknown_pairs = BTreeMap::<_, Vec<_>>::new();
+        let mut candidates_by_representative = BTreeMap::<_, Vec<_>>::new();
         for (representative, candidate) in groups.unverified_pairs {
             let pair = sorted_pair(
                 graph.images[representative].content_hash,
@@ -153,11 +162,14 @@ impl Verification {
             let stored_relation = stored_relations.get(&pair).cloned();
             let is_new_pair = graph.relations.insert(pair, stored_relation).is_none();
             if is_new_pair && !stored_relations.contains_key(&pair) {
-                unknown_pairs.entry(representative).or_default().push(candidate);
+                candidates_by_representative
+                    .entry(representative)
+                    .or_default()
+                    .push(candidate);
             }
         }
 
-        for (representative, candidates) in unknown_pairs {
+        for (representative, candidates) in candidates_by_representative {
             for chunk in candidates.chunks(MAX_CANDIDATES_PER_TASK) {
                 tasks.push((representative, chunk.to_vec()));
             }
@@ -188,7 +200,8 @@ async fn compare_candidates(
     let candidates: Vec<_> = images.values().collect();
     let results = finder.compare(&representative, &candidates).await?;
     let relations = candidates.iter().zip(results).map(|(candidate, result)| {
-        // Each image has been compared successfully before, so a persistent failure is too rare to work around.
+        // Report a failed comparison instead of skipping the pair. Both thumbnails were compared successfully during
+        // the search phase, so a failure that persists across retries is very rare.
         let problem = || {
             format!(
                 "two thumbnails cannot be compared: delete {:?} or {:?}",
@@ -224,7 +237,8 @@ pub(super) async fn load_matched_images(
     finder: &DuplicateFinder<'_>,
     images: Vec<GroupImage>,
 ) -> Result<Vec<MatchedImage>, ApiError> {
-    // An image without an image file is identified by its embedding, so read it again with that field.
+    // An image that was stored as an embedding only has no file digest. Its content hash is computed from the
+    // embedding, so read such images again, this time including the vector field.
     let (mut images, without_content): (Vec<_>, Vec<_>) =
         images.into_iter().partition(|image| !image.content_digest.is_empty());
     let field = finder.vector_field_id();
@@ -236,14 +250,15 @@ pub(super) async fn load_matched_images(
             .await?,
     );
 
-    let entry = move |image: GroupImage| {
+    let to_matched_image = move |image: GroupImage| {
         let DedupImage { content_hash, .. } = DedupImage::from_image(&image, field);
         let GroupImage { id, etag, values, .. } = image;
         let quality = FileQuality::new(&id, &values::decode_attributes(&values, FILE_ATTRIBUTES).attributes);
         let mut matches = state::read_matches(&values);
         let mut state = state::read(&values);
-        // Only a forged backup can exceed these limits. Without them, its data could exhaust the memory.
-        matches.matches.truncate(4 * MAX_DUPLICATES_PER_IMAGE);
+        // Bound the memory per image. Only data that was restored from a forged backup can exceed these limits.
+        // A separation records a user's decision that certain images are not duplicates of each other.
+        matches.matches.truncate(MAX_LOADED_MATCHES);
         state.separations.truncate(MAX_SEPARATIONS);
         MatchedImage {
             id,
@@ -254,7 +269,7 @@ pub(super) async fn load_matched_images(
             state: deep_copy(&state),
         }
     };
-    Ok(blocking(move || images.into_iter().map(entry).collect()).await)
+    Ok(blocking(move || images.into_iter().map(to_matched_image).collect()).await)
 }
 
 /// Returns a deep copy of `message`. A decoded message points into the buffer of its RPC response, and would keep that

@@ -1,5 +1,6 @@
-//! Updates the duplicate state of images: their group, and the user's decision to keep or hide them. The leader reads
-//! each state and proposes the modified state, with optimistic concurrency control.
+//! Updates the duplicate state of images: which group of duplicates they belong to, and the user's decision to keep
+//! them or to hide them from search results. The Raft leader reads each state and proposes the modified state, with
+//! optimistic concurrency control.
 
 use std::sync::Arc;
 
@@ -44,6 +45,7 @@ pub(crate) async fn apply_changes(
             request_id,
             Command::Upsert(build_upsert(header, records.await?)),
         );
+        // `None` means that another write has changed one of the states since it was read, so start over.
         if let Some((_, index)) = shard.try_propose(command, deadline).await? {
             return Ok(index);
         }
@@ -58,9 +60,10 @@ fn build_record(snapshot: &Snapshot, change: &DuplicateChange) -> Result<UpsertR
         mode: UpsertMode::Update.into(),
         values: [(DUPLICATES, state::encode_state(&new_state))].into(),
         expected_etag: change.expected_etag.clone(),
+        // Version 0 means that the image has no duplicate state yet.
         expected_versions: [(DUPLICATES, document.versions.get(&DUPLICATES).copied().unwrap_or(0))].into(),
-        // The fingerprint omits the kept copy (the image that is shown instead of this one). A retry may choose a
-        // different kept copy, but must still be recognized as the same request.
+        // Replicas recognize a retried request by this fingerprint. It omits `kept_copy_key`, which identifies the
+        // image that is shown in place of a hidden one, because a retry may choose a different image for that.
         request_fingerprint: DuplicateChange {
             kept_copy_key: 0,
             ..change.clone()

@@ -1,5 +1,8 @@
 //! Partitions images into the connected components of their match graph, using union-find. A duplicate group never
 //! spans two components, so groups can be formed for a few components at a time.
+//!
+//! A *match* is an edge of that graph: it is stored with an image, and names another image that duplicate detection has
+//! found to be related. A *batch* is a set of components whose images are loaded into memory together to form groups.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +11,7 @@ use prost::Message;
 
 use super::grouping::MatchedImage;
 
-/// The estimated memory of one [`Vertex`], or of one [`Image`] without its ID.
+/// The estimated memory of one [`Vertex`], or of one [`ImageSummary`] without its ID.
 const ENTRY_BYTES: usize = 80;
 /// The estimated fixed memory of an image in a batch.
 const BATCH_BYTES_PER_IMAGE: usize = 1500;
@@ -26,11 +29,12 @@ pub(super) struct Components {
     vertex_indexes: BTreeMap<u64, usize>,
     vertices: Vec<Vertex>,
     /// The images by ID. `None` marks an image that is referenced by a match, but has not been added yet.
-    images: BTreeMap<Box<str>, Option<Image>>,
+    images: BTreeMap<Box<str>, Option<ImageSummary>>,
+    /// The total length of the keys of `images`.
     id_bytes: usize,
-    /// One image ID from each large set of identical images. An image stores only about [`MAX_DUPLICATES_PER_IMAGE`] matches, so some
-    /// members of such a set may be missing from the graph, and need an additional search.
-    pub(super) large_identical_sets: Vec<String>,
+    /// One image ID from each large set of identical images. An image stores only about [`MAX_DUPLICATES_PER_IMAGE`]
+    /// matches, so some members of such a set may be missing from the graph, and need an additional search.
+    pub(super) heavily_copied_ids: Vec<String>,
 }
 
 /// A vertex of the match graph, which stands for all images with the same content hash.
@@ -40,10 +44,11 @@ struct Vertex {
     image_count: usize,
 }
 
-struct Image {
+struct ImageSummary {
     vertex: usize,
     /// The estimated memory of this image in a batch.
     bytes: usize,
+    /// Whether an earlier job has put the image into a duplicate group.
     is_in_group: bool,
 }
 
@@ -64,23 +69,23 @@ impl Components {
     pub(super) fn add(&mut self, image: &MatchedImage) {
         let vertex = self.vertex_index(&image.content_hash);
         for edge in image.matches.matches.iter().filter(|edge| edge.relation.is_some()) {
-            let other = self.vertex_index(&edge.content_hash);
+            let other_vertex = self.vertex_index(&edge.content_hash);
             let root = self.find_root(vertex);
-            let other_root = self.find_root(other);
+            let other_root = self.find_root(other_vertex);
             self.vertices[root.max(other_root)].parent = root.min(other_root);
             self.add_reference(&edge.id);
         }
 
         self.vertices[vertex].image_count += 1;
         if self.vertices[vertex].image_count == MAX_DUPLICATES_PER_IMAGE {
-            self.large_identical_sets.push(image.id.clone());
+            self.heavily_copied_ids.push(image.id.clone());
         }
 
         let encoded_len = image.id.len() + image.matches.encoded_len() + image.state.encoded_len();
         let bytes = BATCH_BYTES_PER_IMAGE
             + BATCH_BYTES_PER_MATCH * image.matches.matches.len()
             + BATCH_BYTES_PER_ENCODED_BYTE * encoded_len;
-        let summary = Image {
+        let summary = ImageSummary {
             vertex,
             bytes,
             is_in_group: image.state.membership.is_some(),
@@ -90,7 +95,8 @@ impl Components {
         }
     }
 
-    /// Records a reference to an image, which must be added later if it exists.
+    /// Notes that the image `id` belongs in the graph. [`Self::missing_ids`] lists it until the caller has read it and
+    /// passed it to [`Self::add`].
     pub(super) fn add_reference(&mut self, id: &str) {
         if !self.images.contains_key(id) {
             self.images.insert(id.into(), None);
@@ -121,18 +127,19 @@ impl Components {
 
         let mut batches = Vec::new();
         let mut batch = BatchPlan::default();
-        for component in images.chunk_by_mut(|a, b| a.0 == b.0) {
+        for component in images.chunk_by_mut(|(root_a, ..), (root_b, ..)| root_a == root_b) {
+            // A single image forms no group. It needs processing only if it must be removed from its previous group.
             if matches!(component, [(.., image)] if !image.is_in_group) {
                 continue;
             }
-            let size: usize = component.iter().map(|(.., image)| image.bytes).sum();
-            if batch.bytes + size > max_bytes {
+            let component_bytes: usize = component.iter().map(|(.., image)| image.bytes).sum();
+            if batch.bytes + component_bytes > max_bytes {
                 batches.push(std::mem::take(&mut batch));
             }
             batch
                 .ids
                 .extend(component.iter_mut().map(|(_, id, _)| std::mem::take(id).into_string()));
-            batch.bytes += size;
+            batch.bytes += component_bytes;
         }
         batches.push(batch);
 
@@ -175,6 +182,7 @@ mod tests {
             content_hash: [content_hash; 16],
             ..MatchedImage::default()
         };
+        // Add 50 pairs of identical images. Image 100 has no duplicate.
         for id in 0..=100 {
             components.add(&image(id, id / 2));
         }

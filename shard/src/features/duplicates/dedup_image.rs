@@ -1,4 +1,7 @@
 //! The data that duplicate detection needs about an image.
+//!
+//! A [`Relation`] describes how one image relates to another, for example as a resized copy or a crop. *Separate shots*
+//! are different photos that may look the same, and must not be treated as copies.
 
 use bytes::Bytes;
 use omma_common::duplicates::FileAttributesView;
@@ -27,11 +30,11 @@ pub(crate) struct DedupImage {
     pub(super) content_hash: ContentHash,
     /// Whether the image was stored with an image file, rather than only with an embedding.
     pub(super) has_image_file: bool,
-    /// The encoded embedding. Empty if the image has no value for the field.
+    /// The encoded embedding. Empty if the image has no value in the vector field that is searched for candidates.
     pub(super) embedding: Bytes,
     /// The thumbnail. Empty if the image has none.
     pub(super) thumbnail: Bytes,
-    /// Whether a duplicate detection job has stored matches for this image.
+    /// Whether a duplicate detection job has found and stored related images for this image.
     pub(super) has_matches: bool,
     /// The file metadata that distinguishes separate shots.
     shot_metadata: Attributes,
@@ -115,12 +118,14 @@ impl DedupImage {
 
 /// Returns whether the capture times and camera settings show that two files are separate shots.
 fn are_separate_shots(files: [FileAttributesView<'_>; 2]) -> bool {
-    // Only times from the camera's own clock are comparable. All other times have the attribute `taken_source`.
+    // Only capture times from the camera's own clock are comparable. The attribute `taken_source` is set if the time
+    // came from anywhere else, so ignore the time of a file that has this attribute.
     let camera_timestamps = files.map(|file| file.capture_time().filter(|_| file.string(TAKEN_SOURCE).is_none()));
     let [Some(first), Some(second)] = camera_timestamps else {
         return false;
     };
-    let are_equal = |name| {
+    // Returns `None` if either file lacks the attribute.
+    let attribute_is_equal = |name| {
         files[0]
             .string(name)
             .zip(files[1].string(name))
@@ -130,16 +135,22 @@ fn are_separate_shots(files: [FileAttributesView<'_>; 2]) -> bool {
         0 => {
             // Many programs drop the fraction of a second, so a fraction of zero proves nothing.
             let fractions_differ = first.nanos != second.nanos && first.nanos.min(second.nanos) > 0;
-            fractions_differ || are_equal("exposure") == Some(false)
+            fractions_differ || attribute_is_equal("exposure") == Some(false)
         }
-        seconds => seconds <= BURST_SECONDS || are_equal("camera") == Some(true),
+        seconds => seconds <= BURST_SECONDS || attribute_is_equal("camera") == Some(true),
     }
 }
 
-/// Returns the relation of `from` to `to`. Relations are stored from the smaller hash to the larger one, so `stored` is
-/// reversed if `from` is the larger hash.
-pub(super) fn directed_relation(from: ContentHash, to: ContentHash, stored: &Relation) -> Relation {
-    if from <= to { stored.clone() } else { reversed(stored) }
+/// Returns how the image `from` relates to the image `to`.
+///
+/// Relations are directional ("A is a crop of B"), and are always stored from the point of view of the image with the
+/// smaller hash. `stored_relation` is therefore reversed if `from` is the larger hash.
+pub(super) fn directed_relation(from: ContentHash, to: ContentHash, stored_relation: &Relation) -> Relation {
+    if from <= to {
+        stored_relation.clone()
+    } else {
+        reversed(stored_relation)
+    }
 }
 
 #[cfg(test)]
@@ -160,7 +171,7 @@ mod tests {
             )
         };
         let shot = image_with(json!({ "taken": "2020-01-01T10:00:00.2Z", "camera": "X", "exposure": "f/2.0" }));
-        let same = Relation {
+        let same_image_relation = Relation {
             kind: DuplicateKind::SameImage.into(),
             ..Relation::default()
         };
@@ -188,7 +199,8 @@ mod tests {
             (json!({ "format": "RAW" }), DuplicateKind::RawPair),
         ] {
             assert_eq!(
-                shot.refine_relation(&image_with(other.clone()), same.clone()).kind(),
+                shot.refine_relation(&image_with(other.clone()), same_image_relation.clone())
+                    .kind(),
                 expected,
                 "{other}"
             );

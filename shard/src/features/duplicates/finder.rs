@@ -2,7 +2,10 @@
 //!
 //! A vector search retrieves candidates. A candidate with the same content hash is an exact copy. All other candidates
 //! go through geometric verification of the thumbnails, which yields their *relation* to the query image, such as a
-//! resized copy, a crop or a similar shot.
+//! resized copy, a crop or a similar shot. Candidates are verified a few at a time, in *rounds*, best score first.
+//!
+//! The finder serves both client requests and the background job that deduplicates a whole collection. The job stores
+//! the related images of each image as its *matches*, which its later *grouping phase* clusters into duplicate groups.
 
 use std::collections::{HashMap, HashSet};
 
@@ -32,9 +35,12 @@ use crate::runtime::core_count;
 const SEARCH_LIMIT: usize = MAX_DUPLICATES_PER_IMAGE + 1;
 /// The number of hits to retrieve if the first search returns only copies of very few distinct images.
 const DEEP_SEARCH_LIMIT: usize = 256;
+/// The deeper search runs only if the first search has returned at most this many distinct images.
+const DEEP_SEARCH_MAX_DISTINCT_IMAGES: usize = 2;
 /// The number of candidates that are verified in one round. Rounds continue until one of them finds no duplicate.
 const ROUND_SIZE: usize = 10;
-/// The round size for jobs. A job queries with every image, so it has two chances to find each pair.
+/// The round size for jobs. It can be smaller because a job queries with every image: a pair that is missed from one of
+/// its images can still be found from the other.
 const JOB_ROUND_SIZE: usize = 2;
 /// Above this score, the ranking does not separate duplicates from other images: for example, all pages of text have
 /// similar embeddings. A job's first round therefore grows to include up to [`ROUND_SIZE`] such candidates.
@@ -56,8 +62,10 @@ pub(crate) struct DuplicateFinder<'a> {
 struct VerifiedHit {
     hit: GroupHit,
     content_hash: ContentHash,
+    /// Whether a job has already stored matches for the candidate.
     has_matches: bool,
-    /// Its relation is directed from the smaller content hash to the larger one, as in a [`Match`].
+    /// The result of the verification. As in a [`Match`], the relation describes how the image with the smaller content
+    /// hash relates to the image with the larger one.
     comparison: Comparison,
 }
 
@@ -105,10 +113,11 @@ impl Findings {
                 continue;
             }
 
-            let is_first =
+            let is_new_content =
                 content_hashes.len() < MAX_DUPLICATES_PER_IMAGE && content_hashes.insert(candidate.content_hash);
-            // Also list each exact copy that has no stored matches. The grouping phase would not find it otherwise.
-            if is_first || (candidate.content_hash == query_hash && !candidate.has_matches) {
+            // Also list each exact copy that has no stored matches of its own. The grouping phase finds images through
+            // matches, so it would otherwise miss that copy.
+            if is_new_content || (candidate.content_hash == query_hash && !candidate.has_matches) {
                 matches.push(Match {
                     id: candidate.hit.id,
                     content_hash: candidate.content_hash.to_vec().into(),
@@ -117,6 +126,7 @@ impl Findings {
             }
         }
 
+        // If a comparison failed, mark the matches as incomplete, so that the next job examines the image again.
         let skip_reason = if self.comparisons.values().all(Result::is_ok) {
             SkipReason::Unspecified
         } else {
@@ -148,7 +158,7 @@ impl<'a> DuplicateFinder<'a> {
     }
 
     /// Returns the client that is charged for encoding and comparing images.
-    fn client(&self) -> u64 {
+    fn client_id(&self) -> u64 {
         match self.collection.requester {
             Requester::Client { client } => client,
             Requester::Job => self
@@ -177,7 +187,8 @@ impl<'a> DuplicateFinder<'a> {
         &self,
         mut queries: Vec<DedupImage>,
     ) -> Result<Vec<DuplicatesOfImage>, ApiError> {
-        // Images that a backfill has not reached yet are not among the candidates.
+        // While the vector field is being backfilled, the search cannot find the images that have no embedding yet, so
+        // the results are marked as incomplete.
         let schema = Schema::from(&self.collection.header);
         let is_backfilling = schema.get(self.field).is_some_and(|field| !field.is_ready());
 
@@ -196,13 +207,14 @@ impl<'a> DuplicateFinder<'a> {
         queries: Vec<DedupImage>,
         results: &mut Vec<Matches>,
     ) -> Result<(), ApiError> {
-        // Identical images have the same matches.
-        let mut positions = HashMap::new();
+        // Identical images have the same matches, so search only once for each distinct image. `query_positions` maps
+        // each query to its position in `distinct_queries`.
+        let mut position_by_content = HashMap::new();
         let mut distinct_queries = Vec::new();
         let mut query_positions = Vec::new();
         for query in queries {
             let key = (query.content_hash, query.embedding.is_empty(), query.thumbnail.clone());
-            let position = *positions.entry(key).or_insert(distinct_queries.len());
+            let position = *position_by_content.entry(key).or_insert(distinct_queries.len());
             if position == distinct_queries.len() {
                 distinct_queries.push(query);
             }
@@ -212,6 +224,7 @@ impl<'a> DuplicateFinder<'a> {
         let mut searches = self.search_all(&mut distinct_queries).await?;
         let mut distinct_matches = Vec::new();
         for position in query_positions {
+            // At the first occurrence of a distinct image, its result is the next one in the stream.
             if position == distinct_matches.len()
                 && let Some((content_hash, findings)) = searches.try_next().await?
             {
@@ -290,14 +303,17 @@ impl<'a> DuplicateFinder<'a> {
 
     /// Embeds a thumbnail. Returns empty bytes if the field has no model, or if the thumbnail is missing or invalid.
     async fn embed_thumbnail(&self, thumbnail: &Bytes) -> Result<Bytes, ApiError> {
-        let Some(space_id) = self.vector_space_id().filter(|_| !thumbnail.is_empty()) else {
+        if thumbnail.is_empty() {
+            return Ok(Bytes::new());
+        }
+        let Some(space_id) = self.vector_space_id() else {
             return Ok(Bytes::new());
         };
 
         let request = EncodeImageRequest {
             content: thumbnail.clone(),
             vector_space_id: space_id.to_owned(),
-            client: self.client(),
+            client: self.client_id(),
             background: self.collection.requester == Requester::Job,
             ..Default::default()
         };
@@ -324,7 +340,7 @@ impl<'a> DuplicateFinder<'a> {
         // skip further exact copies by taking one candidate for each distinct score.
         if !stopped_early
             && reached_limit
-            && findings.comparisons.len() <= JOB_ROUND_SIZE
+            && findings.comparisons.len() <= DEEP_SEARCH_MAX_DISTINCT_IMAGES
             && !query.thumbnail.is_empty()
         {
             let embedding = std::slice::from_ref(&query.embedding);
@@ -357,6 +373,7 @@ impl<'a> DuplicateFinder<'a> {
         findings: &mut Findings,
     ) -> Result<bool, ApiError> {
         let may_be_identical = |hit: &GroupHit| hit.score >= IDENTICAL_SCORE;
+        // If the query image has no thumbnail to compare, only its exact copies can be recognized.
         hits.retain(|hit| hit.id != query.id && (!query.thumbnail.is_empty() || may_be_identical(hit)));
 
         let round_size = if self.collection.requester == Requester::Job {
@@ -395,7 +412,8 @@ impl<'a> DuplicateFinder<'a> {
         hits: &[GroupHit],
         findings: &mut Findings,
     ) -> Result<(), ApiError> {
-        // Without an image file, the content hash is computed from the embedding.
+        // The content hash of an image that was stored without a file is computed from its embedding. Recognizing the
+        // exact copies of such a query image therefore requires the candidates' embeddings.
         let include_embeddings = !query.has_image_file;
         let ids = hits.iter().map(|hit| hit.id.clone()).collect();
         let candidates = self.load_images(ids, include_embeddings).await?;
@@ -403,13 +421,13 @@ impl<'a> DuplicateFinder<'a> {
             .values()
             .any(|candidate| candidate.thumbnail.is_empty() && candidate.content_hash != query.content_hash);
 
-        let mut by_content_hash = HashMap::new();
+        let mut new_candidates_by_hash = HashMap::new();
         for candidate in candidates.values() {
             if !findings.comparisons.contains_key(&candidate.content_hash) {
-                by_content_hash.insert(candidate.content_hash, candidate);
+                new_candidates_by_hash.insert(candidate.content_hash, candidate);
             }
         }
-        let (content_hashes, new_candidates): (Vec<_>, Vec<_>) = by_content_hash.into_iter().unzip();
+        let (content_hashes, new_candidates): (Vec<_>, Vec<_>) = new_candidates_by_hash.into_iter().unzip();
         let results = self.compare(query, &new_candidates).await?;
         findings.comparisons.extend(content_hashes.into_iter().zip(results));
 
@@ -452,7 +470,8 @@ impl<'a> DuplicateFinder<'a> {
         candidates: &[&DedupImage],
     ) -> Result<Vec<ComparisonResult>, ApiError> {
         let mut results = self.compare_batch(query, candidates).await?;
-        // A pair that crashes the sandbox fails its whole batch, so retry the failed pairs individually.
+        // Comparisons run in a sandboxed process. A pair that crashes the process fails its whole batch, so retry the
+        // failed pairs individually.
         for (result, candidate) in results.iter_mut().zip(candidates) {
             if result.is_err()
                 && let Some(retry) = self.compare_batch(query, &[candidate]).await?.pop()
@@ -476,12 +495,13 @@ impl<'a> DuplicateFinder<'a> {
                 && !candidate.thumbnail.is_empty()
                 && !query.thumbnail.is_empty()
         };
-        let to_verify = candidates.iter().filter(|candidate| needs_verification(candidate));
-        let pair = |candidate: &&DedupImage| Candidate {
+        let candidates_to_verify = candidates.iter().filter(|candidate| needs_verification(candidate));
+        let to_comparer_input = |candidate: &&DedupImage| Candidate {
             thumbnail: candidate.thumbnail.clone(),
+            // Order each pair by content hash, so that the result does not depend on which image is the query.
             is_first: candidate.content_hash < query.content_hash,
         };
-        let pairs: Vec<_> = to_verify.map(pair).collect();
+        let comparer_inputs: Vec<_> = candidates_to_verify.map(to_comparer_input).collect();
 
         let inference = &self.node.inference;
         let comparer = if requester == Requester::Job {
@@ -489,16 +509,16 @@ impl<'a> DuplicateFinder<'a> {
         } else {
             &inference.comparer
         };
-        let results = if pairs.is_empty() {
+        let results = if comparer_inputs.is_empty() {
             Vec::new()
         } else {
             comparer
-                .compare(query.thumbnail.clone(), pairs, self.client(), deadline)
+                .compare(query.thumbnail.clone(), comparer_inputs, self.client_id(), deadline)
                 .await?
         };
 
         let mut results = results.into_iter();
-        let result = |candidate: &&DedupImage| {
+        let result_for_candidate = |candidate: &&DedupImage| {
             if needs_verification(candidate) {
                 let comparison = results.next().ok_or(ComparisonFailed)??;
                 Ok(comparison.map(|comparison| Comparison {
@@ -514,6 +534,6 @@ impl<'a> DuplicateFinder<'a> {
                 Ok(None)
             }
         };
-        Ok(candidates.iter().map(result).collect())
+        Ok(candidates.iter().map(result_for_candidate).collect())
     }
 }

@@ -1,6 +1,9 @@
 //! Forms groups of duplicates from the relations between pairs of images. The result does not depend on the input
 //! order.
 //!
+//! A *relation* is the result of comparing (*verifying*) two thumbnails, such as "resized copy" or "crop". A *match* is
+//! a related pair that the earlier search phase of the job has found and stored.
+//!
 //! The algorithm is greedy star clustering (Aslam, Pelekhov and Rus, 2004): the best ungrouped image becomes a
 //! representative, and its duplicates join its group. Every member is verified against the representative itself. If A
 //! matches B and B matches C, then C is only a candidate for the group of A, so groups never form transitive chains.
@@ -44,8 +47,8 @@ pub(super) struct Graph {
     /// The images, ordered from the best representative to the worst.
     pub(super) images: Vec<MatchedImage>,
     vertices: HashMap<ContentHash, Vertex>,
-    /// The relation of each verified pair, or `None` if its images are unrelated. A relation is directed from the
-    /// smaller content hash to the larger one.
+    /// The relation of each verified pair, or `None` if its images are unrelated. It describes how the image with the
+    /// smaller content hash relates to the image with the larger one.
     pub(super) relations: HashMap<HashPair, Option<Relation>>,
 }
 
@@ -68,6 +71,7 @@ pub(super) struct Groups {
 
 impl Graph {
     pub(super) fn new(mut images: Vec<MatchedImage>) -> Self {
+        // Identical images share a vertex, which is rated by the best of their files.
         let mut best_quality = HashMap::<_, FileQuality>::new();
         for image in &images {
             best_quality
@@ -84,29 +88,33 @@ impl Graph {
         let mut signals = HashMap::<_, QualitySignals>::new();
         for image in &mut images {
             for edge in std::mem::take(&mut image.matches).matches {
-                let other = ContentHash::try_from(&edge.content_hash[..])
+                // Skip matches with images that are not part of this graph.
+                let other_hash = ContentHash::try_from(&edge.content_hash[..])
                     .ok()
-                    .filter(|other| best_quality.contains_key(other));
-                let Some(other) = other else { continue };
+                    .filter(|other_hash| best_quality.contains_key(other_hash));
+                let Some(other_hash) = other_hash else { continue };
                 let Some(relation) = edge.relation else {
                     continue;
                 };
 
-                let (low, high) = sorted_pair(image.content_hash, other);
-                for (content_hash, other, directed) in [(low, high, relation.clone()), (high, low, reversed(&relation))]
-                {
+                let (smaller_hash, larger_hash) = sorted_pair(image.content_hash, other_hash);
+                for (content_hash, other_hash, relation_to_other) in [
+                    (smaller_hash, larger_hash, relation.clone()),
+                    (larger_hash, smaller_hash, reversed(&relation)),
+                ] {
                     signals.entry(content_hash).or_default().add(
                         &best_quality[&content_hash],
-                        &best_quality[&other],
-                        &directed,
+                        &best_quality[&other_hash],
+                        &relation_to_other,
                     );
                 }
-                vertices.entry(low).or_default().neighbors.insert(high);
-                vertices.entry(high).or_default().neighbors.insert(low);
-                relations.insert((low, high), Some(relation));
+                vertices.entry(smaller_hash).or_default().neighbors.insert(larger_hash);
+                vertices.entry(larger_hash).or_default().neighbors.insert(smaller_hash);
+                relations.insert((smaller_hash, larger_hash), Some(relation));
             }
         }
 
+        // Sort the likeliest originals first. Among equally good images, the shortest ID wins.
         let rank = |image: &MatchedImage| {
             signals
                 .get(&image.content_hash)
@@ -141,20 +149,20 @@ impl Graph {
         }
     }
 
-    /// Returns the indexes of the unedited copies of the image at `index`. If several copies are identical, only the
-    /// best is returned.
+    /// Returns the indexes of the images that differ from the image at `index` only in size and compression. If several
+    /// of those copies are identical, only the best is returned.
     pub(super) fn unedited_copies(&self, index: usize) -> impl Iterator<Item = usize> {
         let content_hash = self.images[index].content_hash;
-        let is_unedited = move |other: &&ContentHash| {
+        let is_unedited = move |other_hash: &&ContentHash| {
             self.relations
-                .get(&sorted_pair(content_hash, **other))
+                .get(&sorted_pair(content_hash, **other_hash))
                 .is_some_and(|relation| relation.as_ref().is_some_and(is_unedited_copy))
         };
         self.vertices[&content_hash]
             .neighbors
             .iter()
             .filter(is_unedited)
-            .filter_map(|other| self.vertices[other].images.first().copied())
+            .filter_map(|other_hash| self.vertices[other_hash].images.first().copied())
     }
 
     /// Clusters the images: duplicates first, then similar shots.
@@ -165,6 +173,7 @@ impl Graph {
         };
         for accepts_kind in [is_copy, |kind| kind == DuplicateKind::SimilarShot] {
             for representative in 0..self.images.len() {
+                // Skip images that have already joined the group of another representative.
                 if groups.representatives[representative].is_none_or(|current| current == representative) {
                     self.grow_group(representative, accepts_kind, &mut groups);
                 }
@@ -176,7 +185,7 @@ impl Graph {
     /// Extends the group of `representative` with the ungrouped images whose relation to it satisfies `accepts_kind`.
     /// Candidates are found by a breadth-first search that continues only through members.
     fn grow_group(&self, representative: usize, accepts_kind: fn(DuplicateKind) -> bool, groups: &mut Groups) {
-        let center = self.images[representative].content_hash;
+        let representative_hash = self.images[representative].content_hash;
         // Images with a lower index are better. The first pass has already tried them as representatives, so they can
         // join this group only in the second pass, as similar shots.
         let is_second_pass = !accepts_kind(DuplicateKind::Identical);
@@ -185,43 +194,45 @@ impl Graph {
                 && (*index > representative || (*index < representative && is_second_pass))
         };
 
-        let mut visited = HashSet::from([center]);
-        let mut queue = VecDeque::from([center]);
+        let mut visited_hashes = HashSet::from([representative_hash]);
+        let mut queue = VecDeque::from([representative_hash]);
         let mut members = vec![representative];
         let mut candidates = Vec::new();
         let mut unverified_pairs = Vec::new();
         while let Some(content_hash) = queue.pop_front() {
             let vertex = &self.vertices[&content_hash];
-            let previous_len = members.len();
+            // Collect the images of this vertex that have already joined the group in the first pass.
+            let previous_member_count = members.len();
             members.extend(
                 vertex.images.iter().filter(|index| {
                     **index != representative && groups.representatives[**index] == Some(representative)
                 }),
             );
-            let mut available = vertex.images.iter().copied().filter(is_available).peekable();
-            let is_member = members.len() > previous_len;
+            let mut available_images = vertex.images.iter().copied().filter(is_available).peekable();
+            let has_members = members.len() > previous_member_count;
 
-            let kind = match self.relations.get(&sorted_pair(content_hash, center)) {
-                _ if content_hash == center => Some(DuplicateKind::Identical),
+            let kind = match self.relations.get(&sorted_pair(content_hash, representative_hash)) {
+                _ if content_hash == representative_hash => Some(DuplicateKind::Identical),
                 Some(relation) => relation
                     .as_ref()
                     .filter(|relation| can_share_group(relation))
                     .map(Relation::kind),
+                // This vertex has not been compared with the representative yet, so request that comparison.
                 None => {
-                    if let Some(index) = available.peek() {
+                    if let Some(index) = available_images.peek() {
                         unverified_pairs.push((representative, *index));
                     }
                     None
                 }
             };
 
-            let joins_group = kind.is_some_and(accepts_kind) && available.peek().is_some();
+            let joins_group = kind.is_some_and(accepts_kind) && available_images.peek().is_some();
             if joins_group {
-                candidates.extend(available);
+                candidates.extend(available_images);
             }
-            if joins_group || is_member || content_hash == center {
+            if joins_group || has_members || content_hash == representative_hash {
                 for neighbor in &vertex.neighbors {
-                    if visited.len() < MAX_CANDIDATES && visited.insert(*neighbor) {
+                    if visited_hashes.len() < MAX_CANDIDATES && visited_hashes.insert(*neighbor) {
                         queue.push_back(*neighbor);
                     }
                 }

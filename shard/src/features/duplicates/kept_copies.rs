@@ -19,8 +19,9 @@ use crate::group::state_machine::StateError;
 use crate::images::slots::slot_set;
 use crate::images::{Expiry, FilterEvaluator, ImageState, Snapshot, count_images_with_field};
 
-/// The lowest keyword score that counts as a match. Weaker matches, such as "backup" for "back", happen by chance and
-/// are no reason to show a hidden image.
+/// The lowest keyword score that counts as a match. Weaker matches, such as "backup" for "back", happen by chance.
+/// A hidden image is shown if it matches a query word that its kept copy lacks, and a chance match should not be
+/// enough for that.
 const MIN_KEYWORD_SCORE: f32 = 0.3;
 
 /// The members of duplicate groups that satisfy a request.
@@ -33,8 +34,12 @@ struct Members {
 
 /// Returns the content keys that this shard group's hidden images refer to, and the content keys of its kept copies.
 ///
+/// The first entry of the response's `selections` covers all images that satisfy the request's filter. For a keyword
+/// search, one more entry follows for each query word, and covers only the images that match that word.
+///
 /// # Errors
-/// Fails if the group does not serve all requested slots, if the collection is dropped, or if the store cannot be read.
+/// Fails if the group does not serve all requested slots (hash partitions of the image IDs), if the collection is
+/// dropped, or if the store cannot be read.
 pub(crate) fn find(
     state: &ImageState,
     header: &GroupRequestHeader,
@@ -43,38 +48,39 @@ pub(crate) fn find(
     let expiry = Expiry::from_header(header);
     let slots = slot_set(&request.slots);
     let (snapshot, (members, mut selections)) =
-        state.snapshot_and_select(header.collection_uid, Some(&slots), |context| {
-            let members = Members::select(context, request, expiry.as_ref());
-            let mut selections = vec![members.keys(context.index)];
+        state.snapshot_and_select(header.collection_uid, Some(&slots), |evaluator| {
+            let members = Members::select(evaluator, request, expiry.as_ref());
+            let mut selections = vec![members.content_keys(evaluator.index)];
             if let Some(words) = &request.words {
-                selections.extend(members.keys_by_word(context.index, words));
+                selections.extend(members.content_keys_by_word(evaluator.index, words));
             }
             (members, selections)
         })?;
 
     // A vector search can find a kept copy only if it has a value in one of the searched fields.
     if !all_images_have_one_of(&snapshot, &request.field_ids) {
-        selections[0].kept = keys_with_a_value(&snapshot, &members.kept, &request.field_ids)?;
+        selections[0].kept = content_keys_of_images_with_a_value(&snapshot, &members.kept, &request.field_ids)?;
     }
     Ok(GetKeptCopiesResponse { selections })
 }
 
 impl Members {
-    fn select(context: FilterEvaluator, request: &GetKeptCopiesRequest, expiry: Option<&Expiry>) -> Self {
+    fn select(evaluator: FilterEvaluator, request: &GetKeptCopiesRequest, expiry: Option<&Expiry>) -> Self {
         let filter = all_of(request.filter.iter().cloned().chain([exists(GROUP_ATTRIBUTE)]));
-        let members = context.select(&filter, expiry);
-        let hidden = members.intersection(&context.index.select(&exists(KEPT_COPY_ATTRIBUTE)));
+        let members = evaluator.select(&filter, expiry);
+        let hidden = members.intersection(&evaluator.index.select(&exists(KEPT_COPY_ATTRIBUTE)));
 
         let mut kept = members;
         kept.remove_all(&hidden);
-        if let Some(without_file) = context.index.select_non_empty(&equals(MISSING_FLAG, boolean(true))) {
-            kept.remove_all(&without_file);
+        if let Some(images_with_missing_file) = evaluator.index.select_non_empty(&equals(MISSING_FLAG, boolean(true))) {
+            kept.remove_all(&images_with_missing_file);
         }
         Self { hidden, kept }
     }
 
-    fn keys(&self, index: &AttributeIndex) -> ContentKeys {
-        let integers = |attribute, selection: &Selection| {
+    /// Returns the content keys that the hidden members refer to, and the content keys of the kept members.
+    fn content_keys(&self, index: &AttributeIndex) -> ContentKeys {
+        let distinct_values = |attribute, selection: &Selection| {
             if selection.is_empty() {
                 Vec::new()
             } else {
@@ -82,14 +88,14 @@ impl Members {
             }
         };
         ContentKeys {
-            referenced: integers(KEPT_COPY_ATTRIBUTE, &self.hidden),
-            kept: integers(CONTENT_KEY_ATTRIBUTE, &self.kept),
+            referenced: distinct_values(KEPT_COPY_ATTRIBUTE, &self.hidden),
+            kept: distinct_values(CONTENT_KEY_ATTRIBUTE, &self.kept),
         }
     }
 
     /// For each word of a query, returns the content keys of the members that match the word. A hidden image counts
     /// only if it also matches the query as a whole.
-    fn keys_by_word(&self, index: &AttributeIndex, query: &Words) -> Vec<ContentKeys> {
+    fn content_keys_by_word(&self, index: &AttributeIndex, query: &Words) -> Vec<ContentKeys> {
         let hidden = self
             .hidden
             .intersection(&index.select_by_keywords(query, MIN_KEYWORD_SCORE));
@@ -100,12 +106,12 @@ impl Members {
                 words: vec![word.clone()],
                 attributes: query.attributes.clone(),
             };
-            let matching = index.select_by_keywords(&single_word, MIN_KEYWORD_SCORE);
+            let images_with_word = index.select_by_keywords(&single_word, MIN_KEYWORD_SCORE);
             let members = Self {
-                hidden: hidden.intersection(&matching),
-                kept: self.kept.intersection(&matching),
+                hidden: hidden.intersection(&images_with_word),
+                kept: self.kept.intersection(&images_with_word),
             };
-            selections.push(members.keys(index));
+            selections.push(members.content_keys(index));
         }
         selections
     }
@@ -119,7 +125,11 @@ fn all_images_have_one_of(snapshot: &Snapshot, fields: &[FieldId]) -> bool {
 }
 
 /// Returns the sorted content keys of the `images` that have a value in at least one of the `fields`.
-fn keys_with_a_value(snapshot: &Snapshot, images: &Selection, fields: &[FieldId]) -> Result<Vec<i64>, StateError> {
+fn content_keys_of_images_with_a_value(
+    snapshot: &Snapshot,
+    images: &Selection,
+    fields: &[FieldId],
+) -> Result<Vec<i64>, StateError> {
     let mut keys = BTreeSet::new();
     for doc in images.keys() {
         if snapshot.values(doc, fields)?.is_empty() {

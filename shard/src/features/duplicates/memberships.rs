@@ -16,55 +16,73 @@ const NO_KEPT_COPY: i64 = 0;
 
 /// Returns a change for each image whose stored membership differs from `representatives`. A hidden image stays hidden
 /// only if its new group has a kept copy for it.
+///
+/// For each image in `graph.images`, `representatives` holds the index of its group's representative, or `None` if it
+/// is in no group. That index also identifies the group.
 pub(super) fn membership_changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<DuplicateChange> {
-    let memberships = memberships(graph, representatives);
+    let memberships = build_memberships(graph, representatives);
+    // The representative's index and the content key of every member that is not hidden.
     let mut visible_keys = HashSet::new();
+    // For each group, the content key of the best member that can serve as a kept copy. Images are sorted best first.
     let mut best_kept_copies = HashMap::new();
+    // The representatives that joined their group after a user had chosen which of its members to keep.
     let mut unreviewed_representatives = HashSet::new();
-    let old_group = |image: &MatchedImage| image.state.membership.as_ref().map(|old| old.group_id.clone());
+    let old_group_id = |image: &MatchedImage| Some(image.state.membership.as_ref()?.group_id.clone());
     for ((image, representative), membership) in graph.images.iter().zip(representatives).zip(&memberships) {
-        let Some(group) = *representative else { continue };
+        let Some(representative_index) = *representative else {
+            continue;
+        };
         let Some(membership) = membership else {
             continue;
         };
         let decision = image.state.decision();
+        // Only the representative has no relation. Another member shows the whole image if it contains the
+        // representative, or if it is `Identical` or `SameImage`, which are the lowest values of `DuplicateKind`.
         let shows_whole_image = membership
             .relation
             .as_ref()
             .is_none_or(|relation| relation.is_whole || relation.kind <= DuplicateKind::SameImage as i32);
         // Normally, a kept copy must show the whole image. But a user who hid the representative has deliberately
         // chosen another member, which then qualifies even if it is a crop or a similar shot.
-        let was_representative = graph.images[group]
+        let representative_is_unchanged = graph.images[representative_index]
             .state
             .membership
             .as_ref()
-            .is_some_and(|old| old.relation.is_none());
+            .is_some_and(|old_membership| old_membership.relation.is_none());
 
         if decision != Decision::Hidden {
-            visible_keys.insert((group, membership.content_key));
+            visible_keys.insert((representative_index, membership.content_key));
         }
-        if decision == Decision::Kept || (decision != Decision::Hidden && (shows_whole_image || was_representative)) {
-            best_kept_copies.entry(group).or_insert(membership.content_key);
+        let can_be_kept_copy = decision != Decision::Hidden && (shows_whole_image || representative_is_unchanged);
+        if decision == Decision::Kept || can_be_kept_copy {
+            best_kept_copies
+                .entry(representative_index)
+                .or_insert(membership.content_key);
         }
         // The user reviewed this group before its representative joined it. The representative is then marked as kept
         // too, because it would otherwise look as if the user had rejected it.
-        if decision == Decision::Kept && old_group(image) != old_group(&graph.images[group]) {
-            unreviewed_representatives.insert(group);
+        if decision == Decision::Kept && old_group_id(image) != old_group_id(&graph.images[representative_index]) {
+            unreviewed_representatives.insert(representative_index);
         }
     }
 
-    let change = |(index, (image, membership)): (usize, (&MatchedImage, Option<Membership>))| {
-        let (decision, kept_copy) = match (image.state.decision(), representatives[index]) {
+    let build_change = |(index, (image, membership)): (usize, (&MatchedImage, Option<Membership>))| {
+        // A `decision` of `None` leaves the stored decision and kept copy unchanged.
+        let (decision, kept_copy_key) = match (image.state.decision(), representatives[index]) {
             // The kept copy is still visible.
-            (Decision::Hidden, Some(group)) if visible_keys.contains(&(group, image.state.kept_copy_key)) => {
+            (Decision::Hidden, Some(representative_index))
+                if visible_keys.contains(&(representative_index, image.state.kept_copy_key)) =>
+            {
                 (None, NO_KEPT_COPY)
             }
             // Otherwise, refer to the best visible member, or else to the representative.
-            (Decision::Hidden, Some(group)) if let Some(best) = best_kept_copies.get(&group) => {
-                (Some(Decision::Hidden), *best)
+            (Decision::Hidden, Some(representative_index))
+                if let Some(best_key) = best_kept_copies.get(&representative_index) =>
+            {
+                (Some(Decision::Hidden), *best_key)
             }
-            (Decision::Hidden, Some(group)) if group != index => {
-                (Some(Decision::Hidden), content_key(&graph.images[group]))
+            (Decision::Hidden, Some(representative_index)) if representative_index != index => {
+                (Some(Decision::Hidden), content_key(&graph.images[representative_index]))
             }
             // No other image can be shown instead, so unhide this image.
             (Decision::Hidden, _) => (Some(Decision::Unspecified), NO_KEPT_COPY),
@@ -76,9 +94,10 @@ pub(super) fn membership_changes(graph: &Graph, representatives: &[Option<usize>
         (membership != image.state.membership || decision.is_some()).then(|| DuplicateChange {
             id: image.id.clone(),
             expected_etag: Some(image.etag.clone()),
+            // An empty membership removes the image from its group.
             membership: Some(membership.unwrap_or_default()),
             decision: decision.map(Into::into),
-            kept_copy_key: kept_copy,
+            kept_copy_key,
             ..DuplicateChange::default()
         })
     };
@@ -87,11 +106,12 @@ pub(super) fn membership_changes(graph: &Graph, representatives: &[Option<usize>
         .iter()
         .zip(memberships)
         .enumerate()
-        .filter_map(change)
+        .filter_map(build_change)
         .collect()
 }
 
-/// Returns the nonzero key by which hidden images refer to this image's content.
+/// Returns the key by which hidden images refer to this image's content: the first 8 bytes of its content hash, with
+/// the lowest bit set so that the key never equals [`NO_KEPT_COPY`].
 fn content_key(image: &MatchedImage) -> i64 {
     image
         .content_hash
@@ -101,8 +121,9 @@ fn content_key(image: &MatchedImage) -> i64 {
 }
 
 /// Returns the new membership of each image, or `None` if it is in no group.
-fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<Membership>> {
+fn build_memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<Membership>> {
     let mut seen_content_hashes = HashSet::new();
+    // The kinds of duplicates in each group, which are stored in the membership of the group's representative.
     let mut kinds = HashMap::<_, BTreeSet<_>>::new();
     let build_membership = |(index, image): (usize, &MatchedImage)| {
         let representative = representatives[index]?;
@@ -135,20 +156,22 @@ fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<M
         };
         kinds.entry(representative).or_default().insert(kind);
 
-        let stored_relation = graph
-            .relations
-            .get(&sorted_pair(image.content_hash, *content_hash))
-            .cloned()
-            .flatten();
-        let stored_relation = stored_relation.filter(|_| image.content_hash != *content_hash);
-        let representative = Some(Match {
+        // Store the verified relation, so that later jobs need not compare this pair again. Identical images are never
+        // compared.
+        let stored_relation = if image.content_hash == *content_hash {
+            None
+        } else {
+            let pair = sorted_pair(image.content_hash, *content_hash);
+            graph.relations.get(&pair).cloned().flatten()
+        };
+        let representative_match = Some(Match {
             id: String::new(),
             content_hash: content_hash.to_vec().into(),
             relation: stored_relation,
         });
         Some(Membership {
             group_id: id.clone(),
-            representative_match: representative,
+            representative_match,
             relation: Some(relation),
             has_identical_copy,
             kinds: Vec::new(),
@@ -181,13 +204,13 @@ mod tests {
         });
         images[1].state.decision = Decision::Kept.into();
         images[1].state.membership = Some(Membership::default());
-        let first = membership_changes(&Graph::new(images.into()), &[Some(0); 2]).remove(0);
-        assert_eq!(first.decision(), Decision::Kept);
+        let first_change = membership_changes(&Graph::new(images.into()), &[Some(0); 2]).remove(0);
+        assert_eq!(first_change.decision(), Decision::Kept);
     }
 
     #[test]
     fn a_similar_shot_does_not_replace_a_deleted_kept_copy() {
-        for was_representative in [false, true] {
+        for representative_is_unchanged in [false, true] {
             let mut images = [1, 2].map(|n| MatchedImage {
                 id: n.to_string(),
                 content_hash: [n; 16],
@@ -195,7 +218,7 @@ mod tests {
             });
             images[0].state.set_decision(Decision::Hidden);
             images[0].state.membership = Some(Membership {
-                relation: (!was_representative).then(identical),
+                relation: (!representative_is_unchanged).then(identical),
                 ..Default::default()
             });
             let mut graph = Graph::new(images.into());
@@ -206,8 +229,8 @@ mod tests {
                     ..identical()
                 }),
             );
-            let first = membership_changes(&graph, &[Some(0); 2]).remove(0);
-            assert_eq!(first.decision() == Decision::Hidden, was_representative);
+            let first_change = membership_changes(&graph, &[Some(0); 2]).remove(0);
+            assert_eq!(first_change.decision() == Decision::Hidden, representative_is_unchanged);
         }
     }
 }

@@ -2,11 +2,13 @@
 //!
 //! A duplicate detection job has two phases:
 //!
-//! 1. [`finder`] retrieves and verifies candidates for each image. The matches are stored in the field `omma.matches`.
-//! 2. [`regroup`] partitions the match graph into connected components, and processes them in batches. [`grouping`]
-//!    clusters each batch, and the resulting memberships are stored in the field `omma.duplicates`.
+//! 1. [`finder`] retrieves candidates for each image with a vector search, and verifies them by comparing thumbnails.
+//!    The confirmed candidates, called *matches*, are stored in the image's field `omma.matches`.
+//! 2. [`regroup`] partitions the graph of all matches into connected components, and processes them in batches.
+//!    [`grouping`] clusters each batch, and each image's group is stored in its field `omma.duplicates`.
 //!
-//! Reads use [`kept_copies`] to check that an image that is marked as hidden still has a visible copy.
+//! A user can then hide redundant members of a group from search results. Reads use [`kept_copies`] to check that a
+//! hidden image still has a visible copy that can be shown in its place.
 
 mod batch;
 pub(crate) mod changes;
@@ -23,4 +25,5 @@ pub(crate) use dedup_image::DedupImage;
 pub(crate) use finder::DuplicateFinder;
 pub(crate) use regroup::Regrouping;
 
+/// The entry in the registry of computed fields. It has no per-image computation (deriver): the job sets the values.
 pub(super) const SOURCE: super::deriver::Source = super::deriver::Source::without_deriver("duplicates");

@@ -12,7 +12,9 @@ use omma_proto::v1::{DuplicateKind, Relation};
 /// its pixel count.
 const MIN_PIXEL_RATIO_TO_IGNORE_EDITS: u64 = 3;
 
-/// The evidence from an image's matches about whether it is the original.
+/// The evidence about whether an image is the original, collected from its comparisons with its duplicates.
+///
+/// An *unedited copy* is a duplicate that differs from the image only in size and compression.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct QualitySignals {
     is_cropped: bool,
@@ -24,26 +26,30 @@ pub(super) struct QualitySignals {
 }
 
 impl QualitySignals {
-    /// Records one match. `relation` says how the image with this `quality` relates to the `other` one.
-    pub(super) fn add(&mut self, quality: &FileQuality, other: &FileQuality, relation: &Relation) {
+    /// Records the comparison with one duplicate. `quality` describes this image's file, and `other_quality` the
+    /// duplicate's. `relation` says how this image relates to the duplicate.
+    pub(super) fn add(&mut self, quality: &FileQuality, other_quality: &FileQuality, relation: &Relation) {
         // Ignore a damaged file, because its damage would be mistaken for an edit.
-        if !other.is_intact {
+        if !other_quality.is_intact {
             return;
         }
 
-        // A photo is not considered a crop of a smaller collage that contains it.
+        // This image counts as cropped if it is contained in the duplicate, unless it has more pixels than the
+        // duplicate. That exception keeps a photo from ranking below a small collage that contains it.
         let is_part = relation.kind() == DuplicateKind::PartOf && !relation.is_whole;
-        self.is_cropped |= is_part && quality.pixel_count <= other.pixel_count;
+        self.is_cropped |= is_part && quality.pixel_count <= other_quality.pixel_count;
 
-        let is_far_larger = quality.pixel_count / MIN_PIXEL_RATIO_TO_IGNORE_EDITS > other.pixel_count
-            && quality.has_camera_data >= other.has_camera_data;
-        self.is_edited |= relation.is_edited && !relation.other_is_edited && !is_far_larger;
+        let has_lost_camera_data = other_quality.has_camera_data && !quality.has_camera_data;
+        let is_far_larger = quality.pixel_count / MIN_PIXEL_RATIO_TO_IGNORE_EDITS > other_quality.pixel_count;
+        let ignores_edits = is_far_larger && !has_lost_camera_data;
+        self.is_edited |= relation.is_edited && !relation.other_is_edited && !ignores_edits;
 
-        self.is_inferior |= is_unedited_copy(relation) && other.advantage_over(quality).is_some();
+        self.is_inferior |= is_unedited_copy(relation) && other_quality.advantage_over(quality).is_some();
         self.has_unedited_copy |= is_unedited_copy(relation);
     }
 
-    /// Returns a key that is lower for a better representative.
+    /// Returns a sort key that is lower for a better representative. The criteria are compared lexicographically, so
+    /// they are listed in order of importance.
     pub(super) fn rank(self, quality: FileQuality) -> impl Ord {
         let drawbacks = [!quality.is_intact, self.is_cropped, self.is_edited, self.is_inferior];
         let signs_of_original = (

@@ -1,5 +1,8 @@
-//! The grouping phase of a duplicate detection job. It reads all matches of a collection to find the connected
-//! components, and then forms and stores the groups for one batch of components at a time.
+//! The grouping phase of a duplicate detection job.
+//!
+//! The preceding search phase has stored each image's *matches*, the other images that it found to be related. This
+//! phase reads all matches from all shard groups (the partitions of the collection) to find the connected components.
+//! It then forms and stores the duplicate groups for one batch of components at a time.
 //!
 //! The work is divided into small steps that can be retried. After a failover, the new node starts over and reaches the
 //! same result.
@@ -34,8 +37,8 @@ pub(crate) struct Regrouping {
 enum Stage {
     #[default]
     New,
-    /// Lists the images that have matches or belong to a group. Holds the remaining shard groups, and the pagination
-    /// cursor within the last of them.
+    /// Lists the images that have matches or belong to a duplicate group. Holds the remaining shard groups, which are
+    /// listed from last to first, and the pagination cursor within the current one (empty for its first page).
     Listing(Vec<Group>, Bytes),
     /// Reads the images that are only referenced by the matches of other images.
     Reading(Vec<String>),
@@ -50,8 +53,8 @@ impl Regrouping {
         matches!(self.stage, Stage::Done)
     }
 
-    /// Checks that the free memory is at least as large as the job's estimated usage, so that about half of the
-    /// available memory remains for other work.
+    /// Checks that the node still has at least as much free memory as the job is estimated to use. The job can thus
+    /// take only about half of the memory that would be free without it.
     pub(crate) fn check_memory(&self, finder: &DuplicateFinder<'_>) -> Result<(), ApiError> {
         let bytes = if let Stage::Grouping(_, batch) = &self.stage {
             batch.bytes()
@@ -74,12 +77,12 @@ impl Regrouping {
         let current_groups = finder.collection.groups();
         match stage {
             Stage::New => *stage = Stage::Listing(current_groups.into_iter().cloned().collect(), Bytes::new()),
-            Stage::Listing(groups, after) if let Some(expected) = groups.last() => {
+            Stage::Listing(groups, after) if let Some(group_at_start) = groups.last() => {
                 // Start over if resharding has changed the group's hash slots. Its images may have moved to a shard
                 // group that was already listed.
                 let Some(group) = current_groups
                     .iter()
-                    .find(|group| (group.group_id, &group.slots) == (expected.group_id, &expected.slots))
+                    .find(|group| (group.group_id, &group.slots) == (group_at_start.group_id, &group_at_start.slots))
                 else {
                     *stage = Stage::New;
                     return Ok(());
@@ -95,11 +98,11 @@ impl Regrouping {
                 };
                 let page = finder.collection.list(group, request).await?;
 
-                let next_cursor = page
-                    .images
-                    .last()
-                    .filter(|_| page.has_more)
-                    .map(|last| last.sort_key.clone());
+                let next_cursor = if page.has_more {
+                    page.images.last().map(|image| image.sort_key.clone())
+                } else {
+                    None
+                };
                 let images = page.images.into_iter().filter_map(|entry| entry.image).collect();
                 add_images(components, load_matched_images(finder, images).await?).await;
                 if next_cursor.is_none() {
@@ -107,12 +110,13 @@ impl Regrouping {
                 }
                 *after = next_cursor.unwrap_or_default();
             }
-            // All shard groups are listed. Search for the exact copies that no match refers to.
-            Stage::Listing(..) if let Some(id) = components.large_identical_sets.last() => {
+            // All shard groups are listed. An image stores a limited number of matches, so if it has very many exact
+            // copies, some of them may appear in no match. Search for those copies.
+            Stage::Listing(..) if let Some(id) = components.heavily_copied_ids.last() => {
                 for copy_id in finder.find_unmatched_copies(id).await? {
                     components.add_reference(&copy_id);
                 }
-                components.large_identical_sets.pop();
+                components.heavily_copied_ids.pop();
             }
             Stage::Listing(..) => {
                 let owned_components = take(components);
@@ -128,8 +132,8 @@ impl Regrouping {
                 );
             }
             Stage::Grouping(_, batch) if !batch.is_done() => batch.advance(finder).await?,
-            Stage::Grouping(remaining, batch) => match remaining.pop() {
-                Some(next) => **batch = Batch::new(next),
+            Stage::Grouping(remaining_batches, batch) => match remaining_batches.pop() {
+                Some(next_batch) => **batch = Batch::new(next_batch),
                 None => *stage = Stage::Done,
             },
             Stage::Done => {}

@@ -5,6 +5,7 @@ use omma_proto::internal::v1::ImageParts;
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
+/// Registers this module as a source of field values, which the server computes for each image.
 pub(super) const SOURCE: Source = Source::new(source::MODEL, &Embedder);
 
 struct Embedder;

@@ -5,6 +5,7 @@ use omma_encoder::RgbImage;
 
 use super::deriver::{PixelMetric, Source};
 
+/// Registers this module as a source of field values, which the server computes for each image.
 pub(super) const SOURCE: Source = Source::numeric(
     "emptiness",
     "the fraction of the area that is uniform, from 0 to 1",
@@ -18,15 +19,16 @@ const SIMILARITY_THRESHOLD: u32 = 6;
 
 /// Returns the fraction of cells that are similar to both their right and their lower neighbor, from 0 to 1.
 fn emptiness(pixels: &RgbImage) -> f64 {
-    let side = (pixels.width().min(pixels.height()) / CELLS_PER_SIDE).max(1);
-    let columns = (pixels.width() / side) as usize;
-    let rows = (pixels.height() / side) as usize;
+    let cell_size = (pixels.width().min(pixels.height()) / CELLS_PER_SIDE).max(1);
+    let columns = (pixels.width() / cell_size) as usize;
+    let rows = (pixels.height() / cell_size) as usize;
 
-    let mut sums = vec![vec![[0; 3]; columns]; rows];
+    // Sum each color channel over each cell. Pixels beyond the last complete row or column of cells are ignored.
+    let mut cell_sums = vec![vec![[0; 3]; columns]; rows];
     for (x, y, pixel) in pixels.enumerate_pixels() {
-        if let Some(sum) = sums
-            .get_mut((y / side) as usize)
-            .and_then(|row| row.get_mut((x / side) as usize))
+        if let Some(sum) = cell_sums
+            .get_mut((y / cell_size) as usize)
+            .and_then(|row| row.get_mut((x / cell_size) as usize))
         {
             for (sum, level) in sum.iter_mut().zip(pixel.0) {
                 *sum += u32::from(level);
@@ -34,15 +36,19 @@ fn emptiness(pixels: &RgbImage) -> f64 {
         }
     }
 
+    // The cells hold sums instead of means, so scale the threshold by the number of pixels in a cell.
     let is_similar = |a: [u32; 3], b: [u32; 3]| {
         a.iter()
             .zip(b)
-            .all(|(a, b)| a.abs_diff(b) < SIMILARITY_THRESHOLD * side * side)
+            .all(|(a, b)| a.abs_diff(b) < SIMILARITY_THRESHOLD * cell_size * cell_size)
     };
     let is_uniform = |&(x, y): &(usize, usize)| {
-        [sums[y][(x + 1).min(columns - 1)], sums[(y + 1).min(rows - 1)][x]]
-            .iter()
-            .all(|neighbor| is_similar(sums[y][x], *neighbor))
+        [
+            cell_sums[y][(x + 1).min(columns - 1)],
+            cell_sums[(y + 1).min(rows - 1)][x],
+        ]
+        .iter()
+        .all(|neighbor| is_similar(cell_sums[y][x], *neighbor))
     };
     let cells = (0..rows).flat_map(|y| (0..columns).map(move |x| (x, y)));
     cells.filter(is_uniform).count() as f64 / (columns * rows) as f64

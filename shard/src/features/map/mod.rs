@@ -1,5 +1,7 @@
-//! Places images on the embedding map. The coordinator has laid out a sample of the collection, the *landmarks*, and
-//! each image is placed next to its nearest landmarks.
+//! Places images on the embedding map, a 2D visualization of a collection in which similar images are close together.
+//!
+//! When the map was created, a sample of the images, the *landmarks*, was laid out with UMAP. The resulting *layout* is
+//! stored as the field's weights. This module places each image next to the landmarks with the most similar embeddings.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAP_PCA_DIMENSION;
@@ -11,6 +13,7 @@ use omma_proto::v1::FieldKind;
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture, encode_attributes};
 use super::projection::center_and_multiply;
 
+/// Registers this module as a source of field values, which the server computes for each image.
 pub(super) const SOURCE: Source = Source {
     attributes: &["x", "y", "cluster"],
     ..Source::new(source::MAP, &MapDeriver)
@@ -43,7 +46,7 @@ impl Deriver for MapDeriver {
                 .await?;
             let placement = image
                 .node
-                .run_blocking_for_client(image.flow.tenant, move || place(&weights, &embedding))
+                .run_blocking_for_client(image.flow.tenant, move || place_on_map(&weights, &embedding))
                 .await;
             let ([x, y], cluster) = placement.ok_or_else(|| {
                 ApiError::new(
@@ -69,11 +72,11 @@ struct Neighbor {
 
 /// Returns the position and the cluster index of an embedding, or `None` if `layout` does not have the shape that
 /// `MapSettings.layout` specifies.
-fn place(layout: &[f32], embedding: &[f32]) -> Option<([f32; 2], usize)> {
+fn place_on_map(layout: &[f32], embedding: &[f32]) -> Option<([f32; 2], usize)> {
     // The layout holds the mean embedding, the rows of the projection matrix, and then the landmarks.
     let (projection, landmarks) = layout.split_at_checked(embedding.len() * (1 + MAP_PCA_DIMENSION))?;
-    let projected = center_and_multiply(projection, embedding)?;
-    let neighbors = nearest_landmarks(landmarks, &projected);
+    let projected_embedding = center_and_multiply(projection, embedding)?;
+    let neighbors = nearest_landmarks(landmarks, &projected_embedding);
 
     // With inverse distance weighting, an image that is itself a landmark gets that landmark's position.
     let weighted_positions: Vec<_> = neighbors
@@ -88,19 +91,20 @@ fn place(layout: &[f32], embedding: &[f32]) -> Option<([f32; 2], usize)> {
     let position = find_mode(&weighted_positions)?;
 
     let map_distance = |neighbor: &Neighbor| squared_distance(neighbor.position, position);
-    let closest = neighbors
+    let closest_landmark = neighbors
         .iter()
         .min_by(|a, b| map_distance(a).total_cmp(&map_distance(b)))?;
-    let clamped = position.map(|value| if value.is_finite() { value.clamp(0.0, 1.0) } else { 0.0 });
-    Some((clamped, closest.cluster))
+    let clamped_position = position.map(|value| if value.is_finite() { value.clamp(0.0, 1.0) } else { 0.0 });
+    Some((clamped_position, closest_landmark.cluster))
 }
 
 /// Returns the [`NEIGHBOR_COUNT`] landmarks that are nearest to a projected embedding, in ascending order of distance.
-fn nearest_landmarks(landmarks: &[f32], projected: &[f32]) -> Vec<Neighbor> {
-    let squared_norm = dot(projected, projected);
+fn nearest_landmarks(landmarks: &[f32], projected_embedding: &[f32]) -> Vec<Neighbor> {
+    let squared_norm = dot(projected_embedding, projected_embedding);
     let mut nearest = Vec::<Neighbor>::new();
+    // Each landmark is stored as its projected embedding followed by three values: x, y and its cluster index.
     for [landmark @ .., x, y, cluster] in landmarks.as_chunks::<{ MAP_PCA_DIMENSION + 3 }>().0 {
-        let squared_distance = squared_norm - 2.0 * dot(projected, landmark) + dot(landmark, landmark);
+        let squared_distance = squared_norm - 2.0 * dot(projected_embedding, landmark) + dot(landmark, landmark);
         if nearest
             .get(NEIGHBOR_COUNT - 1)
             .is_none_or(|farthest| squared_distance < farthest.squared_distance)
@@ -119,6 +123,7 @@ fn nearest_landmarks(landmarks: &[f32], projected: &[f32]) -> Vec<Neighbor> {
 }
 
 /// Finds the mode of weighted points by mean shift (Cheng, 1995). A simple mean could lie between two clusters.
+/// Each point is a weight and a position.
 fn find_mode(points: &[(f32, [f32; 2])]) -> Option<[f32; 2]> {
     let kernel_weights = |center: [f32; 2]| {
         points.iter().map(move |&(weight, point)| {
@@ -149,8 +154,8 @@ fn squared_distance([ax, ay]: [f32; 2], [bx, by]: [f32; 2]) -> f32 {
 mod tests {
     use super::*;
 
-    /// Builds the layout of a map for one-dimensional embeddings.
-    fn map(landmarks: &[(f32, [f32; 3])]) -> Vec<f32> {
+    /// Builds the layout of a map for one-dimensional embeddings. Each landmark is `(embedding, [x, y, cluster])`.
+    fn build_layout(landmarks: &[(f32, [f32; 3])]) -> Vec<f32> {
         let row = |first: f32| (0..MAP_PCA_DIMENSION).map(move |index| if index == 0 { first } else { 0.0 });
         [0.0]
             .into_iter()
@@ -161,18 +166,24 @@ mod tests {
 
     #[test]
     fn an_image_joins_its_neighbors_and_never_the_gap_between_them() {
-        let weights = map(&[
+        let weights = build_layout(&[
             (0.0, [0.10, 0.1, 0.0]),
             (0.1, [0.102, 0.1, 0.0]),
             (0.5, [0.9, 0.9, 1.0]),
         ]);
-        let ([x, y], cluster) = place(&weights, &[0.5]).unwrap();
+        let ([x, y], cluster) = place_on_map(&weights, &[0.5]).unwrap();
         assert!((x - 0.9).abs() < 1e-4 && (y - 0.9).abs() < 1e-4 && cluster == 1);
-        assert!((0.1008..0.1012).contains(&place(&weights, &[0.05]).unwrap().0[0]));
+        assert!((0.1008..0.1012).contains(&place_on_map(&weights, &[0.05]).unwrap().0[0]));
         for between in [0.25, 0.3, 0.35] {
-            let ([x, _], cluster) = place(&weights, &[between]).unwrap();
+            let ([x, _], cluster) = place_on_map(&weights, &[between]).unwrap();
             assert!((x - [0.101, 0.9][cluster]).abs() < 0.01, "{between}: {x}");
         }
-        assert_eq!([place(&map(&[]), &[0.0]), place(&weights, &[0.0; 9])], [None, None]);
+        assert_eq!(
+            [
+                place_on_map(&build_layout(&[]), &[0.0]),
+                place_on_map(&weights, &[0.0; 9])
+            ],
+            [None, None]
+        );
     }
 }

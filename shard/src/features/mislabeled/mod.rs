@@ -11,6 +11,7 @@ use omma_proto::v1::{AttributeValue, FieldKind};
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture, encode_attributes};
 
+/// Registers this module as a source of field values, which the server computes for each image.
 pub(super) const SOURCE: Source = Source {
     attributes: &["score", "label"],
     requires_labels: true,
@@ -20,7 +21,7 @@ pub(super) const SOURCE: Source = Source {
 
 const NEIGHBOR_COUNT: usize = 20;
 /// The share of votes that is added to each label for smoothing. It keeps the score near 0.5 if the neighbors disagree.
-const PRIOR: f32 = 0.02;
+const SMOOTHING_SHARE: f32 = 0.02;
 /// Added to each cosine distance, so that an identical neighbor does not get an infinite weight.
 const DISTANCE_OFFSET: f32 = 0.01;
 
@@ -85,17 +86,17 @@ fn score_label<L: PartialEq + Copy>(current_label: Option<L>, votes: &[(L, f32)]
     let weight = |(_, score): &(L, f32)| (1.0 + DISTANCE_OFFSET - score.min(1.0)).powi(-3);
     let total_weight: f32 = votes.iter().map(weight).sum();
     let share = |label: L| votes.iter().filter(|vote| vote.0 == label).map(weight).sum::<f32>() / total_weight;
-    let best_label_except = |except: Option<L>| {
+    let best_label_except = |excluded_label: Option<L>| {
         let labels = votes
             .iter()
             .map(|(label, _)| *label)
-            .filter(|label| Some(*label) != except);
+            .filter(|label| Some(*label) != excluded_label);
         labels.max_by(|a, b| share(*a).total_cmp(&share(*b)))
     };
 
-    let rival_share = best_label_except(current_label).map_or(0.0, share) + PRIOR;
+    let best_other_share = best_label_except(current_label).map_or(0.0, share) + SMOOTHING_SHARE;
     let score = match current_label {
-        Some(label) if !votes.is_empty() => rival_share / (rival_share + share(label) + PRIOR),
+        Some(label) if !votes.is_empty() => best_other_share / (best_other_share + share(label) + SMOOTHING_SHARE),
         _ => 0.0,
     };
     (score, best_label_except(None))
@@ -114,11 +115,11 @@ mod tests {
             ("hat", 0.6),
             ("hat", 0.6),
         ];
-        let [(right, _), (wrong, suggested_label)] =
+        let [(correct_label_score, _), (wrong_label_score, suggested_label)] =
             ["shirt", "hat"].map(|current_label| score_label(Some(current_label), &votes));
         assert!(
-            right < 0.05 && wrong > 0.95 && suggested_label == Some("shirt"),
-            "{right}, {wrong}"
+            correct_label_score < 0.05 && wrong_label_score > 0.95 && suggested_label == Some("shirt"),
+            "{correct_label_score}, {wrong_label_score}"
         );
         assert_eq!(
             [score_label(None, &votes), score_label(Some("hat"), &[])],

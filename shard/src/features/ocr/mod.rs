@@ -10,6 +10,7 @@ use omma_proto::v1::FieldKind;
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 use crate::runtime::{blocking, blocking_with_permit};
 
+/// Registers this module as a source of field values, which the server computes for each image.
 pub(super) const SOURCE: Source =
     Source::new("ocr", &Ocr).user_addable(FieldKind::Text, "the text in the image; requires an OCR model");
 
@@ -36,18 +37,22 @@ impl Deriver for Ocr {
                 return Ok(values::encode_lines([]));
             }
 
-            let not_loaded = || {
+            let not_loaded_error = || {
                 let problem = format!(
                     "the node {} has not loaded the model {}",
                     image.node.config.advertise, field.model
                 );
                 ApiError::new(Reason::ModelNotReady, format!("{problem}: `omma status` says why"))
             };
-            let engine = image.node.models.ocr_engine(&field.model).ok_or_else(not_loaded)?;
+            let engine = image
+                .node
+                .models
+                .ocr_engine(&field.model)
+                .ok_or_else(not_loaded_error)?;
             let deadline = image.deadline;
 
-            // Acquire the permit before decoding any pixels. It moves into the blocking tasks, so that it stays held
-            // even if the request is cancelled.
+            // The permit limits how many images are in OCR at once, so acquire it before decoding any pixels. It moves
+            // into the blocking tasks, because they keep running even if the request is canceled.
             let mut permit = engine.acquire_permit(image.flow.tenant, deadline).await?;
 
             // The prefilter skips the expensive OCR of the full image if no text is detected in the thumbnail.

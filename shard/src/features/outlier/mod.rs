@@ -5,10 +5,12 @@ use omma_proto::attributes::float;
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
+/// Registers this module as a source of field values, which the server computes for each image.
 pub(super) const SOURCE: Source =
     Source::numeric("outlier", "the distance to the nearest images, from 0 to 2", &Outlier);
 
-/// The number of neighbors. Outliers often come in small clusters, which would look normal with only ten neighbors.
+/// The number of neighbors to average over. It is large because outliers often come in small clusters. With few
+/// neighbors, the members of such a cluster would only be compared with each other, and would look normal.
 const NEIGHBOR_COUNT: usize = 64;
 
 struct Outlier;

@@ -10,6 +10,7 @@ use omma_proto::v1::Weights;
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 use crate::node::Node;
 
+/// Registers this module as a source of field values, which the server computes for each image.
 pub(super) const SOURCE: Source = Source::new(source::PROJECTION, &Projector);
 
 struct Projector;
@@ -25,28 +26,30 @@ impl Deriver for Projector {
             let input = Embeddings::from_value(&value)
                 .map_err(|problem| ApiError::new(Reason::Internal, format!("the input of a projection {problem}")))?;
 
-            let reference = field.weights().cloned().unwrap_or_default();
-            let projected = project(image.node, image.flow.tenant, &reference, input).await?;
+            let weights_reference = field.weights().cloned().unwrap_or_default();
+            let projected = project(image.node, image.flow.tenant, &weights_reference, input).await?;
             Ok(projected.to_value())
         })
     }
 }
 
-/// Projects all embeddings of an image with the weights that `reference` identifies. Bounding boxes are unchanged.
+/// Projects the embedding of a whole image, and the embeddings of its crops (`parts`), with the stored matrix that
+/// `weights_reference` identifies. The crops keep their bounding boxes. The CPU work is scheduled under the client ID
+/// `client`.
 pub(crate) async fn project(
     node: &Node,
     client: u64,
-    reference: &Weights,
+    weights_reference: &Weights,
     input: Embeddings,
 ) -> Result<Embeddings, ApiError> {
-    let weights = node.models.weights.get(reference).await?;
+    let weights = node.models.weights.get(weights_reference).await?;
     let projected = node.run_blocking_for_client(client, move || {
         let parts = input
             .parts
             .iter()
-            .map(|(region, embedding)| Some((*region, apply(&weights, embedding)?)));
+            .map(|(region, embedding)| Some((*region, project_embedding(&weights, embedding)?)));
         Some(Embeddings {
-            whole_image: apply(&weights, &input.whole_image)?,
+            whole_image: project_embedding(&weights, &input.whole_image)?,
             parts: parts.collect::<Option<_>>()?,
         })
     });
@@ -70,12 +73,13 @@ pub(super) fn center_and_multiply(weights: &[f32], embedding: &[f32]) -> Option<
 }
 
 /// Projects an embedding, and normalizes it to unit length.
-fn apply(weights: &[f32], embedding: &[f32]) -> Option<Vec<f32>> {
+fn project_embedding(weights: &[f32], embedding: &[f32]) -> Option<Vec<f32>> {
     let mut projected = center_and_multiply(weights, embedding)?;
-    let rows = projected.len();
-    // An embedding that equals the center projects to zero, but its image still needs a valid vector.
-    if vector::normalize(&mut projected, rows).is_err() {
-        projected.fill((1.0 / rows as f32).sqrt());
+    let output_dimension = projected.len();
+    // An embedding that equals the center projects to zero, which cannot be normalized. Its image still needs a valid
+    // vector, so use the unit vector whose components are all equal.
+    if vector::normalize(&mut projected, output_dimension).is_err() {
+        projected.fill((1.0 / output_dimension as f32).sqrt());
     }
     Some(projected)
 }
@@ -85,11 +89,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_embedding_is_centered_mapped_and_scaled() {
+    fn an_embedding_is_centered_projected_and_normalized() {
         let weights = [[0.5, 0.0, 0.0], [6.0, 0.0, 0.0], [0.0, 0.0, 0.0]].concat();
-        assert_eq!(apply(&weights, &[1.0, 0.0, 0.0]), Some(vec![1.0, 0.0]));
-        assert_eq!(apply(&weights, &[0.0, 1.0, 0.0]), Some(vec![-1.0, 0.0]));
-        assert_eq!(apply(&weights, &[0.5, 0.0, 0.0]), Some(vec![0.5f32.sqrt(); 2]));
-        assert_eq!([apply(&weights, &[]), apply(&weights, &[1.0, 0.0])], [None, None]);
+        assert_eq!(project_embedding(&weights, &[1.0, 0.0, 0.0]), Some(vec![1.0, 0.0]));
+        assert_eq!(project_embedding(&weights, &[0.0, 1.0, 0.0]), Some(vec![-1.0, 0.0]));
+        assert_eq!(
+            project_embedding(&weights, &[0.5, 0.0, 0.0]),
+            Some(vec![0.5f32.sqrt(); 2])
+        );
+        assert_eq!(
+            [
+                project_embedding(&weights, &[]),
+                project_embedding(&weights, &[1.0, 0.0])
+            ],
+            [None, None]
+        );
     }
 }

@@ -5,6 +5,7 @@ use omma_proto::internal::v1::ImageParts;
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
+/// Registers this module as a source of field values, which the server computes for each image.
 pub(super) const SOURCE: Source = Source::new(source::REGIONS, &Regions);
 
 struct Regions;
@@ -18,6 +19,7 @@ impl Deriver for Regions {
         Some(ImageParts::Regions)
     }
 
+    /// Even if the image file is unchanged, its regions must be embedded again if the client has sent different boxes.
     fn is_outdated(&self, image: &ImageContext<'_>) -> bool {
         image.boxes() != image.stored_boxes()
     }

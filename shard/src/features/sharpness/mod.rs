@@ -8,6 +8,7 @@ use omma_encoder::RgbImage;
 
 use super::deriver::{PixelMetric, Source};
 
+/// Registers this module as a source of field values, which the server computes for each image.
 pub(super) const SOURCE: Source = Source::numeric(
     "sharpness",
     "from 0 for blurred or blank to 1 for sharp",
@@ -15,16 +16,16 @@ pub(super) const SOURCE: Source = Source::numeric(
 );
 
 /// The radius of the paper's 9-pixel box filter. Changing it would make new values incomparable with stored ones.
-const RADIUS: usize = 4;
-const WINDOW: u64 = 2 * RADIUS as u64 + 1;
+const BLUR_RADIUS: usize = 4;
+const BLUR_WINDOW_PIXELS: u64 = 2 * BLUR_RADIUS as u64 + 1;
 
 /// Returns a value from 0 to 1. A blank image scores 0.
 fn sharpness(pixels: &RgbImage) -> f64 {
     let width = pixels.width() as usize;
     let height = pixels.height() as usize;
     let gray: Vec<_> = pixels.pixels().map(|pixel| luma(pixel.0)).collect();
-    let horizontal = lost_fraction(height, width, |y, x| gray[y * width + x]);
-    let vertical = lost_fraction(width, height, |x, y| gray[y * width + x]);
+    let horizontal = lost_gradient_fraction(height, width, |y, x| gray[y * width + x]);
+    let vertical = lost_gradient_fraction(width, height, |x, y| gray[y * width + x]);
     // Use the blurrier direction, because camera shake blurs only one.
     horizontal.into_iter().chain(vertical).reduce(f64::min).unwrap_or(0.0)
 }
@@ -36,21 +37,23 @@ fn luma([red, green, blue]: [u8; 3]) -> u64 {
 
 /// Blurs each line of pixels (a row or a column), and returns the fraction of the total gradient that is lost. Returns
 /// `None` if all lines are flat.
-fn lost_fraction(lines: usize, length: usize, gray: impl Fn(usize, usize) -> u64) -> Option<f64> {
-    let mut total = 0;
-    let mut lost = 0;
-    for line in 0..lines {
-        for position in 1..length {
-            let original_gradient = WINDOW * gray(line, position).abs_diff(gray(line, position - 1));
-            // The windows of adjacent pixels differ only in their end points. Border pixels are repeated.
-            let first = position.saturating_sub(RADIUS + 1);
-            let last = (position + RADIUS).min(length - 1);
-            let blurred_gradient = gray(line, last).abs_diff(gray(line, first));
-            total += original_gradient;
-            lost += original_gradient.saturating_sub(blurred_gradient);
+fn lost_gradient_fraction(line_count: usize, line_length: usize, gray: impl Fn(usize, usize) -> u64) -> Option<f64> {
+    let mut total_gradient = 0;
+    let mut lost_gradient = 0;
+    for line in 0..line_count {
+        for position in 1..line_length {
+            let original_gradient = BLUR_WINDOW_PIXELS * gray(line, position).abs_diff(gray(line, position - 1));
+            // When the blur window slides by one position, one pixel leaves it and one enters it. The blurred gradient
+            // is their difference divided by the window size. To stay with integers, the original gradient is
+            // multiplied by the window size instead. Border pixels are repeated.
+            let leaving_pixel = position.saturating_sub(BLUR_RADIUS + 1);
+            let entering_pixel = (position + BLUR_RADIUS).min(line_length - 1);
+            let blurred_gradient = gray(line, entering_pixel).abs_diff(gray(line, leaving_pixel));
+            total_gradient += original_gradient;
+            lost_gradient += original_gradient.saturating_sub(blurred_gradient);
         }
     }
-    (total > 0).then(|| lost as f64 / total as f64)
+    (total_gradient > 0).then(|| lost_gradient as f64 / total_gradient as f64)
 }
 
 #[cfg(test)]

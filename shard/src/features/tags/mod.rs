@@ -7,6 +7,7 @@ use omma_proto::v1::FieldKind;
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 use super::projection::center_and_multiply;
 
+/// Registers this module as a source of field values, which the server computes for each image.
 pub(super) const SOURCE: Source =
     Source::new(source::TAGS, &Tagger).user_addable(FieldKind::Keywords, "the best match among a list of tags");
 
@@ -19,9 +20,10 @@ impl Deriver for Tagger {
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move {
-            let reference = field.weights().cloned().unwrap_or_default();
+            let weights_reference = field.weights().cloned().unwrap_or_default();
             let embedding = image.input_embedding(field)?;
-            let weights = image.node.models.weights.get(&reference).await?;
+            let weights = image.node.models.weights.get(&weights_reference).await?;
+            // The weight matrix has a row for each tag, so multiplying it by the embedding gives each tag's score.
             let scores = image
                 .node
                 .run_blocking_for_client(image.flow.tenant, move || center_and_multiply(&weights, &embedding))
@@ -37,6 +39,7 @@ impl Deriver for Tagger {
 
 /// Returns the index of the highest score that reaches `threshold`. The first one wins a tie.
 fn best_index(scores: &[f32], threshold: f32) -> Option<usize> {
+    // Use `min_by` with a reversed comparison, because `max_by` would return the last of several equal scores.
     (0..scores.len())
         .filter(|index| scores[*index] >= threshold)
         .min_by(|a, b| scores[*b].total_cmp(&scores[*a]))

@@ -1,9 +1,11 @@
-//! A small JPEG version of the image. Omma does not store originals, so backfills and geometric verification use it.
+//! A small JPEG version of the image. Omma does not store original files, so it uses the thumbnail whenever it needs
+//! pixels later: to compute a newly added field, or to verify that two images are duplicates.
 
 use omma_common::schema::FieldView;
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
+/// Registers this module as a source of field values, which the server computes for each image.
 pub(super) const SOURCE: Source = Source::new("thumbnail", &Thumbnail);
 
 struct Thumbnail;
@@ -14,6 +16,7 @@ impl Deriver for Thumbnail {
     }
 
     fn derive<'a>(&'a self, _: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
+        // The decoder has already created the thumbnail, because `input` requests it.
         Box::pin(async move { Ok(image.thumbnail().clone()) })
     }
 }

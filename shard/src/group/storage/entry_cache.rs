@@ -93,16 +93,16 @@ impl EntryCache {
         }
     }
 
-    /// Removes the entries with `index >= from`.
-    pub(in crate::group) fn truncate(&mut self, from: u64) {
-        while let Some(removed) = self.entries.pop_back_if(|last| last.index() >= from) {
+    /// Removes the entries with `index >= first_removed_index`.
+    pub(in crate::group) fn truncate(&mut self, first_removed_index: u64) {
+        while let Some(removed) = self.entries.pop_back_if(|last| last.index() >= first_removed_index) {
             self.subtract_bytes(removed.bytes);
         }
     }
 
-    /// Removes the entries with `index <= up_to`.
-    pub(super) fn purge(&mut self, up_to: u64) {
-        while let Some(removed) = self.entries.pop_front_if(|first| first.index() <= up_to) {
+    /// Removes the entries with `index <= last_removed_index`.
+    pub(super) fn purge(&mut self, last_removed_index: u64) {
+        while let Some(removed) = self.entries.pop_front_if(|first| first.index() <= last_removed_index) {
             self.subtract_bytes(removed.bytes);
         }
     }

@@ -18,17 +18,17 @@ pub(in crate::group) struct GroupLogState {
     /// The replica's vote. Unlike the other fields, it changes only after the write is durable.
     pub(in crate::group) vote: Option<Vote>,
     /// Log ID of the last entry that is known to be committed.
-    pub(in crate::group) committed: Option<LogId>,
-    /// The value of `committed` that was last sent to the WAL.
-    pub(super) persisted_committed: Option<LogId>,
+    pub(in crate::group) committed_log_id: Option<LogId>,
+    /// The value of `committed_log_id` that was last sent to the WAL.
+    pub(super) persisted_committed_log_id: Option<LogId>,
     /// Log ID of the last purged entry.
-    pub(in crate::group) purged: Option<LogId>,
+    pub(in crate::group) purged_log_id: Option<LogId>,
     /// If this node has erased the group's log, for example because it was damaged, the highest log ID that the erased
-    /// log had reached.
-    pub(super) erased: Option<LogId>,
+    /// log had reached. The replica votes only if its own log or the candidate's has reached this log ID.
+    pub(super) erased_log_id: Option<LogId>,
     /// Index of the first entry, if there is one.
     pub(in crate::group) first_index: u64,
-    /// Log ID of the last entry. If there are no entries, it equals `purged`.
+    /// Log ID of the last entry. If there are no entries, it equals `purged_log_id`.
     pub(in crate::group) last_log_id: Option<LogId>,
     pub(super) cache: EntryCache,
     /// Sequence number of the most recently queued write operation.
@@ -49,15 +49,15 @@ impl GroupLogState {
         }
 
         let vote = read_metadata(shared_log, group, RecordKind::Vote)?.map(wire::decode_vote);
-        let committed = read_metadata(shared_log, group, RecordKind::Committed)?.map(wire::decode_log_id);
-        let purged = read_metadata(shared_log, group, RecordKind::Purged)?.map(wire::decode_log_id);
-        let erased = read_metadata(shared_log, group, RecordKind::Erased)?.map(wire::decode_log_id);
+        let committed_log_id = read_metadata(shared_log, group, RecordKind::Committed)?.map(wire::decode_log_id);
+        let purged_log_id = read_metadata(shared_log, group, RecordKind::Purged)?.map(wire::decode_log_id);
+        let erased_log_id = read_metadata(shared_log, group, RecordKind::Erased)?.map(wire::decode_log_id);
 
-        let first_index = purged.next_index();
+        let first_index = purged_log_id.next_index();
         let stored_range = shared_log.reader.index().entry_range(group);
         let last_log_id = match stored_range {
-            None => purged,
-            Some((first_stored, _)) if first_stored > first_index => {
+            None => purged_log_id,
+            Some((first_stored_index, _)) if first_stored_index > first_index => {
                 return Err(damaged(group, RecordKind::Entry, first_index, "the entry is missing").into());
             }
             Some((_, end)) => {
@@ -68,10 +68,10 @@ impl GroupLogState {
 
         Ok(Self {
             vote,
-            committed,
-            persisted_committed: committed,
-            purged,
-            erased,
+            committed_log_id,
+            persisted_committed_log_id: committed_log_id,
+            purged_log_id,
+            erased_log_id,
             first_index,
             last_log_id,
             cache: EntryCache::new(shared_log.cached_bytes.clone()),
@@ -85,12 +85,13 @@ impl GroupLogState {
     /// Fails if the vote itself is damaged.
     pub(super) fn load_damaged(shared_log: &SharedLog, group: GroupId) -> Result<Self, GroupError> {
         let vote = read_metadata(shared_log, group, RecordKind::Vote)?.map(wire::decode_vote);
-        let erased = read_metadata(shared_log, group, RecordKind::Erased)
+        let erased_log_id = read_metadata(shared_log, group, RecordKind::Erased)
             .unwrap_or_default()
             .map(wire::decode_log_id);
 
-        // No entry can have a later term than the vote. If no entries are left, the last index is unknown, so assume
-        // the maximum. Only a log with a later term then counts as more up to date.
+        // The last entry may be unreadable, so overestimate its log ID. For the term, use the vote's, because no entry
+        // can have a later one. If no entries are left, the last index is unknown, so assume `u64::MAX`. In elections,
+        // only a log with a later term then counts as more up to date than this one.
         let stored_range = shared_log.reader.index().entry_range(group);
         let (first_index, last_index) = match stored_range {
             Some((first, end)) => (first, end - 1),
@@ -103,7 +104,7 @@ impl GroupLogState {
 
         Ok(Self {
             vote,
-            erased,
+            erased_log_id,
             first_index,
             last_log_id,
             ..Self::default()

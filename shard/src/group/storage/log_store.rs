@@ -4,8 +4,11 @@
 //! immediately. The cache holds every entry that is not durable yet, and as many recent entries as fit. Replication and
 //! the state machine therefore rarely read from disk.
 //!
-//! Every write reserves its slot in the writer's queue before it changes the in-memory state. There is no await point
+//! Every write reserves room in the writer's queue before it changes the in-memory state. There is no await point
 //! between the change and its queueing, so memory and disk stay consistent even if the future is canceled.
+//!
+//! Each write operation gets a *sequence number*, by which the cache tells whether an entry is durable and may be
+//! evicted. A damaged replica *erases* its log: it discards all entries, and catches up from the leader again.
 
 use std::fmt::Debug;
 use std::io;
@@ -39,8 +42,8 @@ const MAX_CACHED_BYTES: usize = 32 << 20;
 /// returns at least one entry, however large it is.
 const MAX_READ_BYTES: usize = 1 << 20;
 
-/// A reserved slot in the writer's queue.
-type QueueSlot<'a> = mpsc::Permit<'a, WriterRequest>;
+/// Reserved room for one request in the writer's queue.
+type QueuePermit<'a> = mpsc::Permit<'a, WriterRequest>;
 
 /// The log and the vote of one group. Clones refer to the same log.
 #[derive(Clone)]
@@ -112,17 +115,17 @@ impl LogStore {
         }
     }
 
-    /// Waits for a free slot in the writer's queue. Call this before changing the in-memory state.
-    async fn reserve_slot(&self) -> io::Result<QueueSlot<'_>> {
-        let slot = self.shared_log.writer_queue.reserve().await;
-        slot.map_err(|_| closed_error())
+    /// Waits for room in the writer's queue. Call this before changing the in-memory state.
+    async fn reserve_queue_permit(&self) -> io::Result<QueuePermit<'_>> {
+        let permit = self.shared_log.writer_queue.reserve().await;
+        permit.map_err(|_| closed_error())
     }
 
-    /// Queues the write operation `sequence`. Once it is durable or has failed, the writer thread adds the flush to the
-    /// `traces` and completes `callback`.
+    /// Queues `changes` as one write operation with the sequence number `sequence`. Once the operation is durable or
+    /// has failed, the writer thread records the flush in the `traces` of the proposals, and completes `callback`.
     fn enqueue(
         &self,
-        slot: QueueSlot<'_>,
+        permit: QueuePermit<'_>,
         sequence: u64,
         changes: Vec<Change>,
         callback: IOFlushed<TypeConfig>,
@@ -136,7 +139,7 @@ impl LogStore {
             callback.io_completed(result);
         });
 
-        slot.send(WriterRequest::Write(WriteOperation {
+        permit.send(WriterRequest::Write(WriteOperation {
             changes,
             sequence,
             durable_sequence: self.durable_sequence.clone(),
@@ -144,10 +147,10 @@ impl LogStore {
         }));
     }
 
-    /// Queues the write operation `sequence`, and waits until it is durable.
-    async fn write_durably(&self, slot: QueueSlot<'_>, sequence: u64, changes: Vec<Change>) -> io::Result<()> {
+    /// Queues `changes` like [`Self::enqueue`], and waits until they are durable.
+    async fn write_durably(&self, permit: QueuePermit<'_>, sequence: u64, changes: Vec<Change>) -> io::Result<()> {
         let (sender, receiver) = TypeConfig::oneshot::<io::Result<()>>();
-        self.enqueue(slot, sequence, changes, IOFlushed::signal(sender), Vec::new());
+        self.enqueue(permit, sequence, changes, IOFlushed::signal(sender), Vec::new());
         receiver.await.map_err(|_| closed_error())?
     }
 
@@ -155,47 +158,48 @@ impl LogStore {
     ///
     /// Raft's election restriction forbids voting for a candidate whose log is less up to date than the voter's
     /// (section 3.6.1 of Ongaro, "Consensus: Bridging Theory and Practice"). Erasing the log must not weaken that, so
-    /// until this replica has caught up again, the candidate is also compared with the erased log.
+    /// until this replica has caught up again, the candidate must also have reached the last ID of the erased log.
     pub(in crate::group) fn may_vote_for(&self, candidate_last_log_id: Option<LogId>) -> bool {
         let state = self.state.lock();
-        state.last_log_id.max(candidate_last_log_id) >= state.erased
+        state.last_log_id.max(candidate_last_log_id) >= state.erased_log_id
     }
 
     /// Returns whether this replica may start an election. After its log was erased, it must first catch up again.
     pub(in crate::group) fn may_vote_for_self(&self) -> bool {
         let state = self.state.lock();
-        state.last_log_id >= state.erased
+        state.last_log_id >= state.erased_log_id
     }
-    /// Durably removes all entries. It keeps the vote, and records the last log ID for [`Self::may_vote_for`]. The
+
+    /// Durably removes all entries. Keeps the vote, and records the last log ID for [`Self::may_vote_for`]. The
     /// replica must not be running.
     ///
     /// # Errors
     /// Fails if the WAL is closed or cannot be written.
     pub(in crate::group) async fn erase(&self) -> io::Result<()> {
-        let slot = self.reserve_slot().await?;
-        let (sequence, erased) = {
+        let permit = self.reserve_queue_permit().await?;
+        let (sequence, erased_log_id) = {
             let mut state = self.state.lock();
             state.cache.truncate(0);
-            state.erased = state.erased.max(state.last_log_id);
-            state.committed = None;
-            state.persisted_committed = None;
-            state.purged = None;
+            state.erased_log_id = state.erased_log_id.max(state.last_log_id);
+            state.committed_log_id = None;
+            state.persisted_committed_log_id = None;
+            state.purged_log_id = None;
             state.last_log_id = None;
             state.first_index = 0;
             state.removal_count += 1;
-            (state.next_sequence(), state.erased)
+            (state.next_sequence(), state.erased_log_id)
         };
 
         let changes = vec![
             self.log_id_change(RecordKind::Committed, None),
             self.log_id_change(RecordKind::Purged, None),
-            self.log_id_change(RecordKind::Erased, erased),
+            self.log_id_change(RecordKind::Erased, erased_log_id),
             Change::Truncate {
                 group: self.group,
                 from: 0,
             },
         ];
-        self.write_durably(slot, sequence, changes).await
+        self.write_durably(permit, sequence, changes).await
     }
 
     /// Reads the entries in `range` that the log has, from disk and then from the cache, up to about
@@ -304,7 +308,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
         let state = self.state.lock();
         Ok(LogState {
-            last_purged_log_id: state.purged,
+            last_purged_log_id: state.purged_log_id,
             last_log_id: state.last_log_id,
         })
     }
@@ -314,25 +318,25 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        let slot = self.reserve_slot().await?;
+        let permit = self.reserve_queue_permit().await?;
         let sequence = self.state.lock().next_sequence();
         let changes = vec![self.metadata_change(RecordKind::Vote, Some(wire::encode_vote(*vote)))];
-        self.write_durably(slot, sequence, changes).await?;
+        self.write_durably(permit, sequence, changes).await?;
 
         // Publish the vote only once it is durable. Replication must not act on a vote that a crash could lose.
         self.state.lock().vote = Some(*vote);
         Ok(())
     }
 
-    async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
+    async fn save_committed(&mut self, committed_log_id: Option<LogId>) -> io::Result<()> {
         // The next append persists the value. Losing it is safe: after a restart, the replica learns it again from the
         // leader.
-        self.state.lock().committed = committed;
+        self.state.lock().committed_log_id = committed_log_id;
         Ok(())
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        Ok(self.state.lock().committed)
+        Ok(self.state.lock().committed_log_id)
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
@@ -344,7 +348,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut changes: Vec<Change> = entries.iter().map(|entry| self.entry_change(entry)).collect();
         let traces: Vec<ProposalTrace> = entries.iter().filter_map(recorded_trace).collect();
 
-        let slot = self.reserve_slot().await?;
+        let permit = self.reserve_queue_permit().await?;
         let sequence = {
             let mut state = self.state.lock();
             let sequence = state.next_sequence();
@@ -358,9 +362,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 state.cache.push(entry, change.encoded_len(), sequence);
             }
 
-            if state.committed != state.persisted_committed {
-                state.persisted_committed = state.committed;
-                changes.push(self.log_id_change(RecordKind::Committed, state.committed));
+            if state.committed_log_id != state.persisted_committed_log_id {
+                state.persisted_committed_log_id = state.committed_log_id;
+                changes.push(self.log_id_change(RecordKind::Committed, state.committed_log_id));
             }
 
             let durable_sequence = self.durable_sequence.load(Ordering::Acquire);
@@ -368,12 +372,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             sequence
         };
 
-        self.enqueue(slot, sequence, changes, callback, traces);
+        self.enqueue(permit, sequence, changes, callback, traces);
         Ok(())
     }
 
     async fn truncate_after(&mut self, last_kept: Option<LogId>) -> io::Result<()> {
-        let slot = self.reserve_slot().await?;
+        let permit = self.reserve_queue_permit().await?;
         let (sequence, first_removed) = {
             let mut state = self.state.lock();
             let first_removed = last_kept.next_index().max(state.first_index);
@@ -382,7 +386,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
 
             state.cache.truncate(first_removed);
-            state.last_log_id = last_kept.max(state.purged);
+            state.last_log_id = last_kept.max(state.purged_log_id);
             state.removal_count += 1;
             (state.next_sequence(), first_removed)
         };
@@ -391,20 +395,20 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             group: self.group,
             from: first_removed,
         }];
-        self.enqueue(slot, sequence, changes, IOFlushed::noop(), Vec::new());
+        self.enqueue(permit, sequence, changes, IOFlushed::noop(), Vec::new());
         Ok(())
     }
 
     async fn purge(&mut self, last_purged: LogId) -> io::Result<()> {
-        let slot = self.reserve_slot().await?;
+        let permit = self.reserve_queue_permit().await?;
         let sequence = {
             let mut state = self.state.lock();
-            if state.purged >= Some(last_purged) {
+            if state.purged_log_id >= Some(last_purged) {
                 return Ok(());
             }
 
             state.cache.purge(last_purged.index);
-            state.purged = Some(last_purged);
+            state.purged_log_id = Some(last_purged);
             state.first_index = last_purged.index + 1;
             state.last_log_id = state.last_log_id.max(Some(last_purged));
             state.removal_count += 1;
@@ -418,7 +422,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             },
             self.log_id_change(RecordKind::Purged, Some(last_purged)),
         ];
-        self.enqueue(slot, sequence, changes, IOFlushed::noop(), Vec::new());
+        self.enqueue(permit, sequence, changes, IOFlushed::noop(), Vec::new());
         Ok(())
     }
 }

@@ -85,26 +85,28 @@ impl Drop for TransferGuard {
     }
 }
 
-/// Returns the index of the last entry to purge now, or `None` if no purge is due. It is never above `flushed_index`.
+/// Returns the index of the last entry to purge now, or `None` if no purge is due.
+///
+/// The result is never above `flushed_index`, the last entry whose effects the state machine has written to disk.
 ///
 /// There are two rules, and the one that purges more wins:
 ///
-/// - By count: retain `retained_entries` before `flushed_index`, and purge only if more than `min_batch` entries can
-///   go.
+/// - By count: retain `retained_entries` before `flushed_index`, and purge only if more than `min_purge_count`
+///   entries can be removed at once.
 /// - By size: if the log is too large, purge all entries before `first_index_to_keep`.
 fn purge_target(
     flushed_index: Option<u64>,
     purged_index: Option<u64>,
     first_index_to_keep: Option<u64>,
     retained_entries: u64,
-    min_batch: u64,
+    min_purge_count: u64,
 ) -> Option<u64> {
     let flushed_index = flushed_index?;
     let first_index = purged_index.map_or(0, |purged| purged + 1);
 
     let by_count = flushed_index
         .checked_sub(retained_entries)
-        .filter(|target| *target >= first_index + min_batch);
+        .filter(|target| *target >= first_index + min_purge_count);
     let by_size = first_index_to_keep
         .and_then(|first_retained| first_retained.checked_sub(1))
         .map(|target| target.min(flushed_index))
@@ -186,7 +188,7 @@ pub(in crate::group) async fn run_purge_loop(
     }
 
     let mut metrics = raft.metrics();
-    let min_batch = (timings.entries_per_flush / MIN_PURGE_DIVISOR).max(1);
+    let min_purge_count = (timings.entries_per_flush / MIN_PURGE_DIVISOR).max(1);
     let mut last_log_index = None;
     let mut last_entry_at = Instant::now();
     loop {
@@ -219,7 +221,8 @@ pub(in crate::group) async fn run_purge_loop(
             .await
         };
 
-        // For this state machine, openraft's latest snapshot is the latest flush.
+        // When openraft asks for a snapshot, the state machine only flushes itself to disk. The index of openraft's
+        // latest snapshot is therefore the index of the latest flush.
         let (flushed_index, purged_index) = {
             let current = metrics.borrow_watched();
             (current.snapshot.index(), current.purged.index())
@@ -231,13 +234,13 @@ pub(in crate::group) async fn run_purge_loop(
             purged_index,
             first_index_to_keep,
             retention.entries,
-            min_batch,
+            min_purge_count,
         ) {
             has_stopped = raft.trigger().purge_log(target).await.is_err();
         }
 
-        // If the size limit requires purging entries that are not flushed yet, start a flush, unless one is already
-        // running.
+        // If the size limit requires purging entries that are not flushed yet, trigger a snapshot to flush them.
+        // openraft ignores the trigger while it is already building a snapshot.
         let needs_flush =
             first_index_to_keep.is_some_and(|first_kept| flushed_index.is_none_or(|flushed| flushed + 1 < first_kept));
         if needs_flush {
@@ -258,28 +261,28 @@ mod tests {
 
     #[test]
     fn purge_by_count_retains_entries_and_waits_for_a_full_batch() {
-        let retaining_ten = |flushed, purged| purge_target(flushed, purged, None, 10, 5);
+        let target_by_count = |flushed, purged| purge_target(flushed, purged, None, 10, 5);
 
-        assert_eq!(retaining_ten(None, None), None);
-        assert_eq!(retaining_ten(Some(9), None), None, "all entries are retained");
-        assert_eq!(retaining_ten(Some(14), None), None, "less than a batch can be purged");
-        assert_eq!(retaining_ten(Some(15), None), Some(5));
-        assert_eq!(retaining_ten(Some(15), Some(5)), None);
-        assert_eq!(retaining_ten(Some(30), Some(5)), Some(20));
+        assert_eq!(target_by_count(None, None), None);
+        assert_eq!(target_by_count(Some(9), None), None, "all entries are retained");
+        assert_eq!(target_by_count(Some(14), None), None, "less than a batch can be purged");
+        assert_eq!(target_by_count(Some(15), None), Some(5));
+        assert_eq!(target_by_count(Some(15), Some(5)), None);
+        assert_eq!(target_by_count(Some(30), Some(5)), Some(20));
 
         assert_eq!(purge_target(Some(30), Some(5), None, 1000, 5), None, "higher retention");
     }
 
     #[test]
     fn purge_by_size_stops_at_the_flushed_index() {
-        let trimming =
+        let target_by_size =
             |flushed, purged, first_index_to_keep| purge_target(flushed, purged, Some(first_index_to_keep), 10, 5);
 
-        assert_eq!(trimming(Some(9), None, 8), Some(7));
-        assert_eq!(trimming(Some(9), None, 20), Some(9));
-        assert_eq!(trimming(Some(9), Some(9), 20), None, "a flush must come first");
-        assert_eq!(trimming(None, None, 8), None);
-        assert_eq!(trimming(Some(30), Some(5), 8), Some(20), "the count purges more");
+        assert_eq!(target_by_size(Some(9), None, 8), Some(7));
+        assert_eq!(target_by_size(Some(9), None, 20), Some(9));
+        assert_eq!(target_by_size(Some(9), Some(9), 20), None, "a flush must come first");
+        assert_eq!(target_by_size(None, None, 8), None);
+        assert_eq!(target_by_size(Some(30), Some(5), 8), Some(20), "the count purges more");
     }
 
     #[test]
@@ -296,6 +299,7 @@ mod tests {
         };
         assert_eq!(retained_entries(9_000), 7);
 
+        // The disk has a reserve of 1,000 bytes, so 9,000 free bytes are ample, and 1,100 are not.
         let _transfer = transfers.begin();
         assert_eq!(retained_entries(9_000), 7 * TRANSFER_RETENTION_FACTOR);
         assert_eq!(retained_entries(1_100), 7, "new images would soon be rejected");

@@ -25,6 +25,7 @@ pub(in crate::group) struct SharedLog {
     /// The queue of the writer thread, through which all writes go.
     pub(in crate::group) writer_queue: mpsc::Sender<WriterRequest>,
     pub(in crate::group) reader: Reader,
+    /// Records which groups have corrupt or missing data.
     pub(in crate::group) damage: DamageRegistry,
     /// Total size of the entries in the caches of all groups.
     pub(super) cached_bytes: Arc<AtomicUsize>,
@@ -46,7 +47,8 @@ impl SharedLog {
 
         let registry = DamageRegistry::default();
         for (group, index) in suspect_entries {
-            // A later write may have truncated or purged the entry.
+            // Opening the WAL found that this entry may be corrupt. That only matters if the entry is still in the log,
+            // because a later write may have truncated or purged it.
             if let Some(record) = reader.read_entry(group, index)?
                 && let Err(damage) = decode_entry_record(group, index, &record)
             {

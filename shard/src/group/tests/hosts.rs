@@ -1,4 +1,4 @@
-//! Tests of a node's `GroupHost`: invalid requests, log purging, stopping and restarting replicas, and multiple groups.
+//! Tests of a node's `RaftHost`: invalid requests, log purging, stopping and restarting replicas, and multiple groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

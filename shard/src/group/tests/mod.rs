@@ -63,7 +63,7 @@ fn set_voters(voters: impl IntoIterator<Item = NodeId>) -> Change {
 
 /// A running node.
 struct Node {
-    host: Arc<GroupHost>,
+    host: Arc<RaftHost>,
     replica: Replica,
     state: Arc<MemoryState>,
     server: JoinHandle<()>,
@@ -143,7 +143,7 @@ impl Cluster {
         let addresses = self.addresses.clone();
         let open_host = move || {
             let disk_space = DiskSpace::unchecked();
-            GroupHost::open(&data_dir, id, timings, addresses, Default::default(), disk_space).unwrap()
+            RaftHost::open(&data_dir, id, timings, addresses, Default::default(), disk_space).unwrap()
         };
         let host = tokio::task::spawn_blocking(open_host).await.unwrap();
 
@@ -273,7 +273,7 @@ impl Cluster {
     }
 }
 
-impl GroupHost {
+impl RaftHost {
     /// Handles a vote request directly, bypassing the network.
     async fn handle_vote(self: &Arc<Self>, request: VoteRequest) -> Result<VoteResponse, tonic::Status> {
         RaftApi(self.clone())

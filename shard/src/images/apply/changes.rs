@@ -2,6 +2,9 @@
 //!
 //! An *outcome* is the result of a command, which is stored so that a retry gets the same response. Image IDs hash to
 //! *slots*, which are assigned to shard groups.
+//!
+//! A request ID is unique within its *request scope*, a hash of the caller and of the collection name or alias that the
+//! caller used. A retry is thus recognized even if that name has since been given to another collection.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::ControlFlow;
@@ -26,11 +29,14 @@ use crate::images::store::slots::Slots;
 use crate::images::store::{keys, outcomes};
 use crate::store::StagedTable;
 
+/// The `request_scope` of a command whose request ID is only unique within the command's collection.
+const NO_REQUEST_SCOPE: u64 = 0;
+
 /// The effects of a batch of log entries that have not been written to the store yet.
 pub(super) struct PendingChanges<'a> {
     /// The state before the batch.
     data: &'a ReplicaData,
-    /// The table after the batch.
+    /// The replica's key-value table, overlaid with the writes of the batch.
     pub(super) staged: StagedTable<'a>,
     /// The collections that the batch changes.
     pub(super) collections: HashMap<u64, StoredCollection>,
@@ -38,7 +44,7 @@ pub(super) struct PendingChanges<'a> {
     pub(super) index_changes: BTreeMap<u64, Vec<IndexChange>>,
     /// The subscriptions whose events the batch changes.
     pub(super) subscriptions: HashSet<SubscriptionKey>,
-    /// The slots after the batch.
+    /// The state of each slot in this group after the batch, such as whether the slot is writable.
     pub(super) slots: Arc<Slots>,
     /// Outcomes at or before this log index are past their retry window, and are treated as deleted.
     pub(super) forgotten_index: u64,
@@ -60,8 +66,8 @@ impl<'a> PendingChanges<'a> {
         }
     }
 
-    /// Decodes and executes the command at log `index`, and returns its encoded outcome.
-    pub(super) fn execute_command(&mut self, index: u64, bytes: &Bytes) -> Result<Bytes, StateError> {
+    /// Decodes and executes the command at `log_index`, and returns its encoded outcome.
+    pub(super) fn execute_command(&mut self, log_index: u64, bytes: &Bytes) -> Result<Bytes, StateError> {
         let Ok(ImageCommand {
             collection_uid,
             request_id,
@@ -73,29 +79,35 @@ impl<'a> PendingChanges<'a> {
         };
 
         if request_id.is_empty() {
-            return Ok(self.execute(collection_uid, index, operation)?.encode_to_vec().into());
+            return Ok(self
+                .execute(collection_uid, log_index, operation)?
+                .encode_to_vec()
+                .into());
         }
-        self.execute_once(collection_uid, index, request_id, request_scope, operation)
+        self.execute_once(collection_uid, log_index, request_id, request_scope, operation)
     }
 
     /// Executes the part of a request that no earlier attempt has executed, and stores the outcome for later retries.
     fn execute_once(
         &mut self,
         uid: u64,
-        index: u64,
+        log_index: u64,
         request_id: String,
         request_scope: u64,
         operation: Command,
     ) -> Result<Bytes, StateError> {
         let fingerprint = fingerprint(&operation);
         // One 64-bit fingerprint for each image, which identifies the image even if a retry is split up differently.
-        let parts = image_fingerprints(&operation);
-        let stored = self.stored_outcomes(outcomes::scope(request_scope, uid), &request_id)?;
+        let image_fingerprints = image_fingerprints(&operation);
+        let earlier_outcomes = self.stored_outcomes(outcomes::scope(request_scope, uid), &request_id)?;
 
         // An earlier attempt may have gone to a collection that has since been dropped and replaced. Its response would
         // describe images that no longer exist, and executing the request again could damage the new collection.
         let was_replaced = |earlier_uid: u64| earlier_uid != uid && self.is_dropped(earlier_uid) == Some(true);
-        if stored.iter().any(|earlier| was_replaced(earlier.collection_uid)) {
+        if earlier_outcomes
+            .iter()
+            .any(|earlier| was_replaced(earlier.collection_uid))
+        {
             return Ok(rejection_outcome(ImageRejection::RequestIdReused)
                 .encode_to_vec()
                 .into());
@@ -105,62 +117,64 @@ impl<'a> PendingChanges<'a> {
             self.slots
                 .allows_new_image_in_retry(slot_of_fingerprint(image_fingerprint))
         };
-        let known_effects = match retry::match_earlier_attempts(&stored, &fingerprint, &parts, may_be_new) {
-            ControlFlow::Break(outcome) => return Ok(outcome),
-            ControlFlow::Continue(known_effects) => known_effects,
-        };
+        let known_effects =
+            match retry::match_earlier_attempts(&earlier_outcomes, &fingerprint, &image_fingerprints, may_be_new) {
+                ControlFlow::Break(outcome) => return Ok(outcome),
+                ControlFlow::Continue(known_effects) => known_effects,
+            };
 
+        // A partial command carries only some of the request's images. The rest follow under the same request ID.
         let is_partial = matches!(&operation, Command::Upsert(upsert) if upsert.is_partial)
             || matches!(&operation, Command::Delete(delete) if delete.is_partial);
         let is_delete = matches!(operation, Command::Delete(_));
-        let mut outcome = self.execute_remaining(uid, index, operation, &stored, &known_effects)?;
+        let mut outcome = self.execute_remaining(uid, log_index, operation, &earlier_outcomes, &known_effects)?;
         // A request ID with a scope is valid across collections, so report the collection of the first attempt.
-        if is_delete && request_scope != 0 {
-            outcome.collection_uid = stored.first().map_or(uid, |first| first.collection_uid);
+        if is_delete && request_scope != NO_REQUEST_SCOPE {
+            outcome.collection_uid = earlier_outcomes.first().map_or(uid, |first| first.collection_uid);
         }
 
         let encoded = Bytes::from(outcome.encode_to_vec());
         if should_store_outcome(&outcome, request_scope) {
             let new_outcome = StoredOutcome {
-                log_index: index,
+                log_index,
                 collection_uid: uid,
                 request_id,
                 request_scope,
                 outcome: encoded.clone(),
                 fingerprint,
-                image_fingerprints: parts,
+                image_fingerprints,
                 is_partial,
                 // Only outcomes that are imported from another group have a nonzero position.
                 position: 0,
             };
-            outcomes::add(&mut self.staged.batch, stored, new_outcome);
+            outcomes::add(&mut self.staged.batch, earlier_outcomes, new_outcome);
         }
         Ok(encoded)
     }
 
-    /// Executes `operation` for the images that no earlier attempt has written, and merges the result with the `stored`
-    /// outcomes of those attempts.
+    /// Executes `operation` for the images that no earlier attempt has written, and merges the result with the
+    /// outcomes of the earlier attempts.
     fn execute_remaining(
         &mut self,
         uid: u64,
-        index: u64,
+        log_index: u64,
         operation: Command,
-        stored: &[StoredOutcome],
+        earlier_outcomes: &[StoredOutcome],
         known_effects: &[Option<retry::Effect>],
     ) -> Result<ImageOutcome, StateError> {
         let is_delete = matches!(operation, Command::Delete(_));
-        let retried_ids = (!stored.is_empty()).then(|| retry::written_ids(&operation));
+        let retried_ids = (!earlier_outcomes.is_empty()).then(|| retry::written_ids(&operation));
         let remaining = retry::remaining_command(operation, known_effects);
-        let duplicates = retry::merge_duplicates(stored, remaining.as_ref());
+        let duplicates = retry::merge_duplicates(earlier_outcomes, remaining.as_ref());
 
-        let executed = match remaining {
-            Some(remaining) => self.execute(uid, index, remaining)?,
+        let new_outcome = match remaining {
+            Some(remaining) => self.execute(uid, log_index, remaining)?,
             None => ImageOutcome::default(),
         };
 
-        let mut outcome = retry::merge_outcomes(executed, known_effects, is_delete);
+        let mut outcome = retry::merge_outcomes(new_outcome, known_effects, is_delete);
         outcome.duplicates = duplicates;
-        outcome.details.extend(retry::record_details(stored));
+        outcome.details.extend(retry::record_details(earlier_outcomes));
         // Report only on the images of this attempt. Otherwise each outcome would repeat all earlier ones.
         if let Some(ids) = retried_ids {
             outcome.details.retain(|id, _| ids.contains(id));
@@ -170,19 +184,19 @@ impl<'a> PendingChanges<'a> {
     }
 
     /// Executes an operation without checking for retries.
-    fn execute(&mut self, uid: u64, index: u64, operation: Command) -> Result<ImageOutcome, StateError> {
+    fn execute(&mut self, uid: u64, log_index: u64, operation: Command) -> Result<ImageOutcome, StateError> {
         match operation {
-            Command::Upsert(upsert) => self.upsert(uid, index, upsert),
-            Command::SetFields(set) => self.set_fields(uid, index, set),
-            Command::Delete(delete) => self.delete(uid, index, delete),
+            Command::Upsert(upsert) => self.upsert(uid, log_index, upsert),
+            Command::SetFields(set) => self.set_fields(uid, log_index, set),
+            Command::Delete(delete) => self.delete(uid, log_index, delete),
             Command::Drop(_) => Ok(self.drop_collection(uid)),
-            Command::AdvanceSlotMove(step) => Ok(self.advance_slot_move(index, &step)),
-            Command::Import(import) => self.import_moved_records(uid, index, import),
+            Command::AdvanceSlotMove(step) => Ok(self.advance_slot_move(log_index, &step)),
+            Command::Import(import) => self.import_moved_records(uid, log_index, import),
             Command::Purge(purge) => self.purge_moved_records(uid, purge),
-            Command::DeleteEvents(forget) => self.delete_events(uid, forget),
-            Command::ImportEvents(adopt) => self.import_events(uid, adopt),
+            Command::DeleteEvents(delete) => self.delete_events(uid, delete),
+            Command::ImportEvents(import) => self.import_events(uid, import),
             Command::ForgetOutcomes(forget) => {
-                self.forgotten_index = self.forgotten_index.max(forget.until_index.min(index));
+                self.forgotten_index = self.forgotten_index.max(forget.until_index.min(log_index));
                 self.staged.batch.insert(
                     keys::FORGOTTEN_INDEX,
                     with_checksum(&self.forgotten_index.to_be_bytes()),
@@ -207,7 +221,7 @@ impl<'a> PendingChanges<'a> {
     /// Returns a writer for a collection. Creates the collection if this group has never seen it.
     pub(super) fn writer(&mut self, uid: u64) -> CollectionWriter<'_, 'a> {
         let load = || match self.data.collections.get(uid) {
-            Some(stored) => Arc::unwrap_or_clone(stored),
+            Some(collection) => Arc::unwrap_or_clone(collection),
             None => StoredCollection {
                 uid,
                 ..Default::default()
@@ -235,7 +249,7 @@ fn should_store_outcome(outcome: &ImageOutcome, request_scope: u64) -> bool {
         // The leader reads the images again and retries.
         ImageRejection::VersionConflict => false,
         // If the request has a scope, the coordinator retries with the collection that now has the requested name.
-        ImageRejection::CollectionDropped => request_scope == 0,
+        ImageRejection::CollectionDropped => request_scope == NO_REQUEST_SCOPE,
         _ => true,
     }
 }

@@ -16,6 +16,10 @@ pub use crate::images::store::keys::MAX_RECORDS_PER_COMMAND;
 
 /// Number of low bits of an image fingerprint that hold the hash. The high bits hold the image's slot.
 const IMAGE_HASH_BITS: u32 = 52;
+/// Hashed first, to distinguish the kinds of commands. Fingerprints are stored, so these tags must not change.
+const UPSERT_TAG: &[u8] = b"put";
+const DELETE_TAG: &[u8] = b"delete";
+const DROP_TAG: &[u8] = b"drop";
 /// Length of a request's [`fingerprint`].
 const FINGERPRINT_BYTES: usize = 16;
 
@@ -23,6 +27,7 @@ const FINGERPRINT_BYTES: usize = 16;
 pub(crate) fn build(request_id: &str, collection_uid: u64, command: Command) -> ImageCommand {
     ImageCommand {
         request_id: request_id.to_owned(),
+        // Scope 0 means that the request ID is unique within the collection.
         request_scope: 0,
         collection_uid,
         command: Some(command),
@@ -48,18 +53,18 @@ pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
     let mut hasher = blake3::Hasher::new();
     match command {
         Command::Upsert(upsert) => {
-            hash_bytes(&mut hasher, b"put");
+            hash_bytes(&mut hasher, UPSERT_TAG);
             for record in &upsert.records {
                 hash_write(&mut hasher, upsert, record);
             }
         }
         Command::Delete(delete) => {
-            hash_bytes(&mut hasher, b"delete");
+            hash_bytes(&mut hasher, DELETE_TAG);
             for id in &delete.ids {
                 hash_deletion(&mut hasher, delete, id);
             }
         }
-        Command::Drop(_) => hash_bytes(&mut hasher, b"drop"),
+        Command::Drop(_) => hash_bytes(&mut hasher, DROP_TAG),
         // The remaining commands carry no request ID.
         Command::AdvanceSlotMove(_) | Command::Import(_) | Command::Purge(_) | Command::ForgetOutcomes(_) => {}
         Command::DeleteEvents(_) | Command::ImportEvents(_) | Command::SetFields(_) => {}
@@ -75,7 +80,8 @@ fn hash_deletion(hasher: &mut blake3::Hasher, delete: &DeleteRecords, id: &str) 
     }
 }
 
-/// Hashes the write of one image. If the record has a `request_fingerprint`, that is hashed instead of its contents.
+/// Hashes the write of one image. If the record carries the client's original request for the image, or a digest of
+/// that request, in `request_fingerprint`, those bytes are hashed instead of the record's values.
 fn hash_write(hasher: &mut blake3::Hasher, upsert: &UpsertRecords, record: &UpsertRecord) {
     hash_bytes(hasher, record.id.as_bytes());
     if !record.request_fingerprint.is_empty() {
@@ -108,13 +114,13 @@ pub(in crate::images) fn image_fingerprints(command: &Command) -> Vec<u64> {
     match command {
         Command::Upsert(upsert) => {
             let to_fingerprint = |record: &UpsertRecord| {
-                image_fingerprint(b"put", &record.id, |hasher| hash_write(hasher, upsert, record))
+                image_fingerprint(UPSERT_TAG, &record.id, |hasher| hash_write(hasher, upsert, record))
             };
             upsert.records.iter().map(to_fingerprint).collect()
         }
         Command::Delete(delete) => {
             let to_fingerprint =
-                |id: &String| image_fingerprint(b"delete", id, |hasher| hash_deletion(hasher, delete, id));
+                |id: &String| image_fingerprint(DELETE_TAG, id, |hasher| hash_deletion(hasher, delete, id));
             delete.ids.iter().map(to_fingerprint).collect()
         }
         _ => Vec::new(),
@@ -122,9 +128,9 @@ pub(in crate::images) fn image_fingerprints(command: &Command) -> Vec<u64> {
 }
 
 /// Computes the fingerprint for the image `id`. `hash_operation` hashes what the request does to that image.
-fn image_fingerprint(kind: &[u8], id: &str, hash_operation: impl Fn(&mut blake3::Hasher)) -> u64 {
+fn image_fingerprint(command_tag: &[u8], id: &str, hash_operation: impl Fn(&mut blake3::Hasher)) -> u64 {
     let mut hasher = blake3::Hasher::new();
-    hash_bytes(&mut hasher, kind);
+    hash_bytes(&mut hasher, command_tag);
     hash_operation(&mut hasher);
     let hash = hasher.finalize();
     let prefix = hash

@@ -16,7 +16,12 @@ use crate::images::{Document, schema_of};
 
 impl PendingChanges<'_> {
     /// Deletes images by ID. An image whose expected version or etag does not match is kept, and reported as not found.
-    pub(super) fn delete(&mut self, uid: u64, index: u64, delete: DeleteRecords) -> Result<ImageOutcome, StateError> {
+    pub(super) fn delete(
+        &mut self,
+        uid: u64,
+        log_index: u64,
+        delete: DeleteRecords,
+    ) -> Result<ImageOutcome, StateError> {
         if delete.ids.len() > MAX_RECORDS_PER_COMMAND {
             return Ok(rejection_outcome(ImageRejection::Invalid));
         }
@@ -34,21 +39,23 @@ impl PendingChanges<'_> {
         let mut existed = Vec::with_capacity(delete.ids.len());
         for (position, id) in delete.ids.iter().enumerate() {
             let schema = schema_of(writer.collection);
-            let meets_preconditions = |old: &Document| {
-                let etag = || etag::compute(schema, &old.record.content_digest, &old.values);
+            // A delete by filter lists in `versions` a digest of each image's state at the time when it matched the
+            // filter. A different digest means that the image has changed since, and may no longer match.
+            let meets_preconditions = |document: &Document| {
+                let etag = || etag::compute(schema, &document.record.content_digest, &document.values);
                 delete
                     .versions
                     .get(position)
-                    .is_none_or(|versions| *versions == old.versions_digest(schema))
+                    .is_none_or(|expected_digest| *expected_digest == document.versions_digest(schema))
                     && delete.expected_etags.get(id).is_none_or(|expected| *expected == etag())
             };
 
-            let old = writer.find_document(id)?.filter(meets_preconditions);
-            if let Some(old) = &old {
-                writer.remove(old);
-                writer.log_change_for_move(keys::version(index, position), id);
+            let document = writer.find_document(id)?.filter(meets_preconditions);
+            if let Some(document) = &document {
+                writer.remove(document);
+                writer.log_change_for_move(keys::version(log_index, position), id);
             }
-            existed.push(old.is_some());
+            existed.push(document.is_some());
         }
         Ok(retry::delete_outcome(existed))
     }
@@ -56,14 +63,15 @@ impl PendingChanges<'_> {
     /// Deletes an image on behalf of a slot move, without checking that its slot is writable. Returns whether it
     /// existed.
     pub(super) fn delete_for_slot_move(&mut self, uid: u64, id: &str) -> Result<bool, StateError> {
-        if self.is_dropped(uid) != Some(false) {
+        let collection_exists = self.is_dropped(uid) == Some(false);
+        if !collection_exists {
             return Ok(false);
         }
         let mut writer = self.writer(uid);
-        let Some(old) = writer.find_document(id)? else {
+        let Some(document) = writer.find_document(id)? else {
             return Ok(false);
         };
-        writer.remove(&old);
+        writer.remove(&document);
         Ok(true)
     }
 

@@ -1,8 +1,9 @@
 //! Applies changes to subscription events: stores new events, removes old events, and imports the events of a shard
 //! group that resharding has emptied.
 //!
-//! A subscription has one *event log* for each group that produced events for it. The log's *head* is a special entry,
-//! at key 0, that records the last event that was removed.
+//! A *subscription* is a saved query, and an *event* records that a written image matched it. A subscription has one
+//! *event log* for each group that produced events for it, ordered by an increasing integer *key*. The log's *head* is
+//! a special entry, at key 0, that records the key of the last event that was removed.
 
 use omma_proto::internal::v1::{
     DeleteEvents, EventPosition, ImageOutcome, ImageRejection, ImportEvents, StoredEvent, SubscriptionKey,
@@ -28,11 +29,11 @@ impl CollectionWriter<'_, '_> {
 
     /// Removes and returns the event or log head at `position`.
     fn take_event(&mut self, position: EventPosition) -> Result<Option<StoredEvent>, StateError> {
-        let old = read_event(self.staged, self.collection.uid, position)?;
-        if let Some(old) = &old {
-            remove_event(&mut self.staged.batch, self.collection, old);
+        let removed_event = read_event(self.staged, self.collection.uid, position)?;
+        if let Some(removed_event) = &removed_event {
+            remove_event(&mut self.staged.batch, self.collection, removed_event);
         }
-        Ok(old)
+        Ok(removed_event)
     }
 
     /// Records in the log head that the event at `position` and all earlier events have been removed.
@@ -57,8 +58,10 @@ impl CollectionWriter<'_, '_> {
 impl PendingChanges<'_> {
     /// Removes expired events, and the events of deleted subscriptions.
     pub(super) fn delete_events(&mut self, uid: u64, command: DeleteEvents) -> Result<ImageOutcome, StateError> {
-        // Each replica removes the events of a dropped collection at its own pace, so they must not be read here.
-        if self.is_dropped(uid) != Some(false) {
+        // Each replica removes the events of a dropped collection at its own pace, so reading them here could give a
+        // different result on each replica.
+        let collection_exists = self.is_dropped(uid) == Some(false);
+        if !collection_exists {
             return Ok(rejection_outcome(ImageRejection::CollectionDropped));
         }
         if command.expired.len() + command.orphaned.len() > MAX_RECORDS_PER_COMMAND {
@@ -71,6 +74,7 @@ impl PendingChanges<'_> {
                 writer.advance_log_head(position)?;
             }
         }
+        // Orphaned events belong to deleted subscriptions, so their removal need not be recorded in a log head.
         for position in command.orphaned {
             writer.take_event(position)?;
         }

@@ -1,4 +1,8 @@
 //! Applies schema changes, and stores the field values that background jobs have computed.
+//!
+//! A *document* is a stored image. A field may be computed from another field, its *input*, and is then a *dependent*
+//! of that field. A value is *filterable* if the attribute index covers it. The *version* of a value is the position in
+//! the Raft log of the write that stored it. Image IDs hash to *slots*, which resharding moves between shard groups.
 
 use omma_common::ids::FieldId;
 use omma_common::schema::stored;
@@ -21,12 +25,12 @@ use crate::images::store::digest;
 use crate::images::store::keys::{self, Version};
 
 impl PendingChanges<'_> {
-    /// Merges the schema `new` into the collection's schema.
+    /// Merges the schema that a command carries into the collection's schema.
     ///
-    /// Field IDs only grow, so the merge is safe even if `new` is stale. A field above the collection's `last_field_id`
-    /// is added. A field that `new` lacks is dropped only if its ID is at most `new.last_field_id`. The values of
-    /// dropped fields are removed in the background.
-    pub(super) fn merge_schema(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRejection> {
+    /// Field IDs only grow, so the merge is safe even if `new_schema` is stale. A field whose ID is above the
+    /// collection's `last_field_id` is added. A field that `new_schema` lacks is dropped, unless its ID shows that it
+    /// was created after `new_schema`. The values of dropped fields are removed in the background.
+    pub(super) fn merge_schema(&mut self, uid: u64, new_schema: &StoredSchema) -> Result<(), ImageRejection> {
         if self.is_dropped(uid) == Some(true) {
             return Err(ImageRejection::CollectionDropped);
         }
@@ -39,10 +43,10 @@ impl PendingChanges<'_> {
             ..
         } = self.writer(uid);
         let schema = collection.schema.get_or_insert(StoredSchema {
-            quantization: new.quantization,
+            quantization: new_schema.quantization,
             ..Default::default()
         });
-        for (id, field) in &new.fields {
+        for (id, field) in &new_schema.fields {
             if let Some(existing) = schema.fields.get(id)
                 && (existing.kind != field.kind || existing.dimension != field.dimension)
             {
@@ -52,25 +56,27 @@ impl PendingChanges<'_> {
 
         let dropped_fields = schema
             .fields
-            .extract_if(..=new.last_field_id, |id, _| !new.fields.contains_key(id));
+            .extract_if(..=new_schema.last_field_id, |id, _| !new_schema.fields.contains_key(id));
         for (id, field) in dropped_fields {
+            // The collection's digest is a sum over its data, so subtract the dropped field's contribution.
             let totals = collection.totals.remove(&id).unwrap_or_default();
             digest::add(&mut collection.digest, -digest::from_bytes(&totals.digest));
             *removed_bytes += totals.bytes;
             staged.batch.insert(keys::dropped_field(uid, id), []);
 
+            // Unindex the attributes through which filters saw the field. Only a scalar field has a `name` here.
             index_changes.extend(field.attributes.into_iter().map(IndexChange::DropAttribute));
             if !field.name.is_empty() {
                 index_changes.push(IndexChange::DropAttribute(field.name));
             }
         }
 
-        for (id, field) in &new.fields {
+        for (id, field) in &new_schema.fields {
             if *id > schema.last_field_id {
                 schema.fields.insert(*id, field.clone());
             }
         }
-        schema.last_field_id = schema.last_field_id.max(new.last_field_id);
+        schema.last_field_id = schema.last_field_id.max(new_schema.last_field_id);
         Ok(())
     }
 
@@ -79,9 +85,13 @@ impl PendingChanges<'_> {
     /// Commands that carry computed values need this check. If they were prepared with a stale schema, their images
     /// lack the new field. The backfill job may already have moved past these images, so nothing would ever compute the
     /// value.
-    pub(super) fn merge_schema_unless_stale(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRejection> {
-        self.merge_schema(uid, new)?;
-        let is_current = new.last_field_id >= schema_of(self.writer(uid).collection).last_field_id;
+    pub(super) fn merge_schema_unless_stale(
+        &mut self,
+        uid: u64,
+        new_schema: &StoredSchema,
+    ) -> Result<(), ImageRejection> {
+        self.merge_schema(uid, new_schema)?;
+        let is_current = new_schema.last_field_id >= schema_of(self.writer(uid).collection).last_field_id;
         if is_current {
             Ok(())
         } else {
@@ -90,7 +100,12 @@ impl PendingChanges<'_> {
     }
 
     /// Stores the values that a job has computed for one field, and returns the effect on each document.
-    pub(super) fn set_fields(&mut self, uid: u64, index: u64, command: SetFields) -> Result<ImageOutcome, StateError> {
+    pub(super) fn set_fields(
+        &mut self,
+        uid: u64,
+        log_index: u64,
+        command: SetFields,
+    ) -> Result<ImageOutcome, StateError> {
         let schema = command.schema.unwrap_or_default();
         let to_record = |computed: &ComputedValue| {
             let mut values = computed.dependents.clone();
@@ -112,7 +127,8 @@ impl PendingChanges<'_> {
 
         let mut writer = self.writer(uid);
         let mut effects = Vec::new();
-        // Only used by fault injection in tests, which stores the values of a deleted document in the next document.
+        // Tests can enable a deliberate bug from the `broken` module, to prove that they detect it: the values that
+        // were computed for a deleted document are stored in the next document. In production this stays `None`.
         let mut stale_values = None;
         for (position, (computed, record)) in command.values.iter().zip(records).enumerate() {
             let values = stale_values.take().unwrap_or(record.values);
@@ -121,7 +137,7 @@ impl PendingChanges<'_> {
             }
 
             let effect =
-                writer.write_computed_values(keys::version(index, position), command.field_id, computed, values)?;
+                writer.write_computed_values(keys::version(log_index, position), command.field_id, computed, values)?;
             effects.push(effect as i32);
         }
         Ok(ImageOutcome {
@@ -132,7 +148,7 @@ impl PendingChanges<'_> {
 }
 
 impl CollectionWriter<'_, '_> {
-    /// Writes the `new` values of `field` and its dependent fields to a document. An empty value removes the old one.
+    /// Writes the new values of `field` and its dependent fields to a document. An empty value removes the old one.
     ///
     /// Returns `Unspecified`, and writes nothing, if the field or the document is gone, the slot is not writable, or
     /// the input of the computation has changed since the job read it.
@@ -141,7 +157,7 @@ impl CollectionWriter<'_, '_> {
         version: Version,
         field: FieldId,
         computed: &ComputedValue,
-        mut new: Values,
+        mut new_values: Values,
     ) -> Result<WriteEffect, StateError> {
         let images = self.images();
         let schema = schema_of(self.collection);
@@ -153,28 +169,29 @@ impl CollectionWriter<'_, '_> {
             return Ok(WriteEffect::Unspecified);
         };
 
-        new.retain(|id, value| schema.fields.contains_key(id) && (computed.overwrite || !value.is_empty()));
+        // Ignore the values of dropped fields. An empty value is a removal, which is only allowed with `overwrite`.
+        new_values.retain(|id, value| schema.fields.contains_key(id) && (computed.overwrite || !value.is_empty()));
 
-        // If any filterable value changes, `update` needs all of them.
+        // If any filterable value changes, load all filterable values, because `update` reindexes them together.
         let mut needed_fields = Vec::new();
-        if stored::filterable_field_ids(schema).any(|id| new.contains_key(&id)) {
+        if stored::filterable_field_ids(schema).any(|id| new_values.contains_key(&id)) {
             needed_fields.extend(stored::filterable_field_ids(schema));
         }
-        needed_fields.extend(new.keys().copied());
+        needed_fields.extend(new_values.keys().copied());
         needed_fields.push(input_field);
-        let old = images.load_document(computed.doc, record, needed_fields)?;
+        let old_document = images.load_document(computed.doc, record, needed_fields)?;
 
-        if old.values.contains_key(&field) && !computed.overwrite {
+        if old_document.values.contains_key(&field) && !computed.overwrite {
             return Ok(WriteEffect::Unchanged);
         }
-        if old.versions.get(&input_field).copied().unwrap_or(0) != computed.input_version {
+        if old_document.versions.get(&input_field).copied().unwrap_or(0) != computed.input_version {
             return Ok(WriteEffect::Unspecified);
         }
 
-        let mut values = old.values.clone();
-        values.extend(new);
+        let mut values = old_document.values.clone();
+        values.extend(new_values);
         values.retain(|_, value| !value.is_empty());
-        self.update(&old, version, values);
+        self.update(&old_document, version, values);
         Ok(WriteEffect::Updated)
     }
 }

@@ -32,7 +32,7 @@ use crate::group::state_machine::{CommittedEntry, StateError};
 
 /// Applies `entries` as one batch, and stores `raft_state` in the same write.
 ///
-/// Returns the encoded outcome of each entry. Entries without a command have an empty outcome.
+/// Returns the encoded result, or *outcome*, of each entry. Entries without a command have an empty outcome.
 pub(super) fn apply(
     data: &ReplicaData,
     entries: &[CommittedEntry],
@@ -53,6 +53,7 @@ pub(super) fn apply(
         };
         outcomes.push(outcome);
 
+        // All replicas record a digest of their data at the same log indexes, so that divergence can be detected.
         if digest_history::is_digest_index(entry.index) {
             let digest = digest::to_bytes(data.collections.digest(&changes.collections));
             digests.push(DigestAtIndex {
@@ -121,8 +122,8 @@ fn commit(
     Ok(())
 }
 
-/// Lists the documents that `changes` update or remove. A restart uses these lists to bring the attribute index of a
-/// checkpoint up to date.
+/// Lists the documents that `changes` update or remove. After a restart, the attribute index is loaded from its last
+/// checkpoint on disk, and these lists tell which of its documents (stored images) have changed since.
 fn changed_documents(changes: &[IndexChange]) -> ChangedDocuments {
     let mut updated = BTreeSet::new();
     let mut removed = BTreeSet::new();

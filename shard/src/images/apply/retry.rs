@@ -3,7 +3,10 @@
 //! Each attempt of a request stores its result, called an *outcome*. A retry is usually an identical command, which the
 //! request's fingerprint identifies. After resharding, however, the coordinator may split the request across groups
 //! differently. Each image is then looked up separately, by its own fingerprint (see
-//! [`super::command::image_fingerprints`]). An outcome lists these per-image fingerprints as its *parts*.
+//! [`super::command::image_fingerprints`]).
+//!
+//! Resharding moves hash slots, with their images, between groups. The receiving group also *imports* the outcomes of
+//! the requests that wrote those images. An outcome is *partial* if its command had only some of the request's images.
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::ControlFlow;
@@ -18,15 +21,15 @@ use super::command::{MAX_RECORDS_PER_COMMAND, decode_outcome, rejection_outcome}
 
 /// Number of stored outcomes at which a request ID stops accepting new images.
 const MAX_OUTCOMES: usize = 1024;
-/// Total number of parts in its stored outcomes above which a request ID stops accepting new images. It exceeds the
-/// size of a command, because an image can appear in the outcomes of several attempts.
-const MAX_PARTS: usize = 2 * MAX_RECORDS_PER_COMMAND;
+/// A request ID stops accepting new images once its stored outcomes list more image fingerprints than this in total.
+/// The limit exceeds the size of a command, because an image can appear in the outcomes of several attempts.
+const MAX_IMAGE_FINGERPRINTS: usize = 2 * MAX_RECORDS_PER_COMMAND;
 
 /// The effect of a request on one image: a `WriteEffect` for a write; for a delete, 1 if the image existed and 0
 /// otherwise.
 pub(in crate::images) type Effect = i32;
 
-/// Compares a request with the `stored` outcomes that have the same request ID.
+/// Compares a request with the `earlier_outcomes` that have the same request ID.
 ///
 /// Returns `Break` with an encoded outcome if nothing is left to execute. This is the original outcome if the request
 /// is an exact retry, or a rejection if the ID belongs to a different request.
@@ -41,30 +44,40 @@ pub(in crate::images) type Effect = i32;
 /// - Every stored outcome covers only some of the request, or was imported from another group. This group may then not
 ///   have received all of its images yet.
 pub(super) fn match_earlier_attempts(
-    stored: &[StoredOutcome],
+    earlier_outcomes: &[StoredOutcome],
     fingerprint: &Bytes,
-    parts: &[u64],
+    image_fingerprints: &[u64],
     may_be_new: impl Fn(u64) -> bool,
 ) -> ControlFlow<Bytes, Vec<Option<Effect>>> {
-    if stored.is_empty() {
+    if earlier_outcomes.is_empty() {
         return ControlFlow::Continue(Vec::new());
     }
-    if let Some(original) = stored.iter().find(|outcome| outcome.fingerprint == fingerprint) {
+    if let Some(original) = earlier_outcomes
+        .iter()
+        .find(|outcome| outcome.fingerprint == fingerprint)
+    {
         return ControlFlow::Break(original.outcome.clone());
     }
 
     // Without these limits, a client could keep adding images under one request ID forever.
-    let stored_parts: usize = stored.iter().map(|outcome| outcome.image_fingerprints.len()).sum();
-    let has_room = stored.len() < MAX_OUTCOMES && stored_parts <= MAX_PARTS;
+    let fingerprint_count: usize = earlier_outcomes
+        .iter()
+        .map(|outcome| outcome.image_fingerprints.len())
+        .sum();
+    let has_room = earlier_outcomes.len() < MAX_OUTCOMES && fingerprint_count <= MAX_IMAGE_FINGERPRINTS;
+    // Only imported outcomes have a nonzero `position`, which numbers them within their import command.
     let is_imported = |outcome: &StoredOutcome| outcome.position > 0;
-    let accepts_new_images = has_room && stored.iter().all(|outcome| is_imported(outcome) || outcome.is_partial);
+    let accepts_new_images = has_room
+        && earlier_outcomes
+            .iter()
+            .all(|outcome| is_imported(outcome) || outcome.is_partial);
 
-    let effects = known_effects(stored, parts);
-    let is_same_request = parts
+    let effects = known_effects(earlier_outcomes, image_fingerprints);
+    let is_same_request = image_fingerprints
         .iter()
         .zip(&effects)
-        .all(|(part, effect)| effect.is_some() || accepts_new_images || may_be_new(*part));
-    if is_same_request && !parts.is_empty() {
+        .all(|(image_fingerprint, effect)| effect.is_some() || accepts_new_images || may_be_new(*image_fingerprint));
+    if is_same_request && !image_fingerprints.is_empty() {
         ControlFlow::Continue(effects)
     } else {
         ControlFlow::Break(
@@ -75,23 +88,28 @@ pub(super) fn match_earlier_attempts(
     }
 }
 
-/// For each of `parts`, the effect that the `stored` outcomes record for it, if any.
-pub(in crate::images) fn known_effects(stored: &[StoredOutcome], parts: &[u64]) -> Vec<Option<Effect>> {
-    let attempts: Vec<_> = stored.iter().filter_map(parts_and_effects).collect();
-    let find_effect = |part: &u64| {
-        attempts.iter().find_map(|(known_parts, effects)| {
-            let position = known_parts.iter().position(|known| known == part)?;
+/// For each of `image_fingerprints`, the effect that the `earlier_outcomes` record for it, if any.
+pub(in crate::images) fn known_effects(
+    earlier_outcomes: &[StoredOutcome],
+    image_fingerprints: &[u64],
+) -> Vec<Option<Effect>> {
+    let attempts: Vec<_> = earlier_outcomes.iter().filter_map(fingerprints_and_effects).collect();
+    let find_effect = |image_fingerprint: &u64| {
+        attempts.iter().find_map(|(attempt_fingerprints, effects)| {
+            let position = attempt_fingerprints
+                .iter()
+                .position(|candidate| candidate == image_fingerprint)?;
             effects.get(position).copied()
         })
     };
-    parts.iter().map(find_effect).collect()
+    image_fingerprints.iter().map(find_effect).collect()
 }
 
-/// Merges the duplicates reported by the `stored` outcomes with those found for the images in the `remaining` command.
+/// Merges the duplicates reported by the `earlier_outcomes` with those found for the images in the `remaining` command.
 ///
 /// The result is sorted by image ID. If an image appears in both, the stored report takes precedence.
 pub(in crate::images) fn merge_duplicates(
-    stored: &[StoredOutcome],
+    earlier_outcomes: &[StoredOutcome],
     remaining: Option<&Command>,
 ) -> Vec<DuplicatesOfImage> {
     let records = if let Some(Command::Upsert(upsert)) = remaining {
@@ -99,7 +117,7 @@ pub(in crate::images) fn merge_duplicates(
     } else {
         &[]
     };
-    let new = records
+    let new_reports = records
         .iter()
         .filter(|record| !record.duplicates.is_empty() || record.duplicates_incomplete)
         .map(|record| DuplicatesOfImage {
@@ -107,17 +125,20 @@ pub(in crate::images) fn merge_duplicates(
             duplicates: record.duplicates.clone(),
             incomplete: record.duplicates_incomplete,
         });
-    let known = stored
+    let earlier_reports = earlier_outcomes
         .iter()
         .flat_map(|attempt| decode_outcome(&attempt.outcome).duplicates);
 
-    let by_id: BTreeMap<_, _> = new.chain(known).map(|found| (found.id.clone(), found)).collect();
+    let by_id: BTreeMap<_, _> = new_reports
+        .chain(earlier_reports)
+        .map(|report| (report.id.clone(), report))
+        .collect();
     by_id.into_values().collect()
 }
 
-/// The per-image details in the `stored` outcomes, such as why an image was not written, by image ID.
-pub(in crate::images) fn record_details(stored: &[StoredOutcome]) -> BTreeMap<String, RecordDetails> {
-    stored
+/// The per-image details in the `earlier_outcomes`, such as why an image was not written, by image ID.
+pub(in crate::images) fn record_details(earlier_outcomes: &[StoredOutcome]) -> BTreeMap<String, RecordDetails> {
+    earlier_outcomes
         .iter()
         .flat_map(|attempt| decode_outcome(&attempt.outcome).details)
         .collect()
@@ -131,41 +152,45 @@ pub(super) fn written_ids(command: &Command) -> HashSet<String> {
     }
 }
 
-/// The parts of a stored outcome and the effect on each, or `None` if the outcome cannot be decoded.
-fn parts_and_effects(stored: &StoredOutcome) -> Option<(&[u64], Vec<Effect>)> {
-    let outcome = ImageOutcome::decode(stored.outcome.clone()).ok()?;
+/// The image fingerprints of an attempt and the effect on each image, or `None` if its outcome cannot be decoded.
+fn fingerprints_and_effects(attempt: &StoredOutcome) -> Option<(&[u64], Vec<Effect>)> {
+    let outcome = ImageOutcome::decode(attempt.outcome.clone()).ok()?;
     // An upsert fills only `effects`, and a delete fills only `existed`.
     let mut effects = outcome.effects;
     effects.extend(outcome.existed.into_iter().map(Effect::from));
-    Some((stored.image_fingerprints.as_slice(), effects))
+    Some((attempt.image_fingerprints.as_slice(), effects))
 }
 
-/// Removes the images with a `known` effect from `command`. Returns `None` if no image is left.
-pub(super) fn remaining_command(mut command: Command, known: &[Option<Effect>]) -> Option<Command> {
-    if !known.is_empty() && known.iter().all(Option::is_some) {
+/// Removes the images with a known effect from `command`. Returns `None` if no image is left.
+pub(super) fn remaining_command(mut command: Command, earlier_effects: &[Option<Effect>]) -> Option<Command> {
+    if !earlier_effects.is_empty() && earlier_effects.iter().all(Option::is_some) {
         return None;
     }
 
     match &mut command {
-        Command::Upsert(upsert) => retain_new(&mut upsert.records, known),
+        Command::Upsert(upsert) => retain_new(&mut upsert.records, earlier_effects),
         Command::Delete(delete) => {
-            retain_new(&mut delete.ids, known);
-            retain_new(&mut delete.versions, known);
+            retain_new(&mut delete.ids, earlier_effects);
+            retain_new(&mut delete.versions, earlier_effects);
         }
         _ => {}
     }
     Some(command)
 }
 
-/// Keeps the items whose position has no effect in `known`, including any beyond its end.
-fn retain_new<T>(items: &mut Vec<T>, known: &[Option<Effect>]) {
-    let mut effects = known.iter();
+/// Removes `items[i]` if `earlier_effects[i]` is `Some`, that is, if an earlier attempt has handled that image.
+fn retain_new<T>(items: &mut Vec<T>, earlier_effects: &[Option<Effect>]) {
+    let mut effects = earlier_effects.iter();
     items.retain(|_| effects.next().is_none_or(Option::is_none));
 }
 
-/// Merges the `known` effects with the `outcome` of the [`remaining_command`], in the order of the original request.
-pub(super) fn merge_outcomes(outcome: ImageOutcome, known: &[Option<Effect>], is_delete: bool) -> ImageOutcome {
-    if outcome.rejection() != ImageRejection::Unspecified || known.iter().all(Option::is_none) {
+/// Merges the known effects with the `outcome` of the [`remaining_command`], in the order of the original request.
+pub(super) fn merge_outcomes(
+    outcome: ImageOutcome,
+    earlier_effects: &[Option<Effect>],
+    is_delete: bool,
+) -> ImageOutcome {
+    if outcome.rejection() != ImageRejection::Unspecified || earlier_effects.iter().all(Option::is_none) {
         return outcome;
     }
 
@@ -173,7 +198,7 @@ pub(super) fn merge_outcomes(outcome: ImageOutcome, known: &[Option<Effect>], is
         .effects
         .into_iter()
         .chain(outcome.existed.into_iter().map(Effect::from));
-    let effects: Vec<Effect> = known
+    let effects: Vec<Effect> = earlier_effects
         .iter()
         .map(|effect| effect.or_else(|| new_effects.next()).unwrap_or_default())
         .collect();
@@ -208,30 +233,41 @@ mod tests {
 
     use super::*;
 
-    /// Builds the stored outcomes of one request from `(fingerprint, parts, effects)`. All but the first are imported.
+    /// Builds the stored outcomes of one request from `(fingerprint, image_fingerprints, effects)`.
+    /// All outcomes but the first are marked as imported.
     fn outcomes(attempts: &[(u8, &[u64], &[WriteEffect])]) -> Vec<StoredOutcome> {
-        let mut stored = Vec::new();
-        for (position, (fingerprint, parts, effects)) in (0..).zip(attempts) {
+        let mut earlier_outcomes = Vec::new();
+        for (position, (fingerprint, image_fingerprints, effects)) in (0..).zip(attempts) {
             let outcome = ImageOutcome {
                 effects: effects.iter().map(|effect| *effect as i32).collect(),
                 ..ImageOutcome::default()
             };
-            stored.push(StoredOutcome {
+            earlier_outcomes.push(StoredOutcome {
                 position,
                 outcome: outcome.encode_to_vec().into(),
                 fingerprint: vec![*fingerprint].into(),
-                image_fingerprints: parts.to_vec(),
+                image_fingerprints: image_fingerprints.to_vec(),
                 ..StoredOutcome::default()
             });
         }
-        stored
+        earlier_outcomes
     }
 
     type LookupResult = ControlFlow<Bytes, Vec<Option<Effect>>>;
 
-    /// Looks up a request, treating the parts from 100 on as belonging to slots that moved here.
-    fn look_up_request(stored: &[StoredOutcome], fingerprint: u8, parts: &[u64]) -> LookupResult {
-        match_earlier_attempts(stored, &vec![fingerprint].into(), parts, |part| part >= 100)
+    /// Looks up a request, treating image fingerprints of 100 or more as belonging to slots that moved to this group.
+    fn look_up_request(
+        earlier_outcomes: &[StoredOutcome],
+        fingerprint: u8,
+        image_fingerprints: &[u64],
+    ) -> LookupResult {
+        let may_be_new = |image_fingerprint: u64| image_fingerprint >= 100;
+        match_earlier_attempts(
+            earlier_outcomes,
+            &vec![fingerprint].into(),
+            image_fingerprints,
+            may_be_new,
+        )
     }
 
     fn id_reused() -> LookupResult {
@@ -247,37 +283,38 @@ mod tests {
     }
 
     #[test]
-    fn parts_are_known_whichever_group_executed_them() {
+    fn retried_images_are_recognized_whichever_group_wrote_them() {
         use WriteEffect::{Created, Updated};
         // One request was split across two groups, whose slots have since been merged into one.
-        let both = outcomes(&[(1, &[5, 6], &[Created, Updated]), (2, &[101], &[Updated])]);
+        let merged_outcomes = outcomes(&[(1, &[5, 6], &[Created, Updated]), (2, &[101], &[Updated])]);
         assert_eq!(look_up_request(&outcomes(&[]), 1, &[5]), Continue(vec![]));
-        assert!(is_exact_retry(look_up_request(&both, 2, &[101])));
-        let effects =
-            |all: &[WriteEffect]| LookupResult::Continue(all.iter().map(|effect| Some(*effect as i32)).collect());
-        assert_eq!(look_up_request(&both, 3, &[6]), effects(&[Updated]));
+        assert!(is_exact_retry(look_up_request(&merged_outcomes, 2, &[101])));
+        let effects = |expected: &[WriteEffect]| {
+            LookupResult::Continue(expected.iter().map(|effect| Some(*effect as i32)).collect())
+        };
+        assert_eq!(look_up_request(&merged_outcomes, 3, &[6]), effects(&[Updated]));
         assert_eq!(
-            look_up_request(&both, 3, &[101, 5, 6]),
+            look_up_request(&merged_outcomes, 3, &[101, 5, 6]),
             effects(&[Updated, Created, Updated])
         );
         assert_eq!(
-            look_up_request(&both, 3, &[5, 102]),
+            look_up_request(&merged_outcomes, 3, &[5, 102]),
             Continue(vec![Some(Created as i32), None]),
             "the slot of 102 moved here, so the image may be new"
         );
         assert_eq!(
-            look_up_request(&both, 3, &[5, 7]),
+            look_up_request(&merged_outcomes, 3, &[5, 7]),
             id_reused(),
             "the slot of 7 never moved"
         );
-        assert_eq!(look_up_request(&both, 3, &[7]), id_reused());
+        assert_eq!(look_up_request(&merged_outcomes, 3, &[7]), id_reused());
     }
 
     #[test]
     fn a_partial_request_does_not_grow_forever() {
-        let partial = |parts: Vec<u64>| StoredOutcome {
+        let partial = |image_fingerprints: Vec<u64>| StoredOutcome {
             is_partial: true,
-            image_fingerprints: parts,
+            image_fingerprints,
             ..StoredOutcome::default()
         };
         assert_eq!(look_up_request(&[partial(vec![5])], 2, &[7]), Continue(vec![None]));
@@ -286,15 +323,15 @@ mod tests {
             id_reused()
         );
         assert_eq!(
-            look_up_request(&[partial(vec![5; MAX_PARTS + 1])], 2, &[7]),
+            look_up_request(&[partial(vec![5; MAX_IMAGE_FINGERPRINTS + 1])], 2, &[7]),
             id_reused()
         );
     }
 
     #[test]
-    fn imported_outcomes_do_not_block_this_groups_own_part() {
+    fn imported_outcomes_do_not_block_other_images_of_the_same_request() {
         use WriteEffect::{Created, Updated};
-        // Image 5 was imported with its slot before the part with image 7 was written.
+        // Image 5 was imported with its slot before this group wrote image 7 of the same request.
         let original = outcomes(&[(1, &[5], &[Created])]).remove(0);
         let mut imported = vec![StoredOutcome {
             position: 1,
@@ -323,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn the_remaining_part_is_executed_and_merged_in_order() {
+    fn only_new_images_are_executed_and_effects_keep_the_request_order() {
         let ids = |command| match command {
             Command::Delete(DeleteRecords { ids, .. }) => ids,
             other => panic!("{other:?}"),
@@ -332,15 +369,18 @@ mod tests {
             ids: vec!["a".into(), "b".into(), "c".into()],
             ..Default::default()
         });
-        let known = [None, Some(1), None];
-        assert_eq!(ids(remaining_command(delete.clone(), &known).unwrap()), ["a", "c"]);
+        let earlier_effects = [None, Some(1), None];
+        assert_eq!(
+            ids(remaining_command(delete.clone(), &earlier_effects).unwrap()),
+            ["a", "c"]
+        );
         assert!(remaining_command(delete, &[Some(1); 3]).is_none());
-        let merged = merge_outcomes(delete_outcome(vec![false, true]), &known, true);
+        let merged = merge_outcomes(delete_outcome(vec![false, true]), &earlier_effects, true);
         assert_eq!((merged.deleted_count, merged.existed), (2, vec![false, true, true]));
         let rejection = ImageOutcome {
             rejection: ImageRejection::SlotsMoved.into(),
             ..ImageOutcome::default()
         };
-        assert_eq!(merge_outcomes(rejection.clone(), &known, true), rejection);
+        assert_eq!(merge_outcomes(rejection.clone(), &earlier_effects, true), rejection);
     }
 }

@@ -1,6 +1,7 @@
 //! Applies the commands that move slots between shard groups.
 //!
-//! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group.
+//! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group. It
+//! also transfers *outcomes*: the results of recent requests, which are stored so that a retry gets the same response.
 
 use std::sync::Arc;
 
@@ -57,6 +58,8 @@ impl PendingChanges<'_> {
             outcomes,
         } = import;
         let schema = schema.unwrap_or_default();
+        // `from` and `to` are the cursors of the import before and after this batch. The batch is only applied if the
+        // import is at `from`, so that a late or repeated batch has no effect.
         let (Some(from), Some(to)) = (from, to) else {
             return Ok(rejection_outcome(ImageRejection::Invalid));
         };
@@ -104,17 +107,21 @@ impl PendingChanges<'_> {
     }
 
     /// Stores request outcomes from the source group, so that retries are still recognized after the move.
-    fn import_outcomes(&mut self, index: u64, imported: Vec<StoredOutcome>) -> Result<(), StateError> {
-        // Position 0 is reserved for requests that this group executed itself.
-        for (position, outcome) in (1..).zip(imported) {
-            let known = self.stored_outcomes(outcomes::scope_of(&outcome), &outcome.request_id)?;
-            if known.iter().all(|known| known.fingerprint != outcome.fingerprint) {
+    fn import_outcomes(&mut self, index: u64, imported_outcomes: Vec<StoredOutcome>) -> Result<(), StateError> {
+        // An outcome is keyed by log index and position. Number the imported outcomes from 1, because position 0 marks
+        // the outcome of a request that this group executed itself.
+        for (position, outcome) in (1..).zip(imported_outcomes) {
+            let existing_outcomes = self.stored_outcomes(outcomes::scope_of(&outcome), &outcome.request_id)?;
+            if existing_outcomes
+                .iter()
+                .all(|existing| existing.fingerprint != outcome.fingerprint)
+            {
                 let outcome = StoredOutcome {
                     log_index: index,
                     position,
                     ..outcome
                 };
-                outcomes::add(&mut self.staged.batch, known, outcome);
+                outcomes::add(&mut self.staged.batch, existing_outcomes, outcome);
             }
         }
         Ok(())
@@ -124,8 +131,8 @@ impl PendingChanges<'_> {
     pub(super) fn purge_moved_records(&mut self, uid: u64, purge: PurgeRecords) -> Result<ImageOutcome, StateError> {
         let mut deleted_count = 0;
         for id in purge.ids {
-            if self.slots.state(slot_of(&id)) == SlotState::Gone {
-                deleted_count += u32::from(self.delete_for_slot_move(uid, &id)?);
+            if self.slots.state(slot_of(&id)) == SlotState::Gone && self.delete_for_slot_move(uid, &id)? {
+                deleted_count += 1;
             }
         }
         Ok(ImageOutcome {

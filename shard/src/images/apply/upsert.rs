@@ -1,7 +1,11 @@
 //! Applies upserts and attribute updates.
 //!
-//! The new state of an image is computed by [`image_after_write`] for an upsert, and by [`apply_update`] for an attribute
-//! update.
+//! The new state of an image is computed by [`image_after_write`] for an upsert, and by [`apply_update`] for an
+//! attribute update.
+//!
+//! A *document* is a stored image. The *version* of a field value is the position in the Raft log of the write that
+//! stored it. Image IDs hash to *slots*, which are assigned to shard groups. A *subscription* is a saved query, which
+//! gets an *event* for each written image that matches it.
 
 use bytes::Bytes;
 use omma_common::ids::{FieldId, GroupId};
@@ -30,7 +34,12 @@ impl PendingChanges<'_> {
     ///
     /// The whole batch is rejected if it is malformed, was prepared from stale data, or was sent to the wrong group. A
     /// failed client precondition, such as an etag, skips only the affected image.
-    pub(super) fn upsert(&mut self, uid: u64, index: u64, upsert: UpsertRecords) -> Result<ImageOutcome, StateError> {
+    pub(super) fn upsert(
+        &mut self,
+        uid: u64,
+        log_index: u64,
+        upsert: UpsertRecords,
+    ) -> Result<ImageOutcome, StateError> {
         let UpsertRecords {
             schema,
             records,
@@ -74,7 +83,7 @@ impl PendingChanges<'_> {
             cutoff: micros_to_timestamp(write_micros),
         };
         for (position, record) in records.into_iter().enumerate() {
-            let version = keys::version(index, position);
+            let version = keys::version(log_index, position);
             // Timestamps one microsecond apart preserve the order of the images in a request.
             let write_micros = write_micros.saturating_add(position as i64);
             let (effect, details) = match &record.update {
@@ -96,7 +105,8 @@ impl PendingChanges<'_> {
     }
 }
 
-/// The result of writing one record. The effect is `Unspecified` if the record was not written.
+/// The result of writing one record. The effect is `Unspecified` if the record was not written. The default value thus
+/// means "not written, without further details", as for a missing image or a different etag.
 type WriteResult = (WriteEffect, RecordDetails);
 
 fn not_written(problem: RecordProblem) -> WriteResult {
@@ -145,11 +155,11 @@ impl CollectionWriter<'_, '_> {
         }
 
         let fields = record.expected_versions.keys().copied();
-        let stored = self.images().find(&record.id, fields)?.unwrap_or_default();
+        let document = self.images().find(&record.id, fields)?.unwrap_or_default();
         Ok(record
             .expected_versions
             .iter()
-            .all(|(field, version)| stored.versions.get(field).unwrap_or(&0) == version))
+            .all(|(field, version)| document.versions.get(field).unwrap_or(&0) == version))
     }
 
     /// Updates the attributes of an existing image. Embeddings are read only if an etag has to be checked.
@@ -181,14 +191,15 @@ impl CollectionWriter<'_, '_> {
         if expiry.is_expired(&old.values) || !has_expected_etag(schema, Some(&old), write) {
             return Ok(WriteResult::default());
         }
+        // The leader evaluated the update's condition before it proposed the command.
         if write.fails_condition {
             return Ok(not_written(RecordProblem::ConditionNotMet));
         }
 
-        Ok(match apply_update(old.as_predecessor(), update, limits) {
-            Ok(new) if new == old.values => (WriteEffect::Unchanged, RecordDetails::default()),
-            Ok(new) => {
-                self.update(&old, version, new);
+        Ok(match apply_update(old.as_image_before_write(), update, limits) {
+            Ok(new_values) if new_values == old.values => (WriteEffect::Unchanged, RecordDetails::default()),
+            Ok(new_values) => {
+                self.update(&old, version, new_values);
                 (WriteEffect::Updated, RecordDetails::default())
             }
             Err(problem) => not_written(problem),
@@ -209,20 +220,25 @@ impl CollectionWriter<'_, '_> {
 
         // Treat an expired image as absent, so that the result does not depend on whether it has been deleted yet.
         let existing = old.as_ref().filter(|old| !expiry.is_expired(&old.values));
-        let next = image_after_write(schema, existing.map(Document::as_predecessor), write);
-        let Some(next) = next.filter(|_| has_expected_etag(schema, existing, write)) else {
+        let Some(new_image) = image_after_write(schema, existing.map(Document::as_image_before_write), write) else {
             return Ok(WriteResult::default());
         };
+        if !has_expected_etag(schema, existing, write) {
+            return Ok(WriteResult::default());
+        }
+        // Some writes must not overwrite an image that was uploaded as a file. Only such images have a content digest.
         if write.reject_if_has_content && existing.is_some_and(|old| !old.record.content_digest.is_empty()) {
             return Ok(not_written(RecordProblem::HasContent));
         }
 
         let dropped_field_ids = existing
-            .map(|old| dropped_fields(schema, &old.values, write, &next.values))
+            .map(|old| dropped_fields(schema, &old.values, write, &new_image.values))
             .unwrap_or_default();
         match existing {
-            Some(old) if next.is_same_document => self.update(old, version, next.values),
+            Some(old) if new_image.is_same_document => self.update(old, version, new_image.values),
             _ => {
+                // The image is new or replaced, so it gets a new document. A `create_micros` of 0 means that the write
+                // does not specify a creation time.
                 let default_create_micros = existing.map_or(write_micros, |old| old.record.create_micros);
                 let create_micros = if write.create_micros == 0 {
                     default_create_micros
@@ -237,7 +253,7 @@ impl CollectionWriter<'_, '_> {
                 if let Some(old) = &old {
                     self.remove(old);
                 }
-                self.insert(version, record, next.values);
+                self.insert(version, record, new_image.values);
             }
         }
 
@@ -245,12 +261,13 @@ impl CollectionWriter<'_, '_> {
             dropped_field_ids,
             ..RecordDetails::default()
         };
-        Ok((next.effect, details))
+        Ok((new_image.effect, details))
     }
 }
 
 /// Whether a command has too many records, an inconsistent schema, or a value that does not match its field.
 pub(super) fn is_malformed(schema: &StoredSchema, records: &[UpsertRecord]) -> bool {
+    // `input_id` is the field from which a field is computed, or 0. An input is always older, so its ID is lower.
     let is_valid_field = |(id, field): (&FieldId, &StoredField)| {
         *id <= schema.last_field_id && field.input_id < *id && stored::has_embeddings(field) == (field.dimension > 0)
     };

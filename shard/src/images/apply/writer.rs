@@ -4,7 +4,8 @@
 //! updates, and the change log of a slot move.
 //!
 //! A *document* is a stored image. Image IDs hash to *slots*, and a *slot move* transfers some slots, with their
-//! images, to another shard group.
+//! images, to another shard group. The *version* of a field value is the position in the Raft log of the write that
+//! stored it. A value is *filterable* if the attribute index covers it.
 
 use std::collections::HashSet;
 
@@ -62,6 +63,7 @@ impl<'a> CollectionWriter<'_, 'a> {
             attributes,
         });
 
+        // A document's ID is the version of the write that creates it, so it is also the version of its first values.
         for (field, bytes) in values {
             self.add_value(field, doc, StoredValue { version: doc, bytes });
         }
@@ -70,6 +72,7 @@ impl<'a> CollectionWriter<'_, 'a> {
     /// Removes a document. `old` must have been loaded with all of its values.
     pub(super) fn remove(&mut self, old: &Document) {
         remove_record(&mut self.staged.batch, self.collection, old.doc, &old.record);
+        // A record has two table entries: the record itself, and the mapping from its image ID to its document ID.
         *self.removed_bytes += (2 * ENTRY_OVERHEAD_BYTES + old.record.id.len() + old.record.encoded_len()) as u64;
         self.index_changes.push(IndexChange::Remove(old.doc));
 
@@ -107,7 +110,8 @@ impl<'a> CollectionWriter<'_, 'a> {
         self.log_change_for_move(version, &old.record.id);
     }
 
-    /// Logs that an image was changed or removed, if its slot is being exported.
+    /// Logs that an image was changed or removed, if a slot move is exporting the image's slot to another group.
+    /// The move reads this log to resend images that changed after it copied them.
     ///
     /// New documents need no entry, because the export finds them by their higher document IDs.
     pub(super) fn log_change_for_move(&mut self, version: Version, id: &str) {

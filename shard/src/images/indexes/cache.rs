@@ -1,8 +1,8 @@
 //! A size-bounded cache of decoded image IDs and embeddings.
 //!
-//! A search rescores its candidates with their stored embeddings. Reading one from the store takes two lookups of a few
-//! microseconds each, mostly spent on CPU cache misses. For all candidates together, that costs more than the graph
-//! search.
+//! A search rescores its candidates with their stored embeddings. Reading a candidate from the store takes two lookups
+//! (ID and embeddings) of a few microseconds each, mostly spent on CPU cache misses. For all candidates together, that
+//! costs more than the graph search.
 //!
 //! Entries are keyed by *version*, the position in the Raft log of the write that stored the value. Each write has a
 //! new version, so entries cannot become stale. The cache does not know which snapshots can see a version; the caller
@@ -18,7 +18,8 @@ use quick_cache::sync::Cache;
 
 use crate::images::store::keys::Version;
 
-/// Memory that an entry uses in addition to its ID and embeddings: its key, its slot, an `Arc` and three allocations.
+/// Memory that an entry uses in addition to its ID and embeddings: its key, the cache's bookkeeping, an `Arc` and
+/// three allocations.
 const ENTRY_OVERHEAD_BYTES: usize = 160;
 /// Assumed size of an entry in bytes, for the initial capacity.
 const TYPICAL_ENTRY_BYTES: usize = 1024;
@@ -56,7 +57,7 @@ impl RecordCache {
         )))
     }
 
-    /// Creates a namespace for one table. Namespaces share the cache's capacity, but none of their entries.
+    /// Creates a namespace for one replica's table. Namespaces share the cache's capacity, but no entries.
     pub(in crate::images) fn new_namespace(&self) -> CacheNamespace {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
         CacheNamespace {

@@ -4,6 +4,9 @@
 //! applying entries waited for that lock, every collection in the group would stall. Instead the updates are queued,
 //! and the next read of the collection applies them first. Dropping a field is always deferred, because it scans the
 //! attributes of all images.
+//!
+//! A *document* is a stored image. *Attributes* are the key-value pairs that filters test. Clients set most of them,
+//! but a *field* of the collection's schema can also have its values indexed as attributes.
 
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
@@ -53,7 +56,8 @@ pub(in crate::images) struct DeferredBatch {
     /// The last log index of the batch.
     applied_index: u64,
     changes: Vec<IndexChange>,
-    /// A snapshot of the table after the batch. Present only if the batch drops a field.
+    /// A snapshot of the table after the batch. Present only if the batch drops a field, in which case
+    /// [`Self::client_attributes_to_reindex`] reads it.
     table: Option<TableView>,
 }
 
@@ -78,12 +82,12 @@ impl Indexes {
             changes,
             table,
         });
-        deferred.iter().all(|batch| batch.table.is_none())
+        deferred.iter().all(|batch| !batch.drops_field())
     }
 
     /// Whether any queued update drops a field.
     pub(in crate::images) fn has_deferred_drop(&self) -> bool {
-        self.deferred.lock().iter().any(|batch| batch.table.is_some())
+        self.deferred.lock().iter().any(DeferredBatch::drops_field)
     }
 
     /// Approximate memory of the queued updates, in bytes.
@@ -133,22 +137,21 @@ impl Indexes {
                 .pop_front_if(|batch| batch.applied_index <= applied_index)
         };
         while let Some(batch) = pop_next() {
-            let restorations = match batch.restore_shadowed_attributes(self.uid) {
-                Ok(restorations) => restorations,
+            let reindex_updates = match batch.client_attributes_to_reindex(self.uid) {
+                Ok(reindex_updates) => reindex_updates,
                 Err(error) => {
                     self.deferred.lock().push_front(batch);
                     return Err(error);
                 }
             };
             apply_to_attribute_index(attributes, &batch.changes);
-            apply_to_attribute_index(attributes, &restorations);
+            apply_to_attribute_index(attributes, &reindex_updates);
         }
         Ok(())
     }
 
     /// Applies the queued updates up to log index `applied_index`, unless the attribute index is locked. Returns
-    /// whether the
-    /// index is now up to date.
+    /// whether the index is now up to date.
     pub(in crate::images) fn try_apply_deferred(&self, applied_index: u64) -> Result<bool, StateError> {
         if !self.has_deferred_updates(applied_index) {
             return Ok(true);
@@ -174,12 +177,16 @@ impl Indexes {
 }
 
 impl DeferredBatch {
+    fn drops_field(&self) -> bool {
+        self.table.is_some()
+    }
+
     /// Returns updates that restore client attributes that were removed along with a dropped field of the same name.
     ///
     /// Fields and attributes normally have different names, but a write that raced with the creation of a field may
     /// have set an attribute with the field's name. Dropping the field removes that name from the whole index, so the
     /// attribute has to be indexed again.
-    fn restore_shadowed_attributes(&self, uid: u64) -> Result<Vec<IndexChange>, StateError> {
+    fn client_attributes_to_reindex(&self, uid: u64) -> Result<Vec<IndexChange>, StateError> {
         let mut updates = Vec::new();
         for change in &self.changes {
             let (IndexChange::DropAttribute(name), Some(table)) = (change, &self.table) else {

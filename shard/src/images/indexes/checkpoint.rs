@@ -50,15 +50,16 @@ fn path(folder: &Path, uid: u64, number: u64) -> PathBuf {
     folder.join(format!("{uid:016x}.{number}"))
 }
 
-/// Parses the entries of `folder` that are named `<first>.<second>`, and returns the pairs in ascending order.
+/// Parses the entries of `folder` that are named `<id>.<number>`, and returns the pairs in ascending order. The ID is
+/// that of a collection or of a shard group, depending on the folder.
 ///
-/// `first` is parsed in base `radix`, and `second` in base 10. A missing `folder` counts as empty.
+/// The ID is parsed in base `radix`, and the number in base 10. A missing `folder` counts as empty.
 pub(in crate::images) fn numbered_folders(folder: &Path, radix: u32) -> Result<Vec<(u64, u64)>, StateError> {
     let entries = match fs::read_dir(folder) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries.map_err(with_path(folder))?,
     };
-    let parse = |(first, second): (&str, &str)| u64::from_str_radix(first, radix).ok().zip(second.parse().ok());
+    let parse = |(id, number): (&str, &str)| u64::from_str_radix(id, radix).ok().zip(number.parse().ok());
     let mut found = Vec::new();
     for entry in entries {
         let name = entry.map_err(with_path(folder))?.file_name();
@@ -102,15 +103,13 @@ pub(in crate::images) fn write(
     fs::create_dir_all(&path).map_err(with_path(&path))?;
 
     // The store holds numbered byte streams, called parts. Part 0 is the attribute index, and the graphs follow. The
-    // parts are written in descending order.
+    // parts are written in descending order, so each graph is inserted at the front to match the order of `fields`.
     let mut graphs: Vec<CheckpointGraph> = Vec::new();
     let files = checkpoint_store::write(&path.join(DATA_DIR), 1 + fields.len() as u8, |part, out| {
-        let Some(&field_id) = usize::from(part)
-            .checked_sub(1)
-            .and_then(|position| fields.get(position))
-        else {
+        if part == 0 {
             return write_attributes(out);
-        };
+        }
+        let field_id = fields[usize::from(part) - 1];
         let Exported { watermark, count } = write_graph(field_id, out)?;
         graphs.insert(
             0,
@@ -144,12 +143,12 @@ pub(in crate::images) fn write(
 
 /// Atomically and durably creates the manifest in `folder`.
 fn write_manifest(folder: &Path, manifest: &[u8]) -> std::io::Result<()> {
-    let unfinished = folder.join(TEMP_MANIFEST_FILE);
-    let mut file = fs::File::create(&unfinished)?;
+    let temp_path = folder.join(TEMP_MANIFEST_FILE);
+    let mut file = fs::File::create(&temp_path)?;
     file.write_all(manifest)?;
     file.sync_all()?;
 
-    fs::rename(unfinished, folder.join(MANIFEST_FILE))?;
+    fs::rename(temp_path, folder.join(MANIFEST_FILE))?;
     sync_folder(folder)
 }
 
@@ -184,6 +183,7 @@ pub(in crate::images) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoi
         let manifest: CheckpointManifest = read_message(&name, &encoded)?;
         let parts = checkpoint_store::read(&path.join(DATA_DIR), &manifest.files.unwrap_or_default());
         let mut parts = parts.map_err(|error| damaged(&name, error.to_string()))?.into_iter();
+        // The first part is the attribute index. Exactly one part must remain for each graph in the manifest.
         let attributes = parts.next().filter(|_| parts.len() == manifest.graphs.len());
         let attributes = attributes.ok_or_else(|| damaged(&name, "a graph or its attribute index is missing"))?;
 
@@ -202,6 +202,7 @@ pub(in crate::images) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoi
 ///
 /// No checkpoint may be written during this call.
 pub(in crate::images) fn remove_leftovers(folder: &Path) -> Result<(), StateError> {
+    // Visit each collection's checkpoints from newest to oldest, and keep only the first that has a manifest.
     let mut kept_uid = None;
     for (uid, number) in numbered_folders(folder, UID_RADIX)?.into_iter().rev() {
         let path = path(folder, uid, number);
@@ -247,7 +248,8 @@ pub(in crate::images) fn is_due(last_checkpoint: CheckpointExtent, graph_size: u
     /// Number of images that a restart can replay from the store in a few seconds.
     const QUICK_REPLAY_IMAGES: usize = 150_000;
 
-    // The graphs must have grown by about 1.6 % in an idle group, and by 3 % to 25 % in a busy group.
+    // In an idle group, the graphs must have grown by 1/64. In a busy group, they must have grown by as many images as
+    // a restart can replay quickly, but by no less than 1/32 and no more than 1/4.
     let saved_count = last_checkpoint.embedding_count;
     let required_growth = if is_idle {
         saved_count / 64
@@ -384,8 +386,8 @@ pub(in crate::images) mod tests {
             &|| drop(checkpoint_store::write(&second.join(DATA_DIR), 1, |_, out| out.write_all(b"begun")).unwrap()),
             &|| fs::write(second.join(TEMP_MANIFEST_FILE), "").unwrap(),
         ];
-        for done in 1..=steps.len() {
-            for step in &steps[..done] {
+        for completed_steps in 1..=steps.len() {
+            for step in &steps[..completed_steps] {
                 step();
             }
             remove_leftovers(&folder).unwrap();
@@ -413,7 +415,7 @@ pub(in crate::images) mod tests {
             let len = file.metadata().unwrap().len() as usize;
             for offset in [0, len / 3, len / 2].into_iter().filter(|offset| *offset < len) {
                 attempts += 1;
-                // A damaged store may stay locked for as long as the process lives.
+                // Use a fresh copy each time, because a damaged database may stay locked until the process exits.
                 let copy = dir.path().join(format!("copy-{attempts}"));
                 for from in checkpoint_store::list_files(&folder).unwrap() {
                     let to = copy.join(from.strip_prefix(&folder).unwrap());

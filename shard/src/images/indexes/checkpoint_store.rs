@@ -1,4 +1,6 @@
-//! Stores the *parts* of a checkpoint, which are byte streams, in a write-once sled database. No other file uses sled.
+//! Stores a checkpoint, the on-disk copy of a collection's indexes, in a write-once sled database. Each index is one
+//! numbered byte stream, called a *part*, which is split into *chunks* of one database entry each. No other module uses
+//! sled.
 //!
 //! On corrupt files, sled can hang or allocate memory without bound. The digest of its large files is therefore
 //! verified before sled opens them. sled rewrites its few small files on every open, so these cannot be checksummed.
@@ -46,26 +48,26 @@ pub(in crate::images) fn write_memory_bytes(bytes: usize) -> usize {
     (2 * bytes).min(MAX_MEMORY_BYTES)
 }
 
-/// Durably writes `parts` parts into `folder`, which must not exist. Returns what [`read`] needs to verify and open
-/// them.
+/// Durably writes `part_count` parts into `folder`, which must not exist. Returns the digest and the small files, which
+/// [`read`] needs to verify and open the database.
 ///
 /// `write_part` is called with each part number in descending order. It should write in large pieces, since each write
 /// becomes at least one entry.
 pub(in crate::images) fn write(
     folder: &Path,
-    parts: u8,
+    part_count: u8,
     mut write_part: impl FnMut(u8, &mut dyn Write) -> Result<()>,
 ) -> Result<CheckpointFiles> {
     let mut writer = PartWriter {
         folder,
         db: Some(open(folder, MIN_FILL_RATIO)?),
         part: 0,
-        chunks: 0,
-        total_chunks: 0,
+        part_chunk_count: 0,
+        total_chunk_count: 0,
     };
-    let written = (0..parts).rev().try_for_each(|part| {
+    let written = (0..part_count).rev().try_for_each(|part| {
         writer.part = part;
-        writer.chunks = 0;
+        writer.part_chunk_count = 0;
         write_part(part, &mut writer)
     });
     if let Err(error) = written.and_then(|()| writer.close()) {
@@ -77,7 +79,7 @@ pub(in crate::images) fn write(
     let small_files = list_files(folder)?
         .into_iter()
         .filter(|file| !is_large_file(folder, file));
-    let small = small_files.map(|file| {
+    let small_file_contents = small_files.map(|file| {
         let name = file
             .strip_prefix(folder)
             .map_err(Error::other)?
@@ -89,8 +91,8 @@ pub(in crate::images) fn write(
         })
     });
     Ok(CheckpointFiles {
-        part_count: parts.into(),
-        small_files: small.collect::<Result<_>>()?,
+        part_count: part_count.into(),
+        small_files: small_file_contents.collect::<Result<_>>()?,
         digest: digest(folder)?.into(),
     })
 }
@@ -103,9 +105,9 @@ struct PartWriter<'a> {
     /// The number of the part that is being written.
     part: u8,
     /// Number of entries written for this part.
-    chunks: u32,
+    part_chunk_count: u32,
     /// Number of entries written for all parts.
-    total_chunks: u32,
+    total_chunk_count: u32,
 }
 
 impl PartWriter<'_> {
@@ -125,13 +127,13 @@ impl Write for PartWriter<'_> {
             closed => closed.insert(open(self.folder, MIN_FILL_RATIO)?),
         };
         let chunk = &bytes[..bytes.len().min(CHUNK_BYTES)];
-        db.insert(key(self.part, self.chunks), chunk)?;
-        self.chunks += 1;
-        self.total_chunks += 1;
+        db.insert(key(self.part, self.part_chunk_count), chunk)?;
+        self.part_chunk_count += 1;
+        self.total_chunk_count += 1;
 
-        if self.total_chunks.is_multiple_of(CHUNKS_BEFORE_REOPEN) {
+        if self.total_chunk_count.is_multiple_of(CHUNKS_BEFORE_REOPEN) {
             self.close()?;
-        } else if self.total_chunks.is_multiple_of(CHUNKS_PER_FLUSH) {
+        } else if self.total_chunk_count.is_multiple_of(CHUNKS_PER_FLUSH) {
             db.flush()?;
         }
         Ok(chunk.len())
@@ -162,6 +164,7 @@ impl PartReader {
         // The range has no upper bound, because sled would read all entries beyond such a bound as well.
         let entries = db.range(key(part, 0)..);
         let read = move || {
+            // The first byte of a key is its part number. Errors pass this test, so that they reach the reader.
             let belongs_to_part =
                 |entry: &Result<(InlineArray, _)>| entry.as_ref().map_or(true, |(key, _)| key[0] == part);
             for entry in entries.take_while(belongs_to_part) {
@@ -315,6 +318,8 @@ mod tests {
     #[test]
     fn a_database_still_passes_its_digest_check_after_being_read() {
         for chunks in [20, 70, 150, 200, 290, 420] {
+            // Each chunk is random bytes followed by zeros. The random prefix grows from chunk to chunk, so that the
+            // chunks compress to different sizes.
             let byte = |i: usize| {
                 if i % CHUNK_BYTES < i / chunks {
                     xxh3_64(&i.to_le_bytes()) as u8
@@ -326,11 +331,11 @@ mod tests {
             let root = tempfile::tempdir().unwrap();
             let folder = root.path().join("store");
             let written = write(&folder, 2, |_, out| out.write_all(&bytes)).unwrap();
-            for start in 0..2 {
+            for attempt in 0..2 {
                 for mut part in read(&folder, &written).unwrap() {
                     let mut found = Vec::new();
                     part.read_to_end(&mut found).unwrap();
-                    assert!(found == bytes, "{chunks} chunks, start {start}");
+                    assert!(found == bytes, "{chunks} chunks, attempt {attempt}");
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! The indexes of one collection.
+//! The in-memory indexes of one collection. A *checkpoint* is a copy of them on disk, from which a replica restarts.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -32,7 +32,8 @@ pub(crate) struct Indexes {
     pub(in crate::images) attributes: RwLock<AttributeIndex>,
     /// The last measured size of the attribute index.
     attribute_bytes: AtomicUsize,
-    /// The batches that have not been applied to the attribute index yet, oldest first.
+    /// The batches that have not been applied to the attribute index yet, oldest first. Updates wait here, for
+    /// example, while a slow read holds the lock of that index.
     pub(in crate::images) deferred: Mutex<VecDeque<DeferredBatch>>,
     /// What the newest checkpoint covers.
     pub(in crate::images) checkpoint_extent: Mutex<CheckpointExtent>,
@@ -48,15 +49,15 @@ impl Indexes {
         Self { uid, ..Self::default() }
     }
 
-    /// Loads a checkpoint into memory, skipping the graphs of fields that `stored` no longer has.
+    /// Loads a checkpoint into memory, skipping the graphs of fields that `stored_collection` no longer has.
     ///
     /// The attribute index is loaded on a second thread. If it is unusable, it starts empty.
     pub(in crate::images) fn restore(
-        stored: &StoredCollection,
+        stored_collection: &StoredCollection,
         config: &ImagesConfig,
         checkpoint: Checkpoint,
     ) -> Result<Self, IndexError> {
-        let uid = stored.uid;
+        let uid = stored_collection.uid;
         let Checkpoint {
             extent: checkpoint_extent,
             graphs,
@@ -70,7 +71,7 @@ impl Indexes {
             })
         };
         let read_graph = |(id, graph)| {
-            let index = LiveIndex::restore(config.index_config(stored, id)?, graph);
+            let index = LiveIndex::restore(config.index_config(stored_collection, id)?, graph);
             Some(index.map(|index| (id, Arc::new(VectorIndex::new(index)))))
         };
 
@@ -115,11 +116,11 @@ impl Indexes {
         self.vectors.read().values().cloned().collect()
     }
 
-    /// The numbers of indexed, unindexed and removed embeddings, summed over all vector indexes.
+    /// The numbers of embeddings that are in a graph, not yet in a graph, and removed, summed over all vector indexes.
     pub(in crate::images) fn stats(&self) -> IndexStats {
         let mut total = IndexStats::default();
-        for vector in self.vector_indexes() {
-            let stats = vector.index.stats();
+        for vector_index in self.vector_indexes() {
+            let stats = vector_index.index.stats();
             total.graph += stats.graph;
             total.unindexed += stats.unindexed;
             total.removed += stats.removed;
@@ -129,7 +130,11 @@ impl Indexes {
 
     /// Approximate memory of all indexes, with IDs and attributes, in bytes.
     pub(in crate::images) fn memory_bytes(&self) -> u64 {
-        let vectors: usize = self.vector_indexes().iter().map(|vector| vector.memory_bytes()).sum();
+        let vectors: usize = self
+            .vector_indexes()
+            .iter()
+            .map(|vector_index| vector_index.memory_bytes())
+            .sum();
         // Measuring must not block for long. A recursive read lock is granted even if a writer is waiting. If a writer
         // holds the lock for long, as it does to drop a field, the last measured size is used.
         if let Some(attributes) = self.attributes.try_read_recursive_for(MEASURE_LOCK_TIMEOUT) {
@@ -147,7 +152,7 @@ impl Indexes {
         let graph_bytes = self
             .vector_indexes()
             .iter()
-            .map(|vector| vector.index.export_bytes())
+            .map(|vector_index| vector_index.index.export_bytes())
             .max()
             .unwrap_or(0);
         let attribute_bytes = self.attributes.read().len() * BYTES_PER_RECORD;

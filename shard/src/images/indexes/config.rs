@@ -23,11 +23,13 @@ pub struct ImagesConfig {
     pub default_quantization: Option<omma_index::Quantization>,
     /// Number of threads that build the graph of one collection while no search is running.
     pub index_threads: usize,
-    /// Indexes with fewer rows than this are searched exactly, without their graph.
+    /// Indexes with fewer vectors than this are searched exactly, without their graph.
     pub full_scan_threshold: usize,
-    /// Indexes larger than this are quantized to compact codes. See [`omma_index::IndexConfig`].
+    /// Indexes larger than this switch from scalar quantization to a more compact, lossier encoding of their vectors
+    /// (*codes*). See [`omma_index::IndexConfig`].
     pub quantize_above_bytes: usize,
-    /// Number of rows in the first segments of an index. See [`omma_index::IndexConfig`].
+    /// An index consists of segments, each with its own HNSW graph. This is the number of vectors in each of its first
+    /// segments. See [`omma_index::IndexConfig`].
     pub segment_rows: usize,
     /// The recall targets to which indexes are tuned, shared by all groups.
     pub recall_targets: RecallTargets,
@@ -61,8 +63,8 @@ impl Default for ImagesConfig {
 impl ImagesConfig {
     /// The index configuration for `field`, or `None` if the collection has no such field or it does not hold
     /// embeddings.
-    pub(in crate::images) fn index_config(&self, stored: &StoredCollection, field: FieldId) -> Option<IndexConfig> {
-        let schema = schema_of(stored);
+    pub(in crate::images) fn index_config(&self, collection: &StoredCollection, field: FieldId) -> Option<IndexConfig> {
+        let schema = schema_of(collection);
         let field = schema.fields.get(&field).filter(|field| has_embeddings(field))?;
         let quantization = match schema.quantization() {
             Quantization::Unspecified => self.default_quantization.unwrap_or_default(),

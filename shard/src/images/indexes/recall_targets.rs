@@ -42,6 +42,9 @@ impl RecallTargets {
     }
 
     /// The tuning target for the part of a collection that is in `group`.
+    ///
+    /// The target includes the group's fraction of all images. A group with a small fraction contributes only its first
+    /// few hits to the merged result, so only those hits matter for recall.
     pub(in crate::images) fn get(&self, uid: u64, group: GroupId) -> Goal {
         let targets = self.0.read();
         let recall = targets

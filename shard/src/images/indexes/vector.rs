@@ -5,7 +5,7 @@
 //! that created it, so the two are usually equal. [`LaterVersions`] maps the exceptions.
 //!
 //! A removed value is first *retired*: it stays in the index, hidden from new snapshots, until no older snapshot needs
-//! it.
+//! it. A *snapshot* is a read's view of the replica at one log index, and a *document* is a stored image.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::RangeInclusive;
@@ -91,7 +91,7 @@ impl VectorIndex {
                 .is_none_or(|retired_at| applied_index < *retired_at)
     }
 
-    /// Whether a removed value is still in memory, and would therefore be part of an export.
+    /// Whether a removed value is still in memory, and would therefore be included if the index were saved to disk.
     pub(in crate::images) fn contains_removed_value(&self, version: Version) -> bool {
         self.retired.read().contains_key(&version) || self.index.is_removed(version)
     }
@@ -114,6 +114,8 @@ impl VectorIndex {
             .range((doc, 0)..=(doc, Version::MAX))
             .map(|(_, version)| *version)
             .peekable();
+        // The value that was written when the document was created has the document's ID as its version. Visit that
+        // version if no later version replaced it, or if it was replaced but older snapshots can still see it.
         if versions.peek().is_none() || self.retired.read().contains_key(&doc) {
             visit(doc);
         }
@@ -133,7 +135,7 @@ impl VectorIndex {
         // If every version equals its document ID, the selection can be used without translation.
         let needs_translation = !self.later_versions.read().docs.is_empty();
         let translated = selection.filter(|_| needs_translation).map(|docs| AllowedVersions {
-            vector: self,
+            vector_index: self,
             docs,
             keys: OnceLock::new(),
         });
@@ -145,20 +147,21 @@ impl VectorIndex {
     }
 
     /// Quantizes the index to compact codes if it is large, or if the node's memory is filling up and there is still
-    /// room for the conversion. Returns whether it did.
+    /// room for the conversion. Returns whether the index was quantized by this call.
     pub(in crate::images) fn quantize_if_due(&self, memory: &MemoryMonitor) -> bool {
         self.index.shorten_if_due(memory.is_half_full())
     }
 
     /// Approximate memory, in bytes.
     pub(in crate::images) fn memory_bytes(&self) -> usize {
+        // `LaterVersions` stores each pair of a document and a version twice, once for each direction.
         self.index.memory_bytes() + 2 * self.later_versions.read().docs.capacity() * size_of::<[Version; 2]>()
     }
 }
 
 /// Translates a selection of documents into an allow list of versions.
 struct AllowedVersions<'a> {
-    vector: &'a VectorIndex,
+    vector_index: &'a VectorIndex,
     docs: &'a Selection,
     /// The versions of `docs` in ascending order, computed on first use.
     keys: OnceLock<Vec<Version>>,
@@ -169,7 +172,7 @@ impl AllowedVersions<'_> {
         let keys = self.keys.get_or_init(|| {
             let mut keys = Vec::with_capacity(self.docs.len());
             for doc in self.docs.keys() {
-                self.vector.for_each_version(doc, |version| keys.push(version));
+                self.vector_index.for_each_version(doc, |version| keys.push(version));
             }
             keys.sort_unstable();
             keys
@@ -183,7 +186,7 @@ impl AllowedVersions<'_> {
 
 impl AllowList for AllowedVersions<'_> {
     fn contains(&self, key: u64) -> bool {
-        self.docs.contains(self.vector.doc_for_version(key))
+        self.docs.contains(self.vector_index.doc_for_version(key))
     }
 
     fn count(&self, range: RangeInclusive<u64>, key_count: usize) -> usize {

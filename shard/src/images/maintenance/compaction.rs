@@ -32,10 +32,10 @@ fn is_due(removed_bytes: u64, table_bytes: u64) -> bool {
     removed_bytes >= (table_bytes / 3).max(MIN_REMOVED_BYTES)
 }
 
-/// Subtracts `reclaimed` from the count of removed bytes, in memory and in the table.
-fn subtract_removed_bytes(data: &ReplicaData, reclaimed: u64) -> Result<(), StoreError> {
+/// Subtracts `reclaimed_bytes` from the count of removed bytes, in memory and in the table.
+fn subtract_removed_bytes(data: &ReplicaData, reclaimed_bytes: u64) -> Result<(), StoreError> {
     let _apply_lock = data.apply_lock.lock();
-    let remaining_bytes = data.removed_bytes.fetch_sub(reclaimed, Ordering::Relaxed) - reclaimed;
+    let remaining_bytes = data.removed_bytes.fetch_sub(reclaimed_bytes, Ordering::Relaxed) - reclaimed_bytes;
     data.table
         .insert(keys::REMOVED_BYTES, with_checksum(&remaining_bytes.to_be_bytes()))
 }
@@ -122,7 +122,7 @@ mod tests {
         let mut rng = StdRng::seed_from_u64(seed());
         let mut images = |count: usize| -> Vec<_> { (0..count).map(|i| (format!("i{i}"), unit(&mut rng))).collect() };
         let state = open(&dir);
-        let removed = |state: &ImageState| state.data().removed_bytes.load(Ordering::Relaxed);
+        let removed_bytes = |state: &ImageState| state.data().removed_bytes.load(Ordering::Relaxed);
         let drop_collection = Command::Drop(DropRecords {});
         let delete = Command::Delete(DeleteRecords {
             ids: vec!["i9".to_owned()],
@@ -136,33 +136,34 @@ mod tests {
             (delete, 1),
             (drop_collection, 9),
         ];
-        for (index, (command, images)) in (1..).zip(commands) {
-            let before = removed(&state);
+        for (index, (command, removed_count)) in (1..).zip(commands) {
+            let bytes_before = removed_bytes(&state);
             apply(&state, index, command);
             // Each removed image counts its embedding, plus up to 240 bytes for its record, thumbnail and keys.
             let embedding_bytes = 4 * DIMENSION as u64;
+            let expected_bytes = removed_count * embedding_bytes..=removed_count * (embedding_bytes + 240);
             assert!(
-                (images * embedding_bytes..=images * (embedding_bytes + 240)).contains(&(removed(&state) - before)),
+                expected_bytes.contains(&(removed_bytes(&state) - bytes_before)),
                 "{index}"
             );
         }
-        let before = removed(&state);
+        let bytes_before = removed_bytes(&state);
         drop(state);
 
         let state = open(&dir);
         let data = state.data();
         assert_eq!(
             data.removed_bytes.fetch_add(MIN_REMOVED_BYTES, Ordering::Relaxed),
-            before
+            bytes_before
         );
-        until("the removed images are forgotten", || {
+        until("a compaction resets the count of removed bytes", || {
             // Retry, because another test may be running a compaction.
             let mut last_applied = LastApplied {
                 index: data.applied_index(),
                 time: Instant::now() - IDLE_TIME,
             };
             compact_if_worthwhile(&data, &mut last_applied);
-            removed(&state) == 0
+            removed_bytes(&state) == 0
         });
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 const MIN_BACKOFF: Duration = Duration::from_secs(5);
 const MAX_BACKOFF: Duration = Duration::from_secs(600);
 
-/// The wait between quantizing an index and dequantizing one.
+/// After any index of a replica is quantized, no index of that replica is dequantized until this wait is over.
 ///
 /// The wait doubles when quantization recurs, so that fluctuating memory use does not convert indexes back and forth.
 #[derive(Default)]
@@ -21,6 +21,9 @@ pub(super) struct Backoff {
 
 impl Backoff {
     /// Starts a wait at `now`.
+    ///
+    /// A wait that is still running restarts with the same length. If the previous wait ended less than [`MAX_BACKOFF`]
+    /// ago, the length doubles. Otherwise the length is reset to [`MIN_BACKOFF`].
     pub(super) fn begin(&mut self, now: Instant) {
         self.duration = match self.end {
             Some(end) if now < end => self.duration,
@@ -43,12 +46,12 @@ mod tests {
     fn the_backoff_grows_only_while_quantization_recurs() {
         let mut backoff = Backoff::default();
         let start = Instant::now();
-        let at = |seconds| start + Duration::from_secs(seconds);
+        let at_second = |seconds| start + Duration::from_secs(seconds);
         assert!(backoff.is_over(start));
         for (begin, end) in [(0, 5), (1, 6), (10, 20), (30, 50), (5_000, 5_005)] {
-            backoff.begin(at(begin));
+            backoff.begin(at_second(begin));
             assert!(
-                !backoff.is_over(at(end - 1)) && backoff.is_over(at(end)),
+                !backoff.is_over(at_second(end - 1)) && backoff.is_over(at_second(end)),
                 "from {begin}"
             );
         }

@@ -1,4 +1,4 @@
-//! Schedules indexing across collections, and writes and invalidates checkpoints.
+//! Schedules indexing across collections, and writes and invalidates checkpoints, the on-disk copies of indexes.
 //!
 //! A restart loads the latest checkpoint, and replays two kinds of entries from the table: *tombstones* for removed
 //! embeddings, and *change lists* of the documents that were updated or removed. After a new checkpoint is written, the
@@ -28,12 +28,13 @@ use crate::store::{Batch, Value};
 
 /// Returns a function that reads the embeddings of `field` with a given version from the live table.
 ///
-/// The function returns no embeddings if that version has been replaced or removed.
+/// The function returns no embeddings if that version has been replaced or removed. A *version* is the position in the
+/// Raft log of the write that stored a value, and is the value's key in the vector index.
 pub(super) fn embedding_reader<'a>(
     data: &'a ReplicaData,
     uid: u64,
     field: FieldId,
-    vector: &'a VectorIndex,
+    vector_index: &'a VectorIndex,
 ) -> impl Fn(Version) -> Result<Vec<Vec<f32>>, StateError> + 'a {
     let collection = data.collections.get(uid).unwrap_or_default();
     move |version| {
@@ -41,7 +42,7 @@ pub(super) fn embedding_reader<'a>(
             table: &*data.table,
             collection: &collection,
         };
-        let value = images.value(field, vector.doc_for_version(version))?;
+        let value = images.value(field, vector_index.doc_for_version(version))?;
         let Some(value) = value.filter(|value| value.version == version) else {
             return Ok(Vec::new());
         };
@@ -61,19 +62,22 @@ pub(super) fn interleave_indexing(data: &ReplicaData, should_continue: impl Fn()
         let started = Instant::now();
         if started >= next_indexing {
             index_next_batches(data);
+            // Give the caller's work at least as much time as the indexing just took.
             next_indexing = Instant::now() + started.elapsed().max(MIN_IDLE_WAIT);
         }
         should_continue()
     }
 }
 
-/// Adds a batch of new images to the graphs. Errors are ignored here; the next round hits them again and reports them.
+/// Adds a batch of new images to the graphs. Errors are ignored here, because the main loop of the maintenance thread
+/// makes the same calls, and reports their errors.
 fn index_next_batches(data: &ReplicaData) {
     let _ = for_each_collection_fairly(data, |collection| {
         collection.try_apply_deferred(data.applied_index())?;
         let mut has_more = false;
-        for vector in collection.vector_indexes() {
-            has_more |= vector.index.link(BATCH_SIZE) == Ok(true);
+        for vector_index in collection.vector_indexes() {
+            // `link` inserts pending vectors into the HNSW graph, and returns whether more may be pending.
+            has_more |= vector_index.index.link(BATCH_SIZE) == Ok(true);
         }
         Ok(has_more)
     });
@@ -103,6 +107,7 @@ pub(super) fn for_each_collection_fairly(
 /// Marks the checkpoint of a collection as outdated, for example because it contains embeddings that were since removed
 /// from the graphs. A large collection then gets a new checkpoint. A small collection loses its checkpoint.
 pub(super) fn invalidate_checkpoint(data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
+    // With a count of 0, all embeddings count as new, which makes the next checkpoint due.
     collection.checkpoint_extent.lock().embedding_count = 0;
     let stats = collection.stats();
     if stats.graph + stats.unindexed >= checkpoint::MIN_NEW_IMAGES {
@@ -119,13 +124,14 @@ pub(super) fn invalidate_checkpoint(data: &ReplicaData, collection: &Indexes) ->
 /// Writes a checkpoint of a collection's indexes, and deletes the table entries that it makes obsolete.
 pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
     let started = Instant::now();
-    // Collect these before the export. Later changes then stay in the table, and a restart replays them.
+    // Collect the obsolete entries before the indexes are exported. The entries of changes that happen during the
+    // export then stay in the table, and a restart replays them.
     let obsolete = ObsoleteEntries::find(data, collection)?;
-    let Some(stored) = data.collections.get(collection.uid) else {
+    let Some(stored_collection) = data.collections.get(collection.uid) else {
         return Ok(());
     };
 
-    let vectors: BTreeMap<_, _> = schema_of(&stored)
+    let vectors: BTreeMap<_, _> = schema_of(&stored_collection)
         .fields
         .keys()
         .filter_map(|id| Some((*id, collection.vector_index(*id)?)))
@@ -133,7 +139,7 @@ pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection
     let fields: Vec<_> = vectors.keys().copied().collect();
     let write_graph = |field, out: &mut dyn Write| vectors[&field].index.export(out);
     let write_attributes = |out: &mut dyn Write| {
-        // Apply any deferred updates first.
+        // `attributes_as_of` applies the queued updates to the attribute index. Its read guard is not needed.
         drop(
             collection
                 .attributes_as_of(data.applied_index())
@@ -143,7 +149,13 @@ pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection
         // The checkpoint must not contain records that a crash could still lose.
         replica.store.flush().map_err(std::io::Error::other)
     };
-    let extent = checkpoint::write(&data.checkpoint_dir, &stored, &fields, write_graph, write_attributes)?;
+    let extent = checkpoint::write(
+        &data.checkpoint_dir,
+        &stored_collection,
+        &fields,
+        write_graph,
+        write_attributes,
+    )?;
 
     *collection.checkpoint_extent.lock() = extent;
     *replica.last_checkpoint_time.lock() = Some(Instant::now());
@@ -160,7 +172,8 @@ pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection
     Ok(())
 }
 
-/// Limits the size of the change lists in the table by invalidating the checkpoint, after which they are deleted.
+/// Invalidates the checkpoint if the change lists in the table have grown too large. Replacing or removing the
+/// checkpoint then deletes the lists.
 ///
 /// A new checkpoint rewrites all graphs, so this happens only when the lists hold several changes for each image.
 pub(super) fn limit_change_lists(data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
@@ -196,11 +209,11 @@ impl ObsoleteEntries {
         let mut table_keys = change_lists
             .map(|entry| Ok(entry?.0))
             .collect::<Result<Vec<_>, StateError>>()?;
-        for (field, vector) in vectors {
+        for (field, vector_index) in vectors {
             for entry in table.range(keys::tombstone(uid, field, 0)..=keys::tombstone(uid, field, Version::MAX)) {
                 let key = entry?.0;
                 // A tombstone is still needed if the next checkpoint may contain its embeddings.
-                if !vector.contains_removed_value(keys::trailing_u64(&key)?) {
+                if !vector_index.contains_removed_value(keys::trailing_u64(&key)?) {
                     table_keys.push(key);
                 }
             }

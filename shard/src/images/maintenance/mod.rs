@@ -3,6 +3,8 @@
 //! The thread works in rounds. Each round adds new embeddings to the HNSW graphs, rebuilds and tunes indexes, writes
 //! checkpoints, and removes dropped collections, dropped fields and the saved results of requests that can no longer be
 //! retried. Reads never depend on it for correctness: they search unindexed embeddings exactly.
+//!
+//! A *checkpoint* is a copy of a collection's indexes on disk. The saved result of a request is called its *outcome*.
 
 mod compaction;
 mod dequantization;
@@ -80,7 +82,7 @@ impl Drop for Maintenance {
 
 /// Runs maintenance rounds until the sender of `stop_receiver` is dropped.
 fn run(replica: &Replica, stop_receiver: mpsc::Receiver<()>) {
-    let mut schedule = Schedule {
+    let mut state = MaintenanceState {
         stop_receiver,
         next_optimization_check: Instant::now(),
         last_memory_release: Instant::now(),
@@ -94,9 +96,9 @@ fn run(replica: &Replica, stop_receiver: mpsc::Receiver<()>) {
     };
 
     let mut wait = Duration::ZERO;
-    while let Err(RecvTimeoutError::Timeout) = schedule.stop_receiver.recv_timeout(wait) {
+    while let Err(RecvTimeoutError::Timeout) = state.stop_receiver.recv_timeout(wait) {
         // A panic poisons no locks, and its unfinished work is discarded, so trying again is safe.
-        wait = match catch_unwind(AssertUnwindSafe(|| run_round(replica, &mut schedule))) {
+        wait = match catch_unwind(AssertUnwindSafe(|| run_round(replica, &mut state))) {
             Ok(Ok(true)) => Duration::ZERO,
             Ok(Ok(false)) => (2 * wait).clamp(MIN_IDLE_WAIT, MAX_IDLE_WAIT),
             Ok(Err(error)) => {
@@ -112,7 +114,7 @@ fn run(replica: &Replica, stop_receiver: mpsc::Receiver<()>) {
 }
 
 /// The state that the thread keeps between rounds.
-struct Schedule {
+struct MaintenanceState {
     /// Disconnects when the thread must stop.
     stop_receiver: mpsc::Receiver<()>,
     /// When to check again whether a rebuild or checkpoint is due. The check is expensive for a large graph, so it is
@@ -128,13 +130,24 @@ struct Schedule {
     last_applied: LastApplied,
 }
 
-impl Schedule {
-    /// Whether long-running work on `vector` should continue.
+impl MaintenanceState {
+    /// Whether long-running work on `vector_index` should continue.
     ///
     /// The work stops if the replica has stopped, a snapshot has replaced `data`, or the collection or field was
     /// dropped.
-    fn should_continue(&self, replica: &Replica, data: &Arc<ReplicaData>, uid: u64, vector: &Arc<VectorIndex>) -> bool {
-        let has_vector = |live: Arc<Indexes>| live.vector_indexes().iter().any(|current| Arc::ptr_eq(current, vector));
+    fn should_continue(
+        &self,
+        replica: &Replica,
+        data: &Arc<ReplicaData>,
+        uid: u64,
+        vector_index: &Arc<VectorIndex>,
+    ) -> bool {
+        let has_vector = |indexes: Arc<Indexes>| {
+            indexes
+                .vector_indexes()
+                .iter()
+                .any(|current| Arc::ptr_eq(current, vector_index))
+        };
         self.stop_receiver.try_recv() == Err(TryRecvError::Empty)
             && Arc::ptr_eq(data, &replica.data())
             && data.collections.indexes(uid).is_some_and(has_vector)
@@ -155,20 +168,21 @@ impl Schedule {
 }
 
 /// Runs one round over all collections. Returns whether more work can be done immediately.
-fn run_round(replica: &Replica, schedule: &mut Schedule) -> Result<bool, StateError> {
+fn run_round(replica: &Replica, state: &mut MaintenanceState) -> Result<bool, StateError> {
     replica.backups.drop_idle();
     let data = replica.data();
+    // Remove the deleted embeddings that stayed in the indexes only for reads that have now finished.
     data.remove_retired();
     let mut has_more_work = graphs::for_each_collection_fairly(&data, |collection| {
-        maintain_collection(replica, &data, collection, schedule)
+        maintain_collection(replica, &data, collection, state)
     })?;
 
     clear_dropped_collections(&data)?;
     clear_dropped_fields(&data)?;
     clear_finished_move_logs(&data)?;
-    has_more_work |= outcomes::remove_forgotten(&data, &mut schedule.outcomes_removed_through)?;
-    compaction::compact_if_worthwhile(&data, &mut schedule.last_applied);
-    release_memory_if_full(&data, &mut schedule.last_memory_release)?;
+    has_more_work |= outcomes::remove_forgotten(&data, &mut state.outcomes_removed_through)?;
+    compaction::compact_if_worthwhile(&data, &mut state.last_applied);
+    release_memory_if_full(&data, &mut state.last_memory_release)?;
     Ok(has_more_work)
 }
 
@@ -179,18 +193,20 @@ fn maintain_collection(
     replica: &Replica,
     data: &Arc<ReplicaData>,
     collection: &Indexes,
-    schedule: &mut Schedule,
+    state: &mut MaintenanceState,
 ) -> Result<bool, StateError> {
     let mut has_backlog = false;
-    for vector in collection.vector_indexes() {
-        if vector.quantize_if_due(&data.config.memory) {
-            schedule.dequantize_backoff.begin(Instant::now());
+    for vector_index in collection.vector_indexes() {
+        if vector_index.quantize_if_due(&data.config.memory) {
+            state.dequantize_backoff.begin(Instant::now());
             graphs::invalidate_checkpoint(data, collection)?;
         }
-        has_backlog |= vector.index.link(BATCH_SIZE)?;
+        // `link` inserts pending vectors into the HNSW graph, and returns whether more may be pending.
+        has_backlog |= vector_index.index.link(BATCH_SIZE)?;
     }
 
-    // If a slow read holds the attribute index, the remaining steps would block on it.
+    // Apply the queued updates to the attribute index. If a slow read holds the lock of that index, skip the remaining
+    // steps, because they would block on the same lock.
     if !collection.try_apply_deferred(data.applied_index())? {
         return Ok(has_backlog);
     }
@@ -198,10 +214,10 @@ fn maintain_collection(
     attributes::compact(&collection.attributes);
 
     // A failure here is only logged, so that new images continue to be indexed.
-    if schedule.next_optimization_check <= Instant::now()
-        && let Err(error) = rebuild_and_checkpoint(replica, data, collection, schedule, has_backlog)
+    if state.next_optimization_check <= Instant::now()
+        && let Err(error) = rebuild_and_checkpoint(replica, data, collection, state, has_backlog)
     {
-        schedule.next_optimization_check = Instant::now() + RETRY_WAIT;
+        state.next_optimization_check = Instant::now() + RETRY_WAIT;
         tracing::error!(group = replica.group, collection_uid = collection.uid, %error, "cannot update a graph; trying again");
     }
     Ok(has_backlog)
@@ -218,8 +234,9 @@ fn remove_prefix(data: &ReplicaData, prefix: &[u8]) -> Result<(), StateError> {
 
 /// Frees memory that would otherwise keep a node at its memory limit.
 ///
-/// The store retains what was written during a long read until more writes arrive, but a full node rejects writes. The
-/// allocator also retains the memory of deleted collections.
+/// The store keeps old memtables for the sake of long reads, and normally frees them only during later writes. A node
+/// at its memory limit rejects writes, so it must free them explicitly. The allocator is also asked to return its free
+/// memory, such as that of deleted collections, to the operating system.
 fn release_memory_if_full(data: &ReplicaData, last_release: &mut Instant) -> Result<(), StateError> {
     let memory = &data.config.memory;
     let disk = &data.config.disk_space;
@@ -240,22 +257,23 @@ fn optimize_index(
     replica: &Replica,
     data: &Arc<ReplicaData>,
     collection: &Indexes,
-    (field, vector): (FieldId, &Arc<VectorIndex>),
-    schedule: &mut Schedule,
+    (field, vector_index): (FieldId, &Arc<VectorIndex>),
+    state: &mut MaintenanceState,
     has_backlog: bool,
 ) -> Result<bool, StateError> {
     let uid = collection.uid;
-    let index = &vector.index;
+    let index = &vector_index.index;
     let memory = &data.config.memory;
-    let read_embeddings = graphs::embedding_reader(data, uid, field, vector);
+    let read_embeddings = graphs::embedding_reader(data, uid, field, vector_index);
 
-    // Dequantize: load the full embeddings again if the index no longer needs to save memory.
+    // Dequantize: load the full embeddings again if the index no longer needs to save memory. The first call returns
+    // the size after dequantization if the index is small enough, and `lengthen` performs the conversion.
     if let Some(bytes) = index.bytes_without_needless_codes()
-        && schedule.dequantize_backoff.is_over(Instant::now())
+        && state.dequantize_backoff.is_over(Instant::now())
         && memory.has_ample_room_for(bytes)
         && let Some(_permit) = LARGE_REBUILD_LOCK.try_lock()
     {
-        let should_continue = || schedule.should_continue(replica, data, uid, vector) && !memory.is_half_full();
+        let should_continue = || state.should_continue(replica, data, uid, vector_index) && !memory.is_half_full();
         if index.lengthen(&read_embeddings, graphs::interleave_indexing(data, should_continue))? {
             tracing::info!(
                 collection_uid = uid,
@@ -264,17 +282,17 @@ fn optimize_index(
             );
             graphs::invalidate_checkpoint(data, collection)?;
         } else {
-            schedule.dequantize_backoff.begin(Instant::now());
+            state.dequantize_backoff.begin(Instant::now());
         }
     }
 
-    // Rebuild the graph to get rid of its tombstones.
+    // Rebuild the graph to get rid of its tombstones. `rebuild_bytes` returns the memory needed, if a rebuild is due.
     if let Some(bytes) = index.rebuild_bytes()
         && let Some(_permit) = try_acquire(&LARGE_REBUILD_LOCK, bytes)
-        && !schedule.must_wait("rebuilds", replica.group, memory.check_room_for_maintenance(bytes))
+        && !state.must_wait("rebuilds", replica.group, memory.check_room_for_maintenance(bytes))
     {
         tracing::info!(collection_uid = uid, "rebuilding the graph without removed images");
-        let should_continue = || schedule.should_continue(replica, data, uid, vector);
+        let should_continue = || state.should_continue(replica, data, uid, vector_index);
         if !index.rebuild(&read_embeddings, graphs::interleave_indexing(data, should_continue))? {
             return Ok(false);
         }
@@ -283,7 +301,7 @@ fn optimize_index(
     }
 
     // Tune the search parameters for the target recall.
-    let should_continue = || schedule.should_continue(replica, data, uid, vector);
+    let should_continue = || state.should_continue(replica, data, uid, vector_index);
     let is_idle = !has_backlog && index.rebuild_bytes().is_none();
     let recall_target = data.config.recall_targets.get(uid, replica.group);
     index.tune(
@@ -317,12 +335,12 @@ fn rebuild_and_checkpoint(
     replica: &Replica,
     data: &Arc<ReplicaData>,
     collection: &Indexes,
-    schedule: &mut Schedule,
+    state: &mut MaintenanceState,
     has_backlog: bool,
 ) -> Result<(), StateError> {
     let vectors = collection.vectors.read().clone();
-    for (field, vector) in &vectors {
-        if !optimize_index(replica, data, collection, (*field, vector), schedule, has_backlog)? {
+    for (field, vector_index) in &vectors {
+        if !optimize_index(replica, data, collection, (*field, vector_index), state, has_backlog)? {
             return Ok(());
         }
     }
@@ -330,7 +348,7 @@ fn rebuild_and_checkpoint(
     let stats = collection.stats();
     // An idle group writes checkpoints sooner. Wait until all images are indexed, because a restart would have to index
     // the rest again.
-    let is_idle = !has_backlog && stats.unindexed == 0 && schedule.last_applied.time.elapsed() >= IDLE_TIME;
+    let is_idle = !has_backlog && stats.unindexed == 0 && state.last_applied.time.elapsed() >= IDLE_TIME;
     if !checkpoint::is_due(*collection.checkpoint_extent.lock(), stats.graph, is_idle) {
         return Ok(());
     }
@@ -348,7 +366,7 @@ fn rebuild_and_checkpoint(
         .memory
         .check_room_for_maintenance(bytes)
         .map_err(|reason| reason.to_string());
-    if permit.is_none() || schedule.must_wait("checkpoints", replica.group, disk_space.and(memory)) {
+    if permit.is_none() || state.must_wait("checkpoints", replica.group, disk_space.and(memory)) {
         return Ok(());
     }
     graphs::write_checkpoint(replica, data, collection)
@@ -373,7 +391,8 @@ fn clear_dropped_fields(data: &ReplicaData) -> Result<(), StateError> {
     for entry in data.table.scan_prefix(keys::DROPPED_FIELDS) {
         let marker = entry?.0;
         let (uid, field) = keys::decode_dropped_field(&marker)?;
-        // Wait until the batch that dropped the field has also been applied to the indexes.
+        // Wait until the batch that dropped the field has also been applied to the indexes. That batch holds the apply
+        // lock until then, so it is enough to acquire and release the lock.
         drop(data.apply_lock.lock());
         for prefix in keys::field_data_prefixes(uid, field) {
             remove_prefix(data, &prefix)?;
@@ -386,18 +405,20 @@ fn clear_dropped_fields(data: &ReplicaData) -> Result<(), StateError> {
     Ok(())
 }
 
-/// Removes a batch of the changes that were logged during earlier resharding moves. Move IDs increase, so these entries
-/// form one key range.
+/// Removes a batch of entries from the change logs of finished resharding moves.
+///
+/// While images are being moved to another shard group, changes to them are logged under the ID of the move. Move IDs
+/// increase, so the entries of all finished moves form one key range.
 fn clear_finished_move_logs(data: &ReplicaData) -> Result<(), StateError> {
     let slots = data.slots();
-    let first_needed = slots
+    let first_unfinished_move_id = slots
         .current_move
         .as_ref()
         .map_or(slots.last_move_id + 1, |current| current.move_id);
     let mut batch = Batch::default();
     for entry in data
         .table
-        .range(keys::MOVE_LOG_PREFIX.to_vec()..keys::move_log_prefix(first_needed))
+        .range(keys::MOVE_LOG_PREFIX.to_vec()..keys::move_log_prefix(first_unfinished_move_id))
         .take(BATCH_SIZE)
     {
         batch.remove(entry?.0);

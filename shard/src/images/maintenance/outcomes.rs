@@ -19,8 +19,7 @@ const BATCH_SIZE: usize = 256;
 /// Removes a batch of forgotten outcomes from the table, and returns whether more may be left.
 ///
 /// `removed_through` is the log index up to which all outcomes have been removed, and is advanced by this call.
-/// Scanning from
-/// the start instead would have to skip the tombstones of all earlier removals.
+/// Scanning from the start instead would have to skip the tombstones of all earlier removals.
 pub(super) fn remove_forgotten(data: &ReplicaData, removed_through: &mut u64) -> Result<bool, StateError> {
     let _apply_lock = data.apply_lock.lock();
     let forgotten_index = data.forgotten_index.load(Ordering::Relaxed);
@@ -31,7 +30,8 @@ pub(super) fn remove_forgotten(data: &ReplicaData, removed_through: &mut u64) ->
     let mut batch = Batch::default();
     for outcome in &expired {
         batch.remove(keys::outcome(outcome.log_index, outcome.position));
-        // Keep the entry for the request ID if the request also has a newer outcome.
+        // A second table entry maps the request ID, within its namespace (`scope`), to the request's outcomes. Keep
+        // that entry if the request also has a newer outcome that is not forgotten.
         let scope = scope_of(outcome);
         if find_by_request(&*data.table, forgotten_index, scope, &outcome.request_id)?.is_empty() {
             batch.remove(keys::request(scope, &outcome.request_id));
@@ -41,14 +41,15 @@ pub(super) fn remove_forgotten(data: &ReplicaData, removed_through: &mut u64) ->
         data.write_batch(batch, expired.iter().map(stored_bytes).sum())?;
     }
 
-    // A full batch may end in the middle of the outcomes of one log entry.
+    // A full batch may end in the middle of the outcomes of one log entry, so the next call must scan that log index
+    // again. A smaller batch has removed everything up to `forgotten_index`.
     *removed_through = expired
         .get(BATCH_SIZE - 1)
         .map_or(forgotten_index, |last| last.log_index - 1);
     Ok(expired.len() == BATCH_SIZE)
 }
 
-/// Approximate size of an outcome and of the entry under its request ID.
+/// Approximate size of an outcome and of the entry under its request ID, which is assumed to be equally large.
 fn stored_bytes(outcome: &StoredOutcome) -> u64 {
     2 * prost::Message::encoded_len(outcome) as u64
 }

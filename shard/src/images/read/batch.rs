@@ -20,14 +20,14 @@ struct ReadQueue<F> {
     keys: Vec<u64>,
     read: F,
     /// Position of the first key that no thread has taken.
-    next: AtomicUsize,
+    next_position: AtomicUsize,
 }
 
 impl<R, F: Fn(u64) -> R> ReadQueue<F> {
     /// Claims and reads keys until none is left, and yields the position and result of each. No key is claimed twice.
     fn claim_and_read(&self) -> impl Iterator<Item = (usize, R)> {
         std::iter::from_fn(|| {
-            let position = self.next.fetch_add(1, Ordering::Relaxed);
+            let position = self.next_position.fetch_add(1, Ordering::Relaxed);
             Some((position, (self.read)(*self.keys.get(position)?)))
         })
     }
@@ -41,7 +41,7 @@ pub(super) fn read_all<R: Send + 'static>(keys: &[u64], read: impl Fn(u64) -> R 
     let reads = Arc::new(ReadQueue {
         keys: keys.to_vec(),
         read,
-        next: AtomicUsize::new(0),
+        next_position: AtomicUsize::new(0),
     });
     let (sender, worker_results) = mpsc::channel();
     let mut results: Vec<Option<R>> = keys.iter().map(|_| None).collect();
@@ -61,6 +61,7 @@ pub(super) fn read_all<R: Send + 'static>(keys: &[u64], read: impl Fn(u64) -> R 
             && let Ok(runtime) = Handle::try_current()
         {
             let threads = ((keys.len() - position) / READS_PER_THREAD).min(MAX_THREADS);
+            // The calling thread counts as the first thread.
             for _ in 1..threads {
                 let reads = reads.clone();
                 let sender = sender.clone();
@@ -80,7 +81,7 @@ pub(super) fn read_all<R: Send + 'static>(keys: &[u64], read: impl Fn(u64) -> R 
         results[position] = Some(result);
     }
 
-    // A result can only be missing now if its worker panicked.
+    // A result can only be missing now if its worker panicked. Such a key is read again on this thread.
     results
         .into_iter()
         .zip(keys)
@@ -97,12 +98,12 @@ mod tests {
 
     use super::*;
 
-    /// Runs `count` slow reads, which panic on threads for which `is_broken` is true. Returns the number of threads
-    /// used.
-    fn read_slowly(count: u64, is_broken: impl Fn(ThreadId) -> bool + Send + Sync + 'static) -> usize {
+    /// Runs `count` slow reads, which panic on threads for which `should_panic_on` is true. Returns the number of
+    /// threads used.
+    fn read_slowly(count: u64, should_panic_on: impl Fn(ThreadId) -> bool + Send + Sync + 'static) -> usize {
         let slow_read = move |key| {
             sleep(Duration::from_millis(5));
-            assert!(!is_broken(current().id()));
+            assert!(!should_panic_on(current().id()));
             (key, current().id())
         };
         let requested: Vec<u64> = (0..count).collect();

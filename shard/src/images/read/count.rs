@@ -1,7 +1,8 @@
 //! Counts the images that match a filter and their attribute values (facets), and finds the images for updates and
 //! deletes by filter.
 //!
-//! Image IDs hash to *slots*, which are assigned to shard groups.
+//! Image IDs hash to *slots*, which are assigned to shard groups. While resharding moves a slot, the slot may not be
+//! writable. A *document* is a stored image, with an integer ID that is local to the group.
 
 use omma_common::schema::built_in::ATTRIBUTES;
 use omma_common::schema::stored;
@@ -142,7 +143,8 @@ impl ImageState {
         for doc in selection.keys_after(cursor).take(limit) {
             matches.push((doc, snapshot.images().existing_record(doc)?.id));
         }
-        // A selection counts exactly, and ignores the key count that other allow lists use for an estimate.
+        // The second argument of `AllowList::count` is only for implementations that estimate the count. `Selection`
+        // counts exactly, and ignores the argument.
         let unused_key_count = usize::MAX;
         let after_cursor = selection.count(cursor.saturating_add(1)..=DocId::MAX, unused_key_count);
         Ok((matches, after_cursor.saturating_sub(limit)))
@@ -152,21 +154,20 @@ impl ImageState {
     /// table.
     pub(crate) fn mean_attribute_and_image_bytes(&self, uid: u64) -> (usize, usize) {
         let mean = |totals: &FieldTotals| totals.bytes.checked_div(totals.image_count).unwrap_or(0) as usize;
-        let Some(stored) = self.collection(uid) else {
+        let Some(collection) = self.collection(uid) else {
             return (0, 0);
         };
         (
-            stored.totals.get(&ATTRIBUTES).map_or(0, mean),
-            stored.totals.values().map(mean).sum(),
+            collection.totals.get(&ATTRIBUTES).map_or(0, mean),
+            collection.totals.values().map(mean).sum(),
         )
     }
 
-    /// The collection's
-    /// [`max_indexing_cost`](omma_proto::internal::v1::StoredCollection::max_indexing_cost). Does not read
-    /// the table.
+    /// The highest cost of adding a single value to the attribute index, as estimated by `indexing_cost`, among all
+    /// values that the collection has ever had in this group. Does not read the table.
     pub(crate) fn max_indexing_cost(&self, uid: u64) -> usize {
         self.collection(uid)
-            .map_or(0, |stored| stored.max_indexing_cost as usize)
+            .map_or(0, |collection| collection.max_indexing_cost as usize)
     }
 
     /// Whether a collection has expired images that are not deleted yet. This is a cheap check of the attribute index.
@@ -199,7 +200,7 @@ impl Snapshot {
             FacetValue::StringRef { record_key: doc, .. } => Ok(self
                 .attributes(doc)?
                 .get(name)
-                .and_then(|stored| value.resolve_string(stored))
+                .and_then(|attribute| value.resolve_string(attribute))
                 .map(string)),
         }
     }

@@ -1,5 +1,8 @@
 //! Looks up the outcome of earlier attempts of a write request, so that a retry can skip the work of preparing it
 //! again.
+//!
+//! An *outcome* is the stored result of one attempt. A *request scope* is the namespace in which a request ID is
+//! unique: a hash of the caller and of the collection name or alias that the caller used.
 
 use std::sync::atomic::Ordering;
 
@@ -14,7 +17,7 @@ use crate::images::store::{keys, outcomes};
 /// What a group remembers about earlier attempts of a write request.
 #[derive(Default)]
 pub(crate) struct EarlierAttempts {
-    /// The effect on each record, or `None` for a record that was not written. Empty if the request is new.
+    /// The `WriteEffect` on each record, or `None` for a record that was not written. Empty if the request is new.
     pub(crate) effects: Vec<Option<i32>>,
     /// The duplicates and per-image details that earlier attempts reported. The other fields are unset.
     pub(crate) outcome: ImageOutcome,
@@ -46,12 +49,12 @@ impl ImageState {
         let applied_index = data.applied_index();
         let table = data.table.snapshot_view();
         let forgotten_index = data.forgotten_index.load(Ordering::Relaxed);
-        let mut stored = outcomes::find_by_request(&table, forgotten_index, scope, request_id)?;
+        let mut earlier_outcomes = outcomes::find_by_request(&table, forgotten_index, scope, request_id)?;
 
         // Ignore outcomes that describe the images of a collection that has since been dropped.
         let is_dropped = |uid| data.collections.get(uid).is_some_and(|collection| collection.dropped);
-        stored.retain(|outcome| outcome.log_index <= applied_index && !is_dropped(outcome.collection_uid));
-        let Some(index) = stored.iter().map(|outcome| outcome.log_index).max() else {
+        earlier_outcomes.retain(|outcome| outcome.log_index <= applied_index && !is_dropped(outcome.collection_uid));
+        let Some(index) = earlier_outcomes.iter().map(|outcome| outcome.log_index).max() else {
             return Ok(EarlierAttempts::default());
         };
 
@@ -60,10 +63,10 @@ impl ImageState {
             ..Default::default()
         }));
         Ok(EarlierAttempts {
-            effects: retry::known_effects(&stored, &image_fingerprints),
+            effects: retry::known_effects(&earlier_outcomes, &image_fingerprints),
             outcome: ImageOutcome {
-                duplicates: retry::merge_duplicates(&stored, None),
-                details: retry::record_details(&stored),
+                duplicates: retry::merge_duplicates(&earlier_outcomes, None),
+                details: retry::record_details(&earlier_outcomes),
                 ..ImageOutcome::default()
             },
             index,

@@ -1,7 +1,8 @@
 //! Reads subscription events: to deliver them, to expire them, and to hand them over to another group.
 //!
-//! A subscription has one *event log* for each group that produced events for it. The log's *head* is a special entry,
-//! at key 0, that records the last event that was removed.
+//! A *subscription* is a saved query, and an *event* records that a written image matched it. A subscription has one
+//! *event log* for each group that produced events for it. An event's *key* in that log is the position of its write in
+//! the Raft log. The event log's *head* is a special entry, at key 0, that records the last event that was removed.
 
 use omma_proto::internal::v1::{
     DeleteEvents, EventCursor, EventPosition, ImportEvents, ListGroupEventsResponse, PollEventsResponse, StoredEvent,
@@ -14,17 +15,20 @@ use crate::images::store::events::{HEAD_KEY, MAX_EVENT_POSITION, event_position,
 use crate::images::store::keys;
 use crate::store::TableView;
 
-/// Calls `visit` with the head of each event log from `first` to `last`, until it returns `false`.
+/// Calls `visit` with the head of each event log from `first_position` to `last_position`, until it returns `false`.
 ///
 /// A log without a stored head is given an empty one.
 fn for_each_log(
     table: &TableView,
     uid: u64,
-    mut first: EventPosition,
-    last: EventPosition,
+    mut first_position: EventPosition,
+    last_position: EventPosition,
     mut visit: impl FnMut(StoredEvent) -> Result<bool, StateError>,
 ) -> Result<(), StateError> {
-    while let Some(entry) = events_between(table, uid, first, last).next().transpose()? {
+    while let Some(entry) = events_between(table, uid, first_position, last_position)
+        .next()
+        .transpose()?
+    {
         let position = EventPosition {
             key: HEAD_KEY,
             ..event_position(&entry)
@@ -35,7 +39,7 @@ fn for_each_log(
             ..StoredEvent::default()
         };
         // Skip to the next log. No event has the maximum key.
-        first = EventPosition {
+        first_position = EventPosition {
             key: u64::MAX,
             ..position
         };
@@ -70,27 +74,28 @@ impl ImageState {
         let data = self.data();
         let uid = after.collection_uid;
         let subscription_id = after.subscription_id;
+        // `last_key` is the highest key that an applied write can have, so all future events will have greater keys.
         // Read the applied index before taking the view, so that the view has every event up to `last_key`.
         let last_key = keys::version(data.applied_index(), MAX_RECORDS_PER_COMMAND - 1);
         let table = data.table.snapshot_view();
 
-        let first = EventPosition {
+        let first_position = EventPosition {
             subscription_id,
             origin_group_id: 0,
             key: HEAD_KEY,
         };
-        let last = EventPosition {
+        let last_position = EventPosition {
             subscription_id,
             ..MAX_EVENT_POSITION
         };
         let mut events = Vec::new();
-        for_each_log(&table, uid, first, last, |head| {
-            let last_seen = after
+        for_each_log(&table, uid, first_position, last_position, |head| {
+            let last_seen_key = after
                 .keys
                 .get(&event_position(&head).origin_group_id)
                 .copied()
                 .unwrap_or(0);
-            let new_events = events_after(&table, uid, &head, last_seen.max(head.last_removed_key))
+            let new_events = events_after(&table, uid, &head, last_seen_key.max(head.last_removed_key))
                 .take(count)
                 .collect::<Result<Vec<_>, _>>()?;
             events.push(head);
@@ -110,8 +115,7 @@ impl ImageState {
     /// Finds a batch of events to remove from a collection.
     ///
     /// `retention_start` maps a subscription ID to the time, in microseconds since the Unix epoch, from which its
-    /// events are
-    /// kept. It returns `None` for a deleted subscription, whose events and log heads are all removed.
+    /// events are kept. It returns `None` for a deleted subscription, whose events and log heads are all removed.
     ///
     /// # Errors
     /// Fails if the table cannot be read.
@@ -134,10 +138,9 @@ impl ImageState {
             // import may have advanced the head past events that the first import stored.
             for event in events_after(&table, uid, &head, HEAD_KEY).take(remaining_capacity) {
                 let event = event?;
+                let is_after_head = event_position(&event).key > head.last_removed_key;
                 match retention_start {
-                    Some(from) if event.write_micros >= from && event_position(&event).key > head.last_removed_key => {
-                        break;
-                    }
+                    Some(start_micros) if event.write_micros >= start_micros && is_after_head => break,
                     Some(_) => removals.expired.push(event_position(&event)),
                     None => removals.orphaned.push(event_position(&event)),
                 }
@@ -150,7 +153,7 @@ impl ImageState {
         Ok(removals)
     }
 
-    /// Reads the next batch of events to hand over to another group.
+    /// Reads the next batch of events to hand over to another group, because resharding is removing this group.
     ///
     /// `after` is the collection UID and position of the last exported event. Returns the UID of one collection with a
     /// batch of its events, or `None` if no events are left.
@@ -165,7 +168,7 @@ impl ImageState {
         collections.sort_by_key(|collection| collection.uid);
 
         for collection in collections {
-            let first = if collection.uid == after_uid {
+            let first_position = if collection.uid == after_uid {
                 EventPosition {
                     key: after_position.key.saturating_add(1),
                     ..after_position
@@ -173,8 +176,13 @@ impl ImageState {
             } else {
                 EventPosition::default()
             };
-            let events = events_between(&data.table.snapshot_view(), collection.uid, first, MAX_EVENT_POSITION)
-                .take(MAX_RECORDS_PER_COMMAND);
+            let events = events_between(
+                &data.table.snapshot_view(),
+                collection.uid,
+                first_position,
+                MAX_EVENT_POSITION,
+            )
+            .take(MAX_RECORDS_PER_COMMAND);
             let events = events.collect::<Result<Vec<_>, _>>()?;
             if !events.is_empty() {
                 let batch = ImportEvents {

@@ -51,7 +51,10 @@ impl Snapshot {
             Some(expiry) => expiry.is_expired(&self.values(doc, &[ATTRIBUTES])?),
             None => false,
         };
-        (!is_expired).then(|| self.read_image(doc, fields)).transpose()
+        if is_expired {
+            return Ok(None);
+        }
+        self.read_image(doc, fields).map(Some)
     }
 
     /// Reads a document with its values and versions for `fields`, without checking its slot or its expiry.
@@ -98,18 +101,21 @@ impl Snapshot {
     }
 
     /// Whether the client must upload the image file again. That is the case if the document lacks a field whose value
-    /// cannot be computed from stored data. `loaded` holds the values that were already read.
-    fn needs_content(&self, doc: DocId, loaded: &Values) -> Result<bool, StateError> {
+    /// cannot be computed from stored data. `loaded_values` holds the values that were already read.
+    fn needs_content(&self, doc: DocId, loaded_values: &Values) -> Result<bool, StateError> {
         let collection = self.collection();
-        let lacks = |field| {
-            let may_lack =
-                count_images_with_field(collection, field) < collection.image_count && !loaded.contains_key(&field);
+        let lacks_field = |field| {
+            // Skip the table lookup if every image has the field, or if the value was already read.
+            let may_lack = count_images_with_field(collection, field) < collection.image_count
+                && !loaded_values.contains_key(&field);
             Ok::<_, StateError>(may_lack && self.images().value(field, doc)?.is_none())
         };
+        // Check the fields that users added, whose IDs follow the reserved IDs of the built-in fields.
+        // `Origin::Content` marks a field that is computed from the image file or its thumbnail.
         for (id, field) in schema_of(collection).fields.range(LAST_RESERVED_ID + 1..) {
             if field.origin() == Origin::Content
-                && lacks(*id)?
-                && (!is_computable_from_thumbnail(field) || lacks(THUMBNAIL)?)
+                && lacks_field(*id)?
+                && (!is_computable_from_thumbnail(field) || lacks_field(THUMBNAIL)?)
             {
                 return Ok(true);
             }

@@ -1,4 +1,6 @@
 //! Lists images with pagination, ordered by ID, by creation time, by an attribute, or shuffled.
+//!
+//! Image IDs hash to *slots*, which are assigned to shard groups. A *document* is a stored image.
 
 use std::ops::Bound;
 
@@ -58,6 +60,8 @@ impl ImageState {
         options: &ListOptions<'_>,
     ) -> Result<(Snapshot, Vec<(SortKey, DocId)>), StateError> {
         let select = |evaluator: FilterEvaluator| options.filter.map(|filter| evaluator.select_unrestricted(filter));
+        // The table is already sorted by image ID, so try a table scan first for that order. If too few images match,
+        // the scan gives up, and the attribute index finds the page, as it does for every other order.
         if options.order.is_none() {
             let (snapshot, selection) = self.snapshot_and_select(uid, options.slots, select)?;
             if let Some(documents) = scan_in_id_order(&snapshot, selection.as_ref(), options)? {
@@ -133,28 +137,28 @@ fn scan_in_id_order(
     let after = keys::id(uid, options.after);
     // On the first page the bound is inclusive, because an image's ID may equal the prefix.
     let continues_within_prefix = !options.after.is_empty() && after >= prefix;
-    let from = if continues_within_prefix {
+    let start_bound = if continues_within_prefix {
         Bound::Excluded(after)
     } else {
         Bound::Included(prefix.clone())
     };
 
-    let mut ids = Vec::new();
-    let mut skipped = 0;
-    for entry in snapshot.view.table.range((from, Bound::Unbounded)) {
+    let mut documents = Vec::new();
+    let mut skipped_count = 0;
+    for entry in snapshot.view.table.range((start_bound, Bound::Unbounded)) {
         let (key, value) = entry?;
-        if !key.starts_with(&prefix) || ids.len() > options.count {
+        if !key.starts_with(&prefix) || documents.len() > options.count {
             break;
         }
         let (id, doc) = keys::decode_id_entry(&key, &value)?;
         if snapshot.is_in_requested_slots(&id) && selection.is_none_or(|selection| selection.contains(doc)) {
-            ids.push((id.into_bytes(), doc));
+            documents.push((id.into_bytes(), doc));
             continue;
         }
-        skipped += 1;
-        if skipped > MAX_SKIPPED_IDS {
+        skipped_count += 1;
+        if skipped_count > MAX_SKIPPED_IDS {
             return Ok(None);
         }
     }
-    Ok(Some(ids))
+    Ok(Some(documents))
 }

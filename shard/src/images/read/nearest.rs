@@ -4,7 +4,8 @@
 //! identical on every replica, even though the indexes differ.
 //!
 //! The index identifies a candidate by its *version*, the position in the Raft log of the write that stored its
-//! embeddings.
+//! embeddings. A *document* is a stored image. Image IDs hash to *slots*, which are assigned to shard groups. During
+//! resharding, a group also holds images outside the slots that a search requests.
 
 use std::sync::Arc;
 
@@ -26,12 +27,12 @@ use crate::images::store::keys::Version;
 struct Rescorer<'a> {
     snapshot: &'a Snapshot,
     scope: &'a SearchScope,
-    vector: &'a Arc<VectorIndex>,
+    vector_index: &'a Arc<VectorIndex>,
     reader: EmbeddingReader,
     query: Arc<[f32]>,
     /// Whether to read each candidate's image ID along with its embeddings. The ID is needed to check that the image is
     /// in one of the requested hash slots.
-    reads_records: bool,
+    should_read_ids: bool,
 }
 
 impl Rescorer<'_> {
@@ -44,7 +45,8 @@ impl Rescorer<'_> {
             .collect();
         let mut scores = eligible.iter().zip(self.read_scores(&eligible)?).peekable();
 
-        // `eligible` is a subsequence of `versions`, so one pass aligns them.
+        // `eligible` has the same order as `versions`. So a version either owns the next score, or was not eligible and
+        // gets `None`.
         let aligned = versions.iter().map(|version| {
             let (_, score) = scores.next_if(|(scored, _)| *scored == version)?;
             score.map(|score| score.value)
@@ -55,14 +57,14 @@ impl Rescorer<'_> {
     /// Whether `version` is visible in the snapshot, and its document is not excluded.
     fn is_eligible(&self, version: Version) -> bool {
         let excluded_docs = &self.scope.excluded_docs;
-        self.vector.is_visible(version, self.snapshot.view.applied_index)
-            && (excluded_docs.is_empty() || !excluded_docs.contains(&self.vector.doc_for_version(version)))
+        self.vector_index.is_visible(version, self.snapshot.view.applied_index)
+            && (excluded_docs.is_empty() || !excluded_docs.contains(&self.vector_index.doc_for_version(version)))
     }
 
     /// Reads and scores the embeddings of `versions`. The score is `None` if the value is gone or outside the requested
     /// slots.
     fn read_scores(&self, versions: &[Version]) -> Result<Vec<Option<Score>>, StateError> {
-        if self.reads_records {
+        if self.should_read_ids {
             let score = |record: Option<Arc<CachedRecord>>| {
                 let record = record.filter(|record| self.snapshot.is_in_requested_slots(&record.id))?;
                 best_embedding_score(&self.query, &record.embeddings)
@@ -75,10 +77,10 @@ impl Rescorer<'_> {
         }
 
         let reader = self.reader.clone();
-        let vector = self.vector.clone();
+        let vector_index = self.vector_index.clone();
         let query = self.query.clone();
         let scores = read_all(versions, move |version| {
-            reader.score(vector.doc_for_version(version), version, &query)
+            reader.score(vector_index.doc_for_version(version), version, &query)
         });
         scores.into_iter().collect()
     }
@@ -86,9 +88,9 @@ impl Rescorer<'_> {
     /// Reads the image ID and the embeddings of each of `versions`.
     fn read_records(&self, versions: &[Version]) -> Vec<Result<Option<Arc<CachedRecord>>, StateError>> {
         let reader = self.reader.clone();
-        let vector = self.vector.clone();
+        let vector_index = self.vector_index.clone();
         read_all(versions, move |version| {
-            reader.read_record(vector.doc_for_version(version), version)
+            reader.read_record(vector_index.doc_for_version(version), version)
         })
     }
 }
@@ -107,17 +109,18 @@ impl Snapshot {
             accuracy,
         } = query;
         self.ensure_field_not_dropped(field)?;
-        let Some(vector) = self.view.vectors.get(&field) else {
+        let Some(vector_index) = self.view.vectors.get(&field) else {
             return Ok(Vec::new());
         };
         let rescorer = Rescorer {
             snapshot: self,
             scope,
-            vector,
+            vector_index,
             reader: self.embedding_reader(field),
             query: Arc::from(embedding),
-            // Without quantization nearly all candidates become hits, whose records are needed anyway.
-            reads_records: self.slot_filter.is_some() || !vector.index.has_codes(),
+            // A slot filter needs the image IDs. They are also read if the index is not quantized to compact codes:
+            // nearly all of its candidates then become hits, whose IDs are needed anyway.
+            should_read_ids: self.slot_filter.is_some() || !vector_index.index.has_codes(),
         };
 
         let defaults = SearchOptions::new(k);
@@ -126,13 +129,15 @@ impl Snapshot {
             .map_or(defaults.max_ties, |limit| defaults.max_ties.min(limit as usize));
         let options = SearchOptions {
             accuracy,
+            // The fraction of the collection that this index holds.
             share: self.slot_fraction,
             least: min_score,
             max_ties,
-            left_out: scope.unseen_doc.and_then(|doc| self.visible_version(vector, doc)),
+            // For leave-one-out recall measurements, the graph search acts as if this document were not indexed.
+            left_out: scope.unseen_doc.and_then(|doc| self.visible_version(vector_index, doc)),
             ..defaults
         };
-        let hits = vector.search(embedding, options, scope.allowed.as_ref(), |versions| {
+        let hits = vector_index.search(embedding, options, scope.allowed.as_ref(), |versions| {
             rescorer.rescore(versions)
         })?;
 
@@ -147,7 +152,7 @@ impl Snapshot {
                 && let Some(score) = best_embedding_score(embedding, &record.embeddings)
             {
                 top.push(Neighbor {
-                    doc: vector.doc_for_version(*version),
+                    doc: vector_index.doc_for_version(*version),
                     score,
                     record,
                 });
@@ -164,10 +169,10 @@ impl Snapshot {
         embedding: &[f32],
         doc: DocId,
     ) -> Result<Option<Score>, StateError> {
-        let Some(vector) = self.view.vectors.get(&field) else {
+        let Some(vector_index) = self.view.vectors.get(&field) else {
             return Ok(None);
         };
-        let Some(version) = self.visible_version(vector, doc) else {
+        let Some(version) = self.visible_version(vector_index, doc) else {
             return Ok(None);
         };
         Ok(self
@@ -177,11 +182,11 @@ impl Snapshot {
     }
 
     /// The newest version of a document's embeddings that is visible in this snapshot.
-    fn visible_version(&self, vector: &VectorIndex, doc: DocId) -> Option<Version> {
+    fn visible_version(&self, vector_index: &VectorIndex, doc: DocId) -> Option<Version> {
         let mut versions = Vec::new();
-        vector.for_each_version(doc, |version| versions.push(version));
+        vector_index.for_each_version(doc, |version| versions.push(version));
         versions
             .into_iter()
-            .rfind(|version| vector.is_visible(*version, self.view.applied_index))
+            .rfind(|version| vector_index.is_visible(*version, self.view.applied_index))
     }
 }

@@ -1,7 +1,8 @@
 //! The query and result types of a nearest-neighbor search on one field, and the reader that loads candidates for
 //! rescoring.
 //!
-//! The *version* of a field value is the position in the Raft log of the write that stored it.
+//! The *version* of a field value is the position in the Raft log of the write that stored it. A *document* is a stored
+//! image. A value can hold several embeddings, each for one *region*, that is, one part of the image.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -32,7 +33,7 @@ pub(crate) struct KnnQuery<'a> {
     pub(crate) k: usize,
     /// The score threshold. Images with a lower score may be omitted.
     pub(crate) min_score: f32,
-    /// See [`omma_index::SearchOptions::accuracy`].
+    /// Multiplies the `ef` that the index has chosen; 1 is the default. See [`omma_index::SearchOptions::accuracy`].
     pub(crate) accuracy: f32,
 }
 
@@ -44,7 +45,7 @@ pub(crate) struct SearchScope {
     /// Documents to exclude. They are dropped during rescoring, so the index search is as fast as one without a filter.
     pub(crate) excluded_docs: HashSet<DocId>,
     /// A document that the search treats as if it had never been indexed: the graph search does not even pass through
-    /// it. See `Query.treat_as_unseen`.
+    /// it. Used for leave-one-out recall measurements; see `Query.treat_as_unseen`.
     pub(crate) unseen_doc: Option<DocId>,
     /// Limits the number of extra candidates that are considered because they tie with the last hit. See
     /// `GroupQuery.max_ties`.

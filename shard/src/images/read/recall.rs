@@ -1,7 +1,7 @@
 //! Measures search recall by repeating a query as an exact search, and counting the hits that the index missed.
 //!
-//! For a quantized index, the ground truth comes from an exhaustive search of its codes instead. Reading all of its
-//! full embeddings would take too long, and would evict the page cache.
+//! For a quantized index, the ground truth comes from an exhaustive search of its quantized vectors (*codes*) instead.
+//! Reading all of its full embeddings would take too long, and would evict the page cache.
 
 use omma_common::ids::FieldId;
 use omma_common::topk::TopK;
@@ -58,11 +58,11 @@ impl ImageState {
         mut may_continue: impl FnMut() -> bool,
     ) -> Result<Option<Recall>, StateError> {
         let data = self.data();
-        let vector = data
+        let vector_index = data
             .collections
             .indexes(sample.uid)
             .and_then(|collection| collection.vector_index(sample.field));
-        let ground_truth = if vector.is_some_and(|vector| vector.index.has_codes()) {
+        let ground_truth = if vector_index.is_some_and(|vector_index| vector_index.index.has_codes()) {
             let query = KnnQuery {
                 field: sample.field,
                 embedding: &sample.query,
@@ -82,8 +82,9 @@ impl ImageState {
 
         let hits = sample.hits.iter().map(|hit| (hit.id.as_str(), hit.score));
         let scores = self.unchanged_scores(sample, hits)?;
-        let changed_hits = sample.hits.len() - scores.len();
-        Ok(ground_truth.map(|exact| compute_recall(&exact, &scores, sample.k.saturating_sub(changed_hits))))
+        // Hits that were deleted or rewritten since the query cannot be in the ground truth, so `k` shrinks by as many.
+        let changed_hit_count = sample.hits.len() - scores.len();
+        Ok(ground_truth.map(|exact| compute_recall(&exact, &scores, sample.k.saturating_sub(changed_hit_count))))
     }
 
     /// The scores of the `(id, score)` hits whose embeddings still exist and were written before the query.
@@ -122,16 +123,21 @@ fn exact_scores(
         let first_doc = next_doc;
         for entry in scan_field_values(table, sample.uid, sample.field, first_doc).take(RECORDS_PER_CHECK) {
             let (doc, value) = entry?;
+            // A document ID encodes the log index at which the image was stored, and the scan is in ID order. So once
+            // an image is newer than the query, all following images are too.
             if keys::log_index_of(doc) > sample.applied_index {
                 break;
             }
             next_doc = doc + 1;
             let score = best_embedding_score(&sample.query, &decode_embeddings(&value.bytes)?);
-            if let Some(score) = score.filter(|_| keys::log_index_of(value.version) <= sample.applied_index) {
+            // An older image may still have received this embedding after the query, for example from a backfill.
+            let predates_query = keys::log_index_of(value.version) <= sample.applied_index;
+            if predates_query && let Some(score) = score {
                 top.push((doc, score.value));
             }
         }
-        if next_doc == first_doc {
+        let is_scan_complete = next_doc == first_doc;
+        if is_scan_complete {
             return Ok(Some(top.into_sorted().iter().map(|(_, score)| *score).collect()));
         }
     }

@@ -11,6 +11,8 @@ use crate::group::state_machine::StateError;
 use crate::images::store::documents::DocumentIter;
 use crate::images::{DocId, Document, count_images_with_field, schema_of};
 
+/// The `input_id` of a field that is not computed from another field.
+const NO_INPUT_FIELD: FieldId = 0;
 /// Maximum number of documents that one call examines.
 const MAX_SCANNED_DOCS: usize = 20_000;
 /// A scan ends after the values that it returns exceed this size.
@@ -54,16 +56,20 @@ pub(crate) struct ScanResult {
 impl Snapshot {
     /// Scans the documents after the cursor, oldest first.
     pub(crate) fn scan_for_backfill(&self, scan: &BackfillScan) -> Result<ScanResult, StateError> {
-        self.collect_lacking(self.images().scan_without_values(scan.cursor.saturating_add(1)), scan)
+        self.collect_documents_lacking_field(self.images().scan_without_values(scan.cursor.saturating_add(1)), scan)
     }
 
     /// Scans the documents before the cursor, newest first. [`ScanResult::remaining`] is meaningless in the result.
     pub(crate) fn scan_for_backfill_reverse(&self, scan: &BackfillScan) -> Result<ScanResult, StateError> {
-        self.collect_lacking(self.images().scan_reverse(scan.cursor), scan)
+        self.collect_documents_lacking_field(self.images().scan_reverse(scan.cursor), scan)
     }
 
     /// Collects the `documents` that lack the field, until a limit is reached.
-    fn collect_lacking(&self, documents: DocumentIter, scan: &BackfillScan) -> Result<ScanResult, StateError> {
+    fn collect_documents_lacking_field(
+        &self,
+        documents: DocumentIter,
+        scan: &BackfillScan,
+    ) -> Result<ScanResult, StateError> {
         self.ensure_slots_writable(&scan.slots)?;
         self.ensure_field_not_dropped(scan.missing_field)?;
 
@@ -74,20 +80,22 @@ impl Snapshot {
         };
         let mut bytes = 0;
         let is_backfilled = self.count_missing_from_totals(scan.missing_field) == 0;
-        for (scanned, document) in documents.take_while(|_| !is_backfilled).enumerate() {
+        if is_backfilled {
+            return Ok(ScanResult { is_end: true, ..result });
+        }
+
+        for (scanned_count, document) in documents.enumerate() {
             let Document { doc, record, .. } = document?;
             if doc > scan.last_doc {
                 break;
             }
-            if result.documents.len() >= scan.limit || bytes > MAX_SCAN_BYTES || scanned == MAX_SCANNED_DOCS {
-                let index = self
-                    .view
-                    .indexes
-                    .as_ref()
-                    .map(|indexes| indexes.attributes_as_of(self.view.applied_index));
-                let remaining = index
-                    .transpose()?
-                    .map_or(0, |index| index.count_between(result.cursor, scan.last_doc));
+            if result.documents.len() >= scan.limit || bytes > MAX_SCAN_BYTES || scanned_count == MAX_SCANNED_DOCS {
+                let remaining = match &self.view.indexes {
+                    Some(indexes) => indexes
+                        .attributes_as_of(self.view.applied_index)?
+                        .count_between(result.cursor, scan.last_doc),
+                    None => 0,
+                };
                 return Ok(ScanResult { remaining, ..result });
             }
 
@@ -114,9 +122,9 @@ impl Snapshot {
     /// During resharding the group also holds images of other slots. If `exact` is set, a full scan excludes these
     /// images. Otherwise the count may include them.
     pub(crate) fn count_missing(&self, field: FieldId, slots: &SlotSet, exact: bool) -> Result<u64, StateError> {
-        let in_all_slots = self.count_missing_from_totals(field);
-        if in_all_slots == 0 || !exact || !self.view.slots.holds_records_outside(slots) {
-            return Ok(in_all_slots);
+        let count_in_all_slots = self.count_missing_from_totals(field);
+        if count_in_all_slots == 0 || !exact || !self.view.slots.holds_records_outside(slots) {
+            return Ok(count_in_all_slots);
         }
 
         let mut count = 0;
@@ -135,16 +143,16 @@ impl Snapshot {
             .fields
             .get(&field)
             .map(|definition| definition.input_id)
-            .filter(|input| *input != 0)
+            .filter(|input| *input != NO_INPUT_FIELD)
     }
 
-    /// Number of images in all slots that lack `field`, derived from the collection's totals without a scan.
+    /// Number of images in all slots that lack `field`, derived from the per-field image counts without a scan.
     fn count_missing_from_totals(&self, field: FieldId) -> u64 {
         let collection = self.collection();
-        let expected = self.input_field(field).map_or(collection.image_count, |input| {
+        let expected_count = self.input_field(field).map_or(collection.image_count, |input| {
             count_images_with_field(collection, input)
         });
-        expected.saturating_sub(count_images_with_field(collection, field))
+        expected_count.saturating_sub(count_images_with_field(collection, field))
     }
 
     /// Whether a document should have a value for `field`, but has none. A field that is computed from another field is

@@ -3,7 +3,8 @@
 //! No list of them is kept. An image was skipped if the job's cursor has passed it and it still lacks the job's field.
 //!
 //! Duplicate detection is an exception. Most images have no duplicates and get no value from that job, so a missing
-//! value proves nothing. The job instead marks each image that it must retry with the [`SKIP_REASON_ATTRIBUTE`] attribute.
+//! value proves nothing. The job instead marks each image that it must retry with [`SKIP_REASON_ATTRIBUTE`]. An image
+//! without a thumbnail also counts as skipped, because duplicates are verified by comparing thumbnails.
 
 use bytes::Bytes;
 use omma_common::duplicates::state::SKIP_REASON_ATTRIBUTE;
@@ -22,7 +23,7 @@ use crate::group::state_machine::StateError;
 use crate::images::{DocId, ImageState};
 
 /// Maximum number of images examined for one page.
-const MAX_SCANNED: usize = 5_000;
+const MAX_SCANNED_IMAGES: usize = 5_000;
 
 impl ImageState {
     /// Lists images like [`ImageState::list`], but only those that the job for `field` has skipped up to its `cursor`.
@@ -37,12 +38,13 @@ impl ImageState {
         options: &ListOptions<'_>,
     ) -> Result<Page, StateError> {
         let scan_options = ListOptions {
-            count: MAX_SCANNED,
+            count: MAX_SCANNED_IMAGES,
             ..*options
         };
         let (snapshot, candidates) = self.find_page_documents(uid, &scan_options)?;
         snapshot.ensure_field_not_dropped(field)?;
-        let scan_end = candidates.get(MAX_SCANNED).map(|(key, _)| key.clone());
+        // `find_page_documents` returns one candidate beyond the limit if more images follow.
+        let scan_end = candidates.get(MAX_SCANNED_IMAGES).map(|(key, _)| key.clone());
         let marked_for_retry = snapshot.select_from_latest_index(&exists(SKIP_REASON_ATTRIBUTE))?;
 
         let mut skipped = Vec::new();
@@ -87,14 +89,15 @@ impl ImageState {
         slots: &SlotSet,
         exact: bool,
     ) -> Result<u64, StateError> {
+        // Images without a thumbnail are counted separately below, so this filter must not count them again.
         let skipped_with_thumbnail = all_of([
             exists(SKIP_REASON_ATTRIBUTE),
             not(equals(SKIP_REASON_ATTRIBUTE, integer(SkipReason::NoThumbnail as i64))),
         ]);
-        let (snapshot, marked_for_retry) = self.snapshot_and_select(uid, Some(slots), |evaluator| {
+        let (snapshot, marked_count) = self.snapshot_and_select(uid, Some(slots), |evaluator| {
             evaluator.select(&skipped_with_thumbnail, None).len()
         })?;
-        Ok(snapshot.count_missing(THUMBNAIL, slots, exact)? + marked_for_retry as u64)
+        Ok(snapshot.count_missing(THUMBNAIL, slots, exact)? + marked_count as u64)
     }
 
     /// Returns the next documents in the range of `scan` that are marked for a retry.

@@ -2,6 +2,8 @@
 //!
 //! Image IDs hash to *slots*, which are assigned to shard groups. During resharding, a group also holds images of slots
 //! that it does not serve, and reads must not return them.
+//!
+//! A *document* is a stored image, with an integer ID. A [`Selection`] is the set of documents that match a filter.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -32,7 +34,8 @@ pub(crate) struct Snapshot {
     pub(super) view: CollectionView,
     /// The slots whose images may be returned. `None` if every image in the group may be returned.
     pub(super) slot_filter: Option<SlotSet>,
-    /// The fraction of all slots that the indexes cover, from 0 to 1. It is 1 if unknown.
+    /// The fraction of all slots that the indexes cover, from 0 to 1. It is 1 if unknown. A vector search uses it to
+    /// estimate how many of this group's hits can reach the merged result of all groups.
     pub(super) slot_fraction: f32,
 }
 
@@ -77,7 +80,8 @@ impl ImageState {
         })?;
         let (slot_filter, selected) = selected?;
 
-        // IDs are hashed evenly over the slots, so the fraction of slots is also the fraction of images.
+        // IDs are hashed evenly over the slots, so the fraction of slots is also the fraction of images. The requested
+        // slots only describe what the indexes hold if there are no images of other slots to filter out.
         let slot_fraction = match slots {
             Some(slots) if slot_filter.is_none() => slots.len() as f32 / SLOT_COUNT as f32,
             _ => 1.0,
@@ -174,9 +178,10 @@ impl Snapshot {
         }
     }
 
-    /// Fails if `field` has been dropped. A caller with a stale cluster map may not know that.
+    /// Fails if `field` has been dropped. A coordinator with stale cluster metadata may still request such a field.
     pub(in crate::images) fn ensure_field_not_dropped(&self, field: FieldId) -> Result<(), StateError> {
         let schema = schema_of(self.collection());
+        // A field ID above `last_field_id` belongs to a new field that this group has not heard of yet.
         let is_dropped = field <= schema.last_field_id && !schema.fields.contains_key(&field);
         if is_dropped {
             Err(StateError::FieldDropped)

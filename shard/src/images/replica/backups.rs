@@ -62,8 +62,10 @@ impl Backups {
 
         let mut snapshots = self.0.lock();
         let has_room = |snapshots: &HashMap<u64, OpenSnapshot>| {
-            let tenant_count = snapshots.values().filter(|other| other.tenant == tenant).count();
-            tenant_count < MAX_SNAPSHOTS.saturating_sub(snapshots.len()) && (tenant_count == 0 || has_memory)
+            let tenant_snapshot_count = snapshots.values().filter(|other| other.tenant == tenant).count();
+            // Once a tenant holds as many snapshots as remain free, it has half of what other tenants are not using.
+            let free_count = MAX_SNAPSHOTS.saturating_sub(snapshots.len());
+            tenant_snapshot_count < free_count && (tenant_snapshot_count == 0 || has_memory)
         };
         if !has_room(&snapshots) {
             snapshots.retain(|_, open| !open.is_finished);

@@ -1,4 +1,6 @@
 //! A replica's collections in memory: their schemas, counts and digests, and their indexes.
+//!
+//! A *digest* is a checksum of a collection's data. Replicas compare their digests to detect that they have diverged.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -13,7 +15,7 @@ use crate::images::store::writes::dropped_collection_entry;
 
 /// A live collection, that is, one that has not been dropped.
 struct Entry {
-    stored: Arc<StoredCollection>,
+    metadata: Arc<StoredCollection>,
     /// `None` until the first write to the collection.
     indexes: Option<Arc<Indexes>>,
 }
@@ -36,8 +38,8 @@ impl Collections {
     /// The schema, counts and digests of a collection, even a dropped one. `None` if this group has never seen it.
     pub(in crate::images) fn get(&self, uid: u64) -> Option<Arc<StoredCollection>> {
         let table = self.0.read();
-        let stored = table.entries.get(&uid).map(|entry| entry.stored.clone());
-        stored.or_else(|| {
+        let metadata = table.entries.get(&uid).map(|entry| entry.metadata.clone());
+        metadata.or_else(|| {
             table
                 .dropped
                 .contains(&uid)
@@ -66,7 +68,7 @@ impl Collections {
             .read()
             .entries
             .values()
-            .map(|entry| StoredCollection::clone(&entry.stored))
+            .map(|entry| StoredCollection::clone(&entry.metadata))
             .collect()
     }
 
@@ -76,22 +78,22 @@ impl Collections {
         let live = table
             .entries
             .values()
-            .map(|entry| StoredCollection::clone(&entry.stored));
+            .map(|entry| StoredCollection::clone(&entry.metadata));
         live.chain(table.dropped.iter().map(|uid| dropped_collection_entry(*uid)))
             .collect()
     }
 
-    /// The digest of all records and events. For a collection in `changed`, that pending state is used instead of the
-    /// current state.
+    /// The digest of all images and subscription events. `changed` holds collections as they will be after a batch that
+    /// is still being applied, and takes precedence over their current state.
     pub(in crate::images) fn digest(&self, changed: &HashMap<u64, StoredCollection>) -> Digest {
         let table = self.0.read();
         let unchanged = table
             .entries
             .values()
-            .map(|entry| &*entry.stored)
-            .filter(|stored| !changed.contains_key(&stored.uid));
-        let live = unchanged.chain(changed.values().filter(|stored| !stored.dropped));
-        live.map(|stored| digest::from_bytes(&stored.digest) + digest::from_bytes(&stored.events_digest))
+            .map(|entry| &*entry.metadata)
+            .filter(|metadata| !changed.contains_key(&metadata.uid));
+        let live = unchanged.chain(changed.values().filter(|metadata| !metadata.dropped));
+        live.map(|metadata| digest::from_bytes(&metadata.digest) + digest::from_bytes(&metadata.events_digest))
             .sum()
     }
 
@@ -105,20 +107,23 @@ impl Collections {
         }
 
         let mut table = self.0.write();
-        let stored = Arc::new(StoredCollection {
+        let metadata = Arc::new(StoredCollection {
             uid,
             ..StoredCollection::default()
         });
-        let entry = table.entries.entry(uid).or_insert(Entry { stored, indexes: None });
+        let entry = table.entries.entry(uid).or_insert(Entry {
+            metadata,
+            indexes: None,
+        });
         entry.indexes.get_or_insert_with(|| Arc::new(Indexes::new(uid))).clone()
     }
 
     /// Adds a live collection with its indexes.
-    pub(in crate::images) fn insert(&self, stored: StoredCollection, indexes: Arc<Indexes>) {
+    pub(in crate::images) fn insert(&self, metadata: StoredCollection, indexes: Arc<Indexes>) {
         self.0.write().entries.insert(
-            stored.uid,
+            metadata.uid,
             Entry {
-                stored: stored.into(),
+                metadata: metadata.into(),
                 indexes: Some(indexes),
             },
         );
@@ -144,13 +149,15 @@ impl Collections {
         let mut dropped_collections = Vec::new();
         let mut dropped_vectors = Vec::new();
 
-        for stored in changed {
-            let uid = stored.uid;
+        for metadata in changed {
+            let uid = metadata.uid;
             let indexes = table.entries.remove(&uid).and_then(|entry| entry.indexes);
-            if stored.dropped {
+            if metadata.dropped {
                 table.dropped.insert(uid);
                 table.awaiting_cleanup.insert(uid);
-                dropped_collections.extend(indexes);
+                if let Some(indexes) = indexes {
+                    dropped_collections.push(indexes);
+                }
                 continue;
             }
 
@@ -159,13 +166,13 @@ impl Collections {
                     indexes
                         .vectors
                         .write()
-                        .extract_if(.., |id, _| !schema_of(&stored).fields.contains_key(id)),
+                        .extract_if(.., |id, _| !schema_of(&metadata).fields.contains_key(id)),
                 );
             }
             table.entries.insert(
                 uid,
                 Entry {
-                    stored: stored.into(),
+                    metadata: metadata.into(),
                     indexes,
                 },
             );

@@ -1,7 +1,8 @@
 //! One generation of a replica's state: its table, its indexes, and the bookkeeping for snapshot isolation.
 //!
 //! A *generation* is one complete copy of a replica's state. Installing a Raft snapshot starts a new generation. A
-//! batch of writes is *published* when it becomes visible to reads.
+//! batch of writes is *published* when it becomes visible to reads. A *checkpoint* is a copy of a collection's indexes
+//! on disk. An *outcome* is the result of a request, which is stored so that a retry gets the same response.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -42,7 +43,7 @@ pub(in crate::images) struct ReplicaData {
     pub(super) published: Mutex<PublishedState>,
     /// Removed embeddings that running reads may still need, oldest first.
     pub(super) retired: Mutex<VecDeque<RetiredValues>>,
-    /// The replica's digests at recent log indexes.
+    /// The replica's digests at recent log indexes, which are compared with other replicas to detect divergence.
     pub(in crate::images) digest_history: Mutex<DigestHistory>,
     /// The subscriptions that have recently received events.
     pub(in crate::images) recent_events: Mutex<RecentEvents>,
@@ -58,17 +59,18 @@ pub(in crate::images) struct ReplicaData {
 /// The state as of the last published batch.
 pub(super) struct PublishedState {
     pub(super) applied_index: u64,
+    /// Which hash slots of image IDs this group serves, and which of them resharding is moving.
     pub(super) slots: Arc<Slots>,
     /// A snapshot of the published table while the next batch is being written. `None` if the live table is current.
     pub(super) table: Option<TableView>,
     /// A reference count of the running reads, each of which holds a clone. A value that is removed during a read stays
     /// in its vector index until the read drops its clone.
-    pub(super) lease: Arc<()>,
+    pub(super) read_guard: Arc<()>,
 }
 
-/// Removed values that stay in their vector indexes until all reads that hold `lease` have finished.
+/// Removed values that stay in their vector indexes until all reads that hold `read_guard` have finished.
 pub(super) struct RetiredValues {
-    pub(super) lease: Weak<()>,
+    pub(super) read_guard: Weak<()>,
     pub(super) values: Vec<(Weak<VectorIndex>, ValueKey)>,
 }
 
@@ -104,7 +106,7 @@ impl ReplicaData {
                 applied_index,
                 slots,
                 table: None,
-                lease: Arc::default(),
+                read_guard: Arc::default(),
             }),
             retired: Mutex::default(),
             digest_history: Mutex::default(),
@@ -117,13 +119,14 @@ impl ReplicaData {
 
         checkpoint::remove_leftovers(&data.checkpoint_dir)?;
         for entry in data.table.scan_prefix(keys::COLLECTIONS) {
-            let stored: StoredCollection = read_message("collection", &entry?.1)?;
-            if stored.dropped {
-                drop(data.collections.update([stored]));
+            let stored_collection: StoredCollection = read_message("collection", &entry?.1)?;
+            if stored_collection.dropped {
+                // Register the collection as dropped. `update` returns indexes to free, of which there are none yet.
+                drop(data.collections.update([stored_collection]));
             } else {
-                let checkpoint = preloaded.remove(&(generation, stored.uid));
-                let indexes = data.open_indexes(&stored, checkpoint)?;
-                data.collections.insert(stored, Arc::new(indexes));
+                let checkpoint = preloaded.remove(&(generation, stored_collection.uid));
+                let indexes = data.open_indexes(&stored_collection, checkpoint)?;
+                data.collections.insert(stored_collection, Arc::new(indexes));
             }
         }
         for entry in data.table.scan_prefix(keys::CLEARED_COLLECTIONS) {
@@ -133,8 +136,7 @@ impl ReplicaData {
     }
 
     /// Writes a batch, and adds `removed_bytes` to the count of removed data that triggers compaction. The caller holds
-    /// the
-    /// apply lock.
+    /// the apply lock.
     pub(in crate::images) fn write_batch(&self, mut batch: Batch, removed_bytes: u64) -> Result<(), StateError> {
         if removed_bytes > 0 {
             let total = self.removed_bytes.fetch_add(removed_bytes, Ordering::Relaxed) + removed_bytes;

@@ -1,4 +1,4 @@
-//! Keeps a replica's digests at fixed log indexes.
+//! Keeps a replica's digests, the checksums of all of its data, at fixed log indexes.
 //!
 //! Replicas are rarely at the same applied index at the same time. Their histories still share some indexes, at which
 //! they can be compared to detect divergence.
@@ -9,7 +9,8 @@ use omma_proto::internal::v1::DigestAtIndex;
 
 /// A replica records its digest at every log index that is a multiple of this interval.
 const DIGEST_INTERVAL: u64 = 64;
-/// Number of digests that a replica keeps. A replica that lags by more is compared after it has caught up.
+/// Number of digests that a replica keeps. A replica that lags behind this whole history cannot be compared until it
+/// has caught up.
 const HISTORY_LENGTH: usize = 64;
 
 /// Whether replicas keep their digest at `index`.

@@ -1,7 +1,8 @@
 //! The data of one replica: its table, and the in-memory indexes of each collection.
 //!
-//! The data belongs to a *generation*. Installing a Raft snapshot builds a new generation next to the current one, and
-//! then switches to it atomically. Reads continue during the installation, and a crash never leaves a mix of the two.
+//! A *generation* is one complete copy of that data. Installing a Raft snapshot builds a new generation next to the
+//! current one, and then switches to it atomically. Reads continue during the installation, and a crash never leaves a
+//! mix of the two generations.
 
 pub(super) mod backups;
 pub(super) mod collections;
@@ -75,19 +76,19 @@ impl Replica {
 
     /// Builds the next generation and switches to it. Reads use the old generation until the switch.
     ///
-    /// `fill` writes the new table, and reports the number of records written so far in its second argument.
+    /// `fill_table` writes the new table, and reports the number of records written so far in its second argument.
     pub(super) fn install_generation(
         &self,
-        fill: impl FnOnce(&Table, &AtomicU64) -> Result<(), StateError>,
+        fill_table: impl FnOnce(&Table, &AtomicU64) -> Result<(), StateError>,
     ) -> Result<(), StateError> {
         let Self { group, store, data, .. } = self;
         let config = self.data().config.clone();
         let generation = self.data().generation + 1;
 
-        // An earlier installation may have been interrupted.
+        // An interrupted installation may have left partial data under the same generation number.
         remove_generation(store, *group, generation)?;
         self.snapshot_records_received.store(0, Ordering::Relaxed);
-        let fill_result = fill(
+        let fill_result = fill_table(
             &state_table(store, *group, generation)?,
             &self.snapshot_records_received,
         );
@@ -95,16 +96,16 @@ impl Replica {
         fill_result?;
 
         switch_generation(store, *group, generation)?;
-        let installed = ReplicaData::open(store, *group, generation, &config, PreloadedIndexes::new())?;
-        let old = std::mem::replace(&mut *data.write(), Arc::new(installed));
+        let new_data = ReplicaData::open(store, *group, generation, &config, PreloadedIndexes::new())?;
+        let old_data = std::mem::replace(&mut *data.write(), Arc::new(new_data));
 
         // Wait for the readers of the old generation. If one takes too long, the next restart removes the generation.
         let deadline = Instant::now() + OLD_READERS_TIMEOUT;
-        while Arc::strong_count(&old) > 1 && Instant::now() < deadline {
+        while Arc::strong_count(&old_data) > 1 && Instant::now() < deadline {
             std::thread::sleep(OLD_READERS_POLL_INTERVAL);
         }
-        if Arc::strong_count(&old) == 1 {
-            remove_generation(store, *group, old.generation)?;
+        if Arc::strong_count(&old_data) == 1 {
+            remove_generation(store, *group, old_data.generation)?;
         }
         Ok(())
     }

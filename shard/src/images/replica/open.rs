@@ -2,12 +2,14 @@
 //! table.
 //!
 //! The *version* of a field value is the position in the Raft log of the write that stored it. The *watermark* of a
-//! checkpoint is the version up to which it is complete.
+//! checkpoint is the version up to which it is complete. A *document* is a stored image, and its ID is the version of
+//! the write that created it, so document IDs and versions can be compared with each other.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use omma_common::ids::FieldId;
-use omma_common::schema::{stored, values};
+use omma_common::schema::stored::filterable_field_ids;
+use omma_common::schema::values;
 use omma_index::attributes::AttributeIndex;
 use omma_proto::internal::v1::{ChangedDocuments, StoredCollection, StoredValue};
 
@@ -32,11 +34,11 @@ impl ReplicaData {
     /// from scratch.
     pub(super) fn open_indexes(
         &self,
-        stored: &StoredCollection,
+        collection: &StoredCollection,
         preloaded: Option<Indexes>,
     ) -> Result<Indexes, StateError> {
-        let uid = stored.uid;
-        let mut indexes = match self.load_checkpoint(stored, preloaded) {
+        let uid = collection.uid;
+        let mut indexes = match self.load_checkpoint(collection, preloaded) {
             Ok(restored) => restored,
             Err(error) => {
                 tracing::warn!(collection_uid = uid, %error, "checkpoint unusable: building the graph again from records");
@@ -47,20 +49,20 @@ impl ReplicaData {
 
         let images = DocumentReader {
             table: &*self.table,
-            collection: stored,
+            collection,
         };
         for &field in images.schema().fields.keys() {
-            let Some(config) = self.config.index_config(stored, field) else {
+            let Some(config) = self.config.index_config(collection, field) else {
                 continue;
             };
-            let vector = indexes.get_or_create_vector_index(field, config)?;
+            let vector_index = indexes.get_or_create_vector_index(field, config)?;
             // Replay the watermark version itself too: the checkpoint may hold only some of that image's embeddings.
-            self.catch_up_vector(&images, field, &vector, vector.index.stats().watermark)?;
+            self.catch_up_vector(&images, field, &vector_index, vector_index.index.stats().watermark)?;
         }
 
         // Rebuild the attribute index if it contains a field that was dropped after the checkpoint.
         let is_dropped = |id| !images.schema().fields.contains_key(&id);
-        if stored::filterable_field_ids(schema_of(&indexes.collection_at_checkpoint)).any(is_dropped) {
+        if filterable_field_ids(schema_of(&indexes.collection_at_checkpoint)).any(is_dropped) {
             *indexes.attributes.get_mut() = AttributeIndex::default();
         }
         indexes.changes_since_checkpoint = catch_up_attributes(&images, indexes.attributes.get_mut())?.into();
@@ -69,20 +71,24 @@ impl ReplicaData {
 
     /// Returns the indexes in the latest checkpoint, or empty indexes if there is none. Uses `preloaded` instead of
     /// reading the checkpoint if its configuration is still current.
-    fn load_checkpoint(&self, stored: &StoredCollection, preloaded: Option<Indexes>) -> Result<Indexes, StateError> {
+    fn load_checkpoint(
+        &self,
+        collection: &StoredCollection,
+        preloaded: Option<Indexes>,
+    ) -> Result<Indexes, StateError> {
         let has_current_config = |indexes: &Indexes| {
             let vectors = indexes.vectors.read();
-            vectors
-                .iter()
-                .all(|(field, vector)| Some(vector.index.config()) == self.config.index_config(stored, *field).as_ref())
+            vectors.iter().all(|(field, vector_index)| {
+                Some(vector_index.index.config()) == self.config.index_config(collection, *field).as_ref()
+            })
         };
         if let Some(indexes) = preloaded.filter(has_current_config) {
             return Ok(indexes);
         }
 
-        match checkpoint::read(&self.checkpoint_dir, stored.uid)? {
-            Some(checkpoint) => Ok(Indexes::restore(stored, &self.config, checkpoint)?),
-            None => Ok(Indexes::new(stored.uid)),
+        match checkpoint::read(&self.checkpoint_dir, collection.uid)? {
+            Some(checkpoint) => Ok(Indexes::restore(collection, &self.config, checkpoint)?),
+            None => Ok(Indexes::new(collection.uid)),
         }
     }
 
@@ -95,13 +101,13 @@ impl ReplicaData {
         &self,
         images: &DocumentReader<TableView>,
         field: FieldId,
-        vector: &VectorIndex,
+        vector_index: &VectorIndex,
         watermark: Version,
     ) -> Result<(), StateError> {
         let table = images.table;
         let uid = images.collection.uid;
         for entry in table.range(keys::tombstone(uid, field, 0)..=keys::tombstone(uid, field, Version::MAX)) {
-            vector.remove(keys::trailing_u64(&entry?.0)?);
+            vector_index.remove(keys::trailing_u64(&entry?.0)?);
         }
 
         let mut later_versions = VecDeque::new();
@@ -109,15 +115,15 @@ impl ReplicaData {
             let (key, value) = entry?;
             let version = keys::trailing_u64(&key)?;
             let doc = read_u64("document of a version", &value)?;
-            vector.register_version(doc, version);
+            vector_index.register_version(doc, version);
             if version >= watermark {
                 later_versions.push_back((version, doc));
             }
         }
 
         let insert = |doc, value: StoredValue| {
-            vector.insert(doc, value.version, &decode_embeddings(&value.bytes)?);
-            vector.quantize_if_due(&self.config.memory);
+            vector_index.insert(doc, value.version, &decode_embeddings(&value.bytes)?);
+            vector_index.quantize_if_due(&self.config.memory);
             if value.version > watermark {
                 REPLAYED_IMAGES.inc();
             }
@@ -135,7 +141,9 @@ impl ReplicaData {
 
         for entry in scan_field_values(table, uid, field, watermark) {
             let (doc, value) = entry?;
-            if value.version == doc {
+            // Values that were written after their document was created are inserted from `later_versions` instead.
+            let was_written_with_document = value.version == doc;
+            if was_written_with_document {
                 insert_later_versions_before(doc)?;
                 insert(doc, value)?;
             }
@@ -150,7 +158,8 @@ fn catch_up_attributes(images: &DocumentReader<TableView>, index: &mut Attribute
     let uid = images.collection.uid;
     let schema = images.schema();
 
-    // Apply the removals, and collect the updated documents that the index contains.
+    // Apply the removals, and collect the updated documents that the index contains, which are those up to its last
+    // key. Newer documents are added in the last step, with their current attributes.
     let mut updated = BTreeSet::new();
     let mut change_count = 0;
     for entry in images
@@ -178,7 +187,7 @@ fn catch_up_attributes(images: &DocumentReader<TableView>, index: &mut Attribute
 
     // Add the documents that are newer than the index.
     let first_new = index.last_key().map_or(0, |last| last + 1);
-    let fields: Vec<_> = stored::filterable_field_ids(schema).collect();
+    let fields: Vec<_> = filterable_field_ids(schema).collect();
     for document in images.scan(first_new, &fields) {
         let Document {
             doc, record, values, ..

@@ -1,5 +1,5 @@
-//! Speeds up startup by loading checkpoints in the background while the node opens its store and its Raft log, which
-//! uses only one core.
+//! Speeds up startup by loading checkpoints, the on-disk copies of indexes, in the background. Meanwhile the node opens
+//! its store and its Raft log, which would leave all but one core idle.
 //!
 //! A *generation* is one complete copy of a replica's state. Installing a Raft snapshot starts a new generation.
 
@@ -27,6 +27,7 @@ pub(crate) struct CheckpointPreloader(Mutex<HashMap<GroupId, JoinHandle<Preloade
 impl CheckpointPreloader {
     /// Starts to load the checkpoints in the directory `store`, for at most `max_groups` groups.
     pub(crate) fn start(store: &Path, config: &ImagesConfig, max_groups: usize) -> Self {
+        // The folders are named `<group ID>.<generation>`. Only the oldest generation of each group is preloaded.
         let mut groups = numbered_folders(&store.join(CHECKPOINTS_DIR), GROUP_ID_RADIX).unwrap_or_default();
         groups.dedup_by_key(|(group, _)| *group);
 
@@ -62,12 +63,16 @@ impl CheckpointPreloader {
 /// Loads the checkpoints in `folder`. Unusable checkpoints are skipped silently; the replica reports them when it
 /// opens.
 pub(in crate::images) fn load_checkpoints(folder: &Path, generation: u64, config: &ImagesConfig) -> PreloadedIndexes {
+    // The folders are named `<collection UID>.<sequence number>`, and `checkpoint::read` picks the sequence number.
     let mut uids = numbered_folders(folder, checkpoint::UID_RADIX).unwrap_or_default();
     uids.dedup_by_key(|(uid, _)| *uid);
     let restore = |(uid, _)| {
         let checkpoint = checkpoint::read(folder, uid).ok()??;
-        let stored = checkpoint.collection.clone()?;
-        Some(((generation, uid), Indexes::restore(&stored, config, checkpoint).ok()?))
+        let stored_collection = checkpoint.collection.clone()?;
+        Some((
+            (generation, uid),
+            Indexes::restore(&stored_collection, config, checkpoint).ok()?,
+        ))
     };
     uids.into_iter().filter_map(restore).collect()
 }

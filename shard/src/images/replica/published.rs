@@ -28,7 +28,8 @@ use crate::images::store::documents::decode_embeddings;
 use crate::images::store::slots::Slots;
 use crate::store::{Batch, TableView};
 
-/// How long a batch waits in total for reads to release its attribute indexes. After that, its updates are deferred.
+/// How long a batch waits in total for reads to release its attribute indexes. After that, its updates are *deferred*:
+/// they stay in a queue, which the next read of the collection applies first.
 const ATTRIBUTE_LOCK_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// A consistent view of one collection at one applied index.
@@ -41,9 +42,9 @@ pub(in crate::images) struct CollectionView {
     /// `None` until the first write to the collection.
     pub(in crate::images) indexes: Option<Arc<Indexes>>,
     pub(in crate::images) vectors: BTreeMap<FieldId, Arc<VectorIndex>>,
-    /// While this lease exists, the vector indexes keep every value that the view can see, even if a later write
-    /// removes it.
-    _lease: Arc<()>,
+    /// Counts this view as a running read. While the guard exists, the vector indexes keep every value that the view
+    /// can see, even if a later write removes the value.
+    _read_guard: Arc<()>,
 }
 
 /// The effects of a batch of log entries, ready to be published.
@@ -60,7 +61,7 @@ pub(in crate::images) struct PreparedBatch {
 }
 
 impl ReplicaData {
-    /// The published slot states.
+    /// Which hash slots of image IDs this group serves, as of the last published batch.
     pub(in crate::images) fn slots(&self) -> Arc<Slots> {
         self.published.lock().slots.clone()
     }
@@ -73,8 +74,8 @@ impl ReplicaData {
     /// Returns a view of a collection at the last published index.
     ///
     /// # Errors
-    /// Returns [`StateError::CollectionDropped`] if the collection is dropped. A caller with a stale cluster map may
-    /// not know that.
+    /// Returns [`StateError::CollectionDropped`] if the collection is dropped. A coordinator with stale cluster
+    /// metadata may still request such a collection.
     pub(in crate::images) fn view(&self, uid: u64) -> Result<CollectionView, StateError> {
         let published = self.published.lock();
         let collection = self.collections.get(uid).unwrap_or_else(|| {
@@ -98,7 +99,7 @@ impl ReplicaData {
                 .unwrap_or_default(),
             collection,
             indexes,
-            _lease: published.lease.clone(),
+            _read_guard: published.read_guard.clone(),
         })
     }
 
@@ -129,10 +130,10 @@ impl ReplicaData {
             // Apply the deferred updates first, which needs the write lock.
             drop(attributes);
             drop(view);
-            let mut locked = indexes.attributes.write();
+            let mut write_guard = indexes.attributes.write();
             view = self.view(uid)?;
-            indexes.apply_deferred(&mut locked, view.applied_index)?;
-            attributes = RwLockWriteGuard::downgrade(locked);
+            indexes.apply_deferred(&mut write_guard, view.applied_index)?;
+            attributes = RwLockWriteGuard::downgrade(write_guard);
         }
 
         let selected = select(&view, &attributes);
@@ -140,7 +141,7 @@ impl ReplicaData {
     }
 
     /// Writes a batch to the table and the indexes, and makes it visible to new reads. The caller holds the apply lock.
-    pub(in crate::images) fn publish(&self, next: PreparedBatch) -> Result<(), StateError> {
+    pub(in crate::images) fn publish(&self, prepared_batch: PreparedBatch) -> Result<(), StateError> {
         let PreparedBatch {
             applied_index,
             slots,
@@ -148,9 +149,13 @@ impl ReplicaData {
             removed_bytes,
             collections,
             mut index_changes,
-        } = next;
-        // The same batch may have dropped the collection.
-        index_changes.retain(|uid, _| collections.get(uid).is_some_and(|stored| !stored.dropped));
+        } = prepared_batch;
+        // Skip the index updates of collections that the same batch has dropped.
+        index_changes.retain(|uid, _| {
+            collections
+                .get(uid)
+                .is_some_and(|stored_collection| !stored_collection.dropped)
+        });
         let indexes: Vec<_> = index_changes
             .keys()
             .map(|uid| self.collections.get_or_create_indexes(*uid))
@@ -175,9 +180,8 @@ impl ReplicaData {
         let mut attribute_locks = Vec::new();
         let deadline = Instant::now() + ATTRIBUTE_LOCK_TIMEOUT;
         for (indexes, changes) in indexes.iter().zip(index_changes.into_values()) {
-            if indexes.enqueue_updates(applied_index, changes, &self.table)
-                && let Some(mut attributes) = indexes.attributes.try_write_until(deadline)
-            {
+            let is_cheap_to_apply = indexes.enqueue_updates(applied_index, changes, &self.table);
+            if is_cheap_to_apply && let Some(mut attributes) = indexes.attributes.try_write_until(deadline) {
                 indexes.apply_deferred(&mut attributes, applied_index)?;
                 attribute_locks.push(attributes);
             }
@@ -188,19 +192,23 @@ impl ReplicaData {
         published.applied_index = applied_index;
         published.slots = slots;
         published.table = None;
-        // New reads get a new lease, so the old one expires when the last earlier read finishes.
-        let old_lease = if retired.is_empty() {
+        // Every read holds a clone of `read_guard`. Give new reads a fresh `Arc`, so that the reference count of the
+        // old `Arc` reaches zero when the last read that can see the retired values finishes.
+        let old_read_guard = if retired.is_empty() {
             None
         } else {
-            Some(Arc::downgrade(&std::mem::take(&mut published.lease)))
+            Some(Arc::downgrade(&std::mem::take(&mut published.read_guard)))
         };
         drop(published);
         drop(attribute_locks);
         // Freeing indexes is slow, so it happens after the locks are released.
         drop(dropped_indexes);
 
-        if let Some(lease) = old_lease {
-            self.retired.lock().push_back(RetiredValues { lease, values: retired });
+        if let Some(read_guard) = old_read_guard {
+            self.retired.lock().push_back(RetiredValues {
+                read_guard,
+                values: retired,
+            });
         }
         self.remove_retired();
         Ok(())
@@ -211,16 +219,16 @@ impl ReplicaData {
     fn update_vector_indexes(
         &self,
         indexes: &Indexes,
-        stored: &StoredCollection,
+        stored_collection: &StoredCollection,
         changes: &[IndexChange],
         applied_index: u64,
         retired: &mut Vec<(Weak<VectorIndex>, ValueKey)>,
     ) -> Result<(), StateError> {
         for change in changes {
             match *change {
-                // The same batch may have dropped the field.
+                // If the same batch has dropped the field, there is no index configuration, and the value is skipped.
                 IndexChange::AddEmbeddings { field, doc, ref value }
-                    if let Some(config) = self.config.index_config(stored, field) =>
+                    if let Some(config) = self.config.index_config(stored_collection, field) =>
                 {
                     indexes.get_or_create_vector_index(field, config)?.insert(
                         doc,
@@ -228,9 +236,11 @@ impl ReplicaData {
                         &decode_embeddings(&value.bytes)?,
                     );
                 }
-                IndexChange::RemoveEmbeddings { field, version } if let Some(vector) = indexes.vector_index(field) => {
-                    vector.retire(version, applied_index);
-                    retired.push((Arc::downgrade(&vector), (indexes.uid, field, version)));
+                IndexChange::RemoveEmbeddings { field, version }
+                    if let Some(vector_index) = indexes.vector_index(field) =>
+                {
+                    vector_index.retire(version, applied_index);
+                    retired.push((Arc::downgrade(&vector_index), (indexes.uid, field, version)));
                 }
                 _ => {}
             }
@@ -241,14 +251,16 @@ impl ReplicaData {
     /// Removes retired values from the vector indexes once no read can see them.
     pub(in crate::images) fn remove_retired(&self) {
         let mut retired = self.retired.lock();
-        while let Some(RetiredValues { values, .. }) = retired.pop_front_if(|oldest| oldest.lease.strong_count() == 0) {
-            for (vector, cache_key) in values {
+        while let Some(RetiredValues { values, .. }) =
+            retired.pop_front_if(|oldest| oldest.read_guard.strong_count() == 0)
+        {
+            for (vector_index, cache_key) in values {
                 let (_, _, version) = cache_key;
                 // Evict the value from the cache first. Removing it from the index also clears its retired mark, after
                 // which a read would mistake a cached copy for a live value.
                 self.cache.remove(cache_key);
-                if let Some(vector) = vector.upgrade() {
-                    vector.remove(version);
+                if let Some(vector_index) = vector_index.upgrade() {
+                    vector_index.remove(version);
                 }
             }
         }

@@ -1,6 +1,7 @@
 //! Tracks which subscriptions have recently received events, so that only their subscribers need to read the table.
 //!
-//! The information is kept in memory only. When it is incomplete, a poll says so.
+//! A *subscription* is a saved query, and an *event* records that a written image matched it. The tracking is in memory
+//! only. If a poll asks about a log index outside the tracked range, as after a restart, `is_incomplete` is set.
 
 use std::collections::HashMap;
 
@@ -26,8 +27,8 @@ impl RecentEvents {
         }
     }
 
-    /// Records that `subscriptions` received events in the batch that ends at log `index`. Call this before publishing
-    /// it.
+    /// Records that `subscriptions` received events in the batch that ends at log `index`. Call this before the batch
+    /// becomes visible to reads.
     pub(in crate::images) fn record(&mut self, index: u64, subscriptions: impl IntoIterator<Item = SubscriptionKey>) {
         self.last_event_index
             .extend(subscriptions.into_iter().map(|key| (key, index)));

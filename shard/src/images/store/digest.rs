@@ -1,5 +1,6 @@
 //! An order-independent, incremental digest of a set of records. Replicas compare digests to detect divergence.
 //!
+//! A stored image consists of a *record* (image ID, content digest and creation time) and a *value* for each field.
 //! Each record and each value is hashed to 128 bits with truncated BLAKE3. The digest of a set is the sum of these
 //! hashes modulo 2^128, so adding or removing an element takes one addition. This is the additive multiset hash
 //! "MSet-Add-Hash" of Clarke, Devadas, van Dijk, Gassend and Suh (2003). As used here it detects corruption, but not
@@ -18,18 +19,18 @@ use super::keys::DocId;
 pub(in crate::images) type Digest = Wrapping<u128>;
 
 /// Hashes a record together with its key.
-pub(in crate::images) fn hash_record(uid: u64, doc: DocId, record: &StoredRecord) -> Digest {
-    hash(&[uid, doc], &record.encode_to_vec())
+pub(in crate::images) fn hash_record(collection_uid: u64, doc: DocId, record: &StoredRecord) -> Digest {
+    hash(&[collection_uid, doc], &record.encode_to_vec())
 }
 
 /// Hashes a field value together with its key and version.
-pub(in crate::images) fn hash_value(uid: u64, field: FieldId, doc: DocId, value: &StoredValue) -> Digest {
-    hash(&[uid, doc, field.into(), value.version], &value.bytes)
+pub(in crate::images) fn hash_value(collection_uid: u64, field: FieldId, doc: DocId, value: &StoredValue) -> Digest {
+    hash(&[collection_uid, doc, field.into(), value.version], &value.bytes)
 }
 
-/// Hashes a subscription event, or the head of an event log.
-pub(in crate::images) fn hash_event(uid: u64, event: &StoredEvent) -> Digest {
-    hash(&[uid], &event.encode_to_vec())
+/// Hashes a subscription event, or the header entry of a subscription's event log.
+pub(in crate::images) fn hash_event(collection_uid: u64, event: &StoredEvent) -> Digest {
+    hash(&[collection_uid], &event.encode_to_vec())
 }
 
 fn hash(key_parts: &[u64], bytes: &[u8]) -> Digest {
@@ -73,7 +74,7 @@ mod tests {
             create_micros,
             ..Default::default()
         };
-        let all = [
+        let hashes = [
             hash_value(1, 1, 1, &value(1, b"a")),
             hash_value(2, 1, 1, &value(1, b"a")),
             hash_value(1, 2, 1, &value(1, b"a")),
@@ -86,7 +87,7 @@ mod tests {
             hash_record(1, 1, &record("b", 1)),
             hash_record(1, 1, &record("a", 2)),
         ];
-        assert_eq!(HashSet::from(all).len(), all.len());
+        assert_eq!(HashSet::from(hashes).len(), hashes.len());
     }
 
     #[test]

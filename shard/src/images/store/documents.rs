@@ -3,7 +3,8 @@
 //! A document is a stored image. It consists of a *record* (image ID, content digest and creation time) and one *value*
 //! for each field. Values are stored column by column, so a read pays only for the fields that it requests.
 //!
-//! The *version* of a field value is the position in the Raft log of the write that stored it.
+//! The *version* of a field value is the position in the Raft log of the write that stored it. A document's ID (`doc`)
+//! is the version of the write that created the document.
 
 use std::collections::BTreeMap;
 
@@ -39,7 +40,7 @@ impl Document {
     }
 
     /// Borrows the document as the existing state that a write replaces or updates.
-    pub(crate) fn as_predecessor(&self) -> ImageBeforeWrite<'_> {
+    pub(crate) fn as_image_before_write(&self) -> ImageBeforeWrite<'_> {
         ImageBeforeWrite {
             record: &self.record,
             values: &self.values,
@@ -118,6 +119,7 @@ impl<'a, T: Lookup> DocumentReader<'a, T> {
 
     /// The fields for which at least one image has a value.
     pub(in crate::images) fn all_fields(&self) -> impl Iterator<Item = FieldId> + use<'a, T> {
+        // `totals` holds the statistics of each field, and has no entry for a field without values.
         self.collection.totals.keys().copied()
     }
 
@@ -141,7 +143,8 @@ impl<'a, T: Lookup> DocumentReader<'a, T> {
             .transpose()
     }
 
-    /// Reads a record that must exist, because an ID entry or an index from the same snapshot refers to it.
+    /// Reads a record that must exist, because `doc` came from [`Self::find_doc_id`] or from an index of the same
+    /// snapshot.
     ///
     /// # Errors
     /// A missing record is reported as corruption.
@@ -156,6 +159,7 @@ impl<'a, T: Lookup> DocumentReader<'a, T> {
 
     /// Reads a document's value for `field`, if it has one.
     pub(in crate::images) fn value(&self, field: FieldId, doc: DocId) -> Result<Option<StoredValue>, StateError> {
+        // Skip the lookup if no image has a value for this field.
         if !self.collection.totals.contains_key(&field) {
             return Ok(None);
         }
@@ -210,19 +214,19 @@ impl<'a, T: Lookup> DocumentReader<'a, T> {
 }
 
 impl DocumentReader<'_, TableView> {
-    /// Iterates over the documents from `first` on, in ascending order, with their values for `fields`.
+    /// Iterates over the documents starting at `first_doc`, in ascending order, with their values for `fields`.
     ///
     /// This is a merge join of one range scan per field, so it needs no point lookups.
-    pub(in crate::images) fn scan(&self, first: DocId, fields: &[FieldId]) -> DocumentIter {
+    pub(in crate::images) fn scan(&self, first_doc: DocId, fields: &[FieldId]) -> DocumentIter {
         let table = self.table;
         let uid = self.collection.uid;
         let mut columns: Vec<_> = fields
             .iter()
             .filter(|field| self.collection.totals.contains_key(field))
-            .map(|&field| (field, scan_field_values(table, uid, field, first).peekable()))
+            .map(|&field| (field, scan_field_values(table, uid, field, first_doc).peekable()))
             .collect();
 
-        let records = table.range(keys::record(uid, first)..=keys::record(uid, DocId::MAX));
+        let records = table.range(keys::record(uid, first_doc)..=keys::record(uid, DocId::MAX));
         Box::new(records.map(move |entry| {
             let (key, record) = entry?;
             let doc = keys::trailing_u64(&key)?;
@@ -245,9 +249,9 @@ impl DocumentReader<'_, TableView> {
         }))
     }
 
-    /// Iterates over the documents from `first` on, in ascending order, without loading their values.
-    pub(in crate::images) fn scan_without_values(&self, first: DocId) -> DocumentIter {
-        self.scan(first, &[])
+    /// Iterates over the documents from `first_doc` on, in ascending order, without loading their values.
+    pub(in crate::images) fn scan_without_values(&self, first_doc: DocId) -> DocumentIter {
+        self.scan(first_doc, &[])
     }
 
     /// Iterates over the documents before `end`, newest first, without loading their values.
@@ -267,15 +271,15 @@ impl DocumentReader<'_, TableView> {
 /// The iterator returned by [`DocumentReader::scan`] and [`DocumentReader::scan_reverse`].
 pub(in crate::images) type DocumentIter = Box<dyn Iterator<Item = Result<Document, StateError>> + Send>;
 
-/// Iterates over the values of one field with their document IDs, from document `first` on.
+/// Iterates over the values of one field with their document IDs, from document `first_doc` on.
 pub(in crate::images) fn scan_field_values(
     table: &TableView,
     uid: u64,
     field: FieldId,
-    first: DocId,
+    first_doc: DocId,
 ) -> impl Iterator<Item = Result<(DocId, StoredValue), StateError>> + Send + use<> {
     table
-        .range(keys::value(uid, field, first)..=keys::value(uid, field, DocId::MAX))
+        .range(keys::value(uid, field, first_doc)..=keys::value(uid, field, DocId::MAX))
         .map(|entry| {
             let (key, value) = entry?;
             let doc = keys::trailing_u64(&key)?;

@@ -19,8 +19,8 @@ pub(in crate::images) fn compute(schema: &StoredSchema, content_digest: &[u8], v
 
 /// Hashes what the client sent for an image: the content digest and the client-supplied field values.
 ///
-/// Computed values are excluded, because two leaders may compute results that differ in the last bit. Field IDs are
-/// excluded, because a restore may change them.
+/// Computed values such as embeddings are excluded, because model inference is not bit-identical on different nodes.
+/// Field IDs are excluded, because restoring a backup may assign different IDs.
 pub(in crate::images) fn hash_client_data(
     hasher: &mut blake3::Hasher,
     schema: &StoredSchema,

@@ -1,9 +1,11 @@
 //! Reads and writes subscription events in the replica's table.
 //!
-//! The events that one group (the *origin*) produced for one subscription form an *event log*. An [`EventPosition`] is
-//! a
-//! position in such a log. Key 0 is reserved for the log's *head*, which records the last event that was removed. The
-//! head exists only after events have been removed.
+//! A *subscription* is a stored query, which produces an event when a written image matches it. The events that one
+//! shard group (the *origin*) produced for one subscription form an *event log*. An [`EventPosition`] identifies such a
+//! log, and its `key` orders the events within the log.
+//!
+//! Key 0 is reserved for the log's *head*, a header entry that records the last event that was removed from the log.
+//! The head exists only after events have been removed.
 
 use omma_proto::internal::v1::{EventPosition, StoredCollection, StoredEvent};
 use prost::Message;
@@ -30,6 +32,7 @@ pub(in crate::images) fn event_position(event: &StoredEvent) -> EventPosition {
 
 /// Approximate size in bytes of a stored event, including its key.
 fn stored_size(event: &StoredEvent) -> u64 {
+    // The table key consists of the collection UID and the event's position.
     (size_of::<(u64, EventPosition)>() + event.encoded_len()) as u64
 }
 
@@ -57,11 +60,11 @@ pub(in crate::images) fn remove_event(batch: &mut Batch, collection: &mut Stored
 /// Reads the event or log head at `position`.
 pub(in crate::images) fn read_event(
     table: &impl Lookup,
-    uid: u64,
+    collection_uid: u64,
     position: EventPosition,
 ) -> Result<Option<StoredEvent>, StateError> {
     table
-        .look_up(&keys::event(uid, position))?
+        .look_up(&keys::event(collection_uid, position))?
         .map(|value| read_message("event", &value))
         .transpose()
 }
@@ -69,11 +72,11 @@ pub(in crate::images) fn read_event(
 /// Iterates over the events and log heads from `first` to `last` inclusive, in key order.
 pub(in crate::images) fn events_between(
     table: &TableView,
-    uid: u64,
+    collection_uid: u64,
     first: EventPosition,
     last: EventPosition,
 ) -> impl Iterator<Item = Result<StoredEvent, StateError>> + Send + use<> {
     table
-        .range(keys::event(uid, first)..=keys::event(uid, last))
+        .range(keys::event(collection_uid, first)..=keys::event(collection_uid, last))
         .map(|entry| read_message("event", &entry?.1))
 }

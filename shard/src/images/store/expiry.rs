@@ -25,7 +25,11 @@ pub struct Expiry {
 impl Expiry {
     /// The expiry rule of a read request, or `None` if images in the collection do not expire.
     pub fn from_header(header: &GroupRequestHeader) -> Option<Self> {
-        let cutoff = header.now.filter(|_| !header.expiry_attribute.is_empty())?;
+        if header.expiry_attribute.is_empty() {
+            return None;
+        }
+
+        let cutoff = header.now?;
         Some(Self {
             attribute: header.expiry_attribute.clone(),
             cutoff,
@@ -52,7 +56,7 @@ impl Expiry {
         }
 
         let attributes = values::decode_attributes(values, ATTRIBUTES).attributes;
-        // The filter does not test the image ID, so an empty one will do.
+        // `matches` takes an image ID, but this filter never tests it, so pass an empty ID.
         matches(&self.filter(), "", &attributes)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! In the table below, `uid` is the unique ID of a collection. A *document* is a stored image, and a [`Version`]
 //! identifies a write. An *outcome* is the result of a request, kept for retries. A *slot move* transfers a range of
-//! hash slots, with their images, to another shard group.
+//! hash slots, with their images, to another shard group. A *checkpoint* is a copy of the in-memory indexes on disk.
 //!
 //! | prefix | key | value |
 //! |---|---|---|
@@ -16,7 +16,7 @@
 //! | `t` | uid, field ID, version | empty; a tombstone for removed embeddings that an HNSW graph may still hold |
 //! | `x` | uid, field ID | empty; marks a dropped field whose values have not all been removed yet |
 //! | `n` | uid, log index | documents whose attributes may be out of date in the latest checkpoint |
-//! | `s` | uid, subscription ID, origin group, version | event, or the head of an event log |
+//! | `s` | uid, subscription ID, producing group, version | subscription event; version 0 is the event log's header |
 //! | `q` | log index, plus a position if imported by a slot move | outcome of a request that had a request ID |
 //! | `u` | uid, request ID | log indexes and positions of the request's outcomes |
 //! | `d` | move ID, uid, version | ID of an image that was changed or removed while its slot was being exported |
@@ -150,7 +150,8 @@ pub(in crate::images) fn decode_dropped_field(table_key: &[u8]) -> Result<(u64, 
     Ok((trailing_u64(rest)?, FieldId::from_be_bytes(*field)))
 }
 
-/// Key of a request outcome. `position` is 0 unless the outcome was imported by a slot move.
+/// Key of the request outcome that the command at log `index` stored. A slot move imports many outcomes with one
+/// command, and `position` tells them apart. It is 0 for all other outcomes.
 pub(in crate::images) fn outcome(index: u64, position: u32) -> Vec<u8> {
     if position == 0 {
         build_key(b'q', index, &[])
@@ -164,12 +165,12 @@ pub(in crate::images) fn request(uid: u64, request_id: &str) -> Vec<u8> {
     build_key(b'u', uid, request_id.as_bytes())
 }
 
-/// Key of a change to an image whose slot is being exported.
+/// Key of an entry in the *move log*, which lists the images that changed while a slot move was copying their slots.
 pub(in crate::images) fn move_log_entry(move_id: u64, uid: u64, version: Version) -> Vec<u8> {
     build_key(b'd', move_id, &[uid.to_be_bytes(), version.to_be_bytes()].concat())
 }
 
-/// Key of a subscription event, or of the head of an event log.
+/// Key of a subscription event, or of the header entry of a subscription's event log.
 pub(in crate::images) fn event(uid: u64, position: EventPosition) -> Vec<u8> {
     let suffix = [
         &position.subscription_id.to_be_bytes()[..],
@@ -179,12 +180,12 @@ pub(in crate::images) fn event(uid: u64, position: EventPosition) -> Vec<u8> {
     build_key(b's', uid, &suffix.concat())
 }
 
-/// Prefix of all changes during one slot move.
+/// Prefix of the [`move_log_entry`] keys of one slot move.
 pub(in crate::images) fn move_log_prefix(move_id: u64) -> Vec<u8> {
     build_key(b'd', move_id, &[])
 }
 
-/// Prefixes of everything that belongs to a collection, except its own entry.
+/// Prefixes of everything that belongs to a collection, except its [`collection`] key.
 pub(in crate::images) fn collection_data_prefixes(uid: u64) -> [Vec<u8>; 7] {
     [b'i', b'r', b'v', b'l', b't', b'n', b's'].map(|prefix| build_key(prefix, uid, &[]))
 }

@@ -1,8 +1,8 @@
 //! The storage layout of a replica: what it keeps in its key-value table, and how that is encoded.
 //!
 //! [`keys`] defines the key space. The table holds [`documents`] (images with their field values), subscription
-//! [`events`], the [`outcomes`] of requests that may be retried, and the ownership state of the group's [`slots`].
-//! Every write also updates a [`digest`], which replicas compare to detect divergence.
+//! [`events`], the [`outcomes`] (results) of requests that may be retried, and which hash [`slots`] (partitions of the
+//! image IDs) the shard group owns. Every write also updates a [`digest`], which replicas compare to detect divergence.
 
 pub(super) mod digest;
 pub(super) mod documents;

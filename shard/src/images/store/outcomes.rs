@@ -13,7 +13,8 @@ use crate::format::{damaged, message_with_checksum, read_message, read_payload, 
 use crate::group::state_machine::StateError;
 use crate::store::{Batch, Lookup, Table, TableView};
 
-/// The namespace in which a request ID is unique: the command's `request_scope` if set, otherwise its collection.
+/// The namespace in which a request ID is unique: the command's `request_scope` unless that is 0, otherwise
+/// the collection's UID. `request_scope` is a hash of the caller and of the collection name or alias in the request.
 pub(in crate::images) fn scope(request_scope: u64, collection_uid: u64) -> u64 {
     if request_scope == 0 {
         collection_uid
@@ -27,7 +28,7 @@ pub(in crate::images) fn scope_of(outcome: &StoredOutcome) -> u64 {
     scope(outcome.request_scope, outcome.collection_uid)
 }
 
-/// Reads the outcomes of one request, ignoring those at or before log index `forgotten_index`.
+/// Reads the outcomes of one request. Outcomes at or before log index `forgotten_index` have expired, and are ignored.
 ///
 /// A request can have several outcomes, for example if it was split across groups that resharding has since merged.
 pub(in crate::images) fn find_by_request(
@@ -36,15 +37,18 @@ pub(in crate::images) fn find_by_request(
     scope: u64,
     request_id: &str,
 ) -> Result<Vec<StoredOutcome>, StateError> {
-    let entry = table
-        .look_up(&keys::request(scope, request_id))?
-        .filter(|_| !broken::forgets_outcome(request_id));
-    let Some(entry) = entry else { return Ok(Vec::new()) };
+    let Some(entry) = table.look_up(&keys::request(scope, request_id))? else {
+        return Ok(Vec::new());
+    };
+    // Fault injection: a test build can pretend that the outcome was lost.
+    if broken::forgets_outcome(request_id) {
+        return Ok(Vec::new());
+    }
 
     let mut outcomes = Vec::new();
     let (locations, _) = read_payload("request", &entry)?.as_chunks();
     for location in locations {
-        // See `add` for the layout.
+        // The high 64 bits are the outcome's log index, and the low 64 bits are its position within that log entry.
         let location = u128::from_be_bytes(*location);
         let index = (location >> 64) as u64;
         let position = location as u32;
@@ -61,8 +65,7 @@ pub(in crate::images) fn find_by_request(
 }
 
 /// Adds `outcome` to `batch`. `request_outcomes` must hold the other outcomes of the same request, because the entry
-/// for the
-/// request ID is rewritten.
+/// for the request ID is rewritten.
 pub(in crate::images) fn add(batch: &mut Batch, mut request_outcomes: Vec<StoredOutcome>, outcome: StoredOutcome) {
     let request_key = keys::request(scope_of(&outcome), &outcome.request_id);
     batch.insert(
@@ -82,16 +85,18 @@ pub(in crate::images) fn add(batch: &mut Batch, mut request_outcomes: Vec<Stored
     batch.insert(request_key, with_checksum(&locations));
 }
 
-/// Iterates over the outcomes with a log index in `(after, until]`, oldest first.
+/// Iterates over the outcomes with a log index in `(after_index, last_index]`, oldest first.
 pub(in crate::images) fn outcomes_between(
     table: &TableView,
-    after: u64,
-    until: u64,
+    after_index: u64,
+    last_index: u64,
 ) -> impl Iterator<Item = Result<StoredOutcome, StateError>> + Send + use<> {
     // Position 0 is the first outcome of a log entry.
-    let first = keys::outcome(after.saturating_add(1), 0);
-    let end = keys::outcome(until.max(after).saturating_add(1), 0);
-    table.range(first..end).map(|entry| read_message("outcome", &entry?.1))
+    let start_key = keys::outcome(after_index.saturating_add(1), 0);
+    let end_key = keys::outcome(last_index.max(after_index).saturating_add(1), 0);
+    table
+        .range(start_key..end_key)
+        .map(|entry| read_message("outcome", &entry?.1))
 }
 
 /// Prepares the outcomes in `table` for use, and returns the log index up to which they have been forgotten.

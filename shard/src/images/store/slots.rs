@@ -1,5 +1,8 @@
 //! Tracks which hash slots a group serves. This module does no I/O.
 //!
+//! Every image ID hashes to a *slot*. Resharding *moves* slots, with their images, from a source to a target shard
+//! group. The *cluster map* is the routing table from slots to groups.
+//!
 //! Only the group's own Raft log decides ownership, so neither a stale cluster map nor clock skew can make two groups
 //! accept writes for the same slot.
 //!
@@ -135,7 +138,8 @@ impl Slots {
 
     /// Whether a retry may contain an image in `slot` that this group did not see in the request's earlier attempts.
     ///
-    /// Such an image normally means that the request ID is being reused. It is allowed in two cases:
+    /// Such an image normally means that the client has reused the request ID for a different request, which is an
+    /// error. The image is allowed in two cases:
     ///
     /// - The slot has moved here, so the earlier attempt may have sent the image to the slot's previous owner.
     /// - The slot is not writable here. A later check then rejects the write.
@@ -161,7 +165,8 @@ impl Slots {
         }
         if step.action() == SlotAction::Accept {
             let cursor = current_move.cursor.unwrap_or_default();
-            // `until` is 0 when no export pass is in progress.
+            // The target copies the source's changes in passes, and `pass_end_index` is 0 between passes. The import is
+            // complete if the finished passes have reached the source's log index that the step requires.
             let is_import_complete = cursor.pass_end_index == 0 && cursor.imported_index >= step.imported_index;
             if !is_import_complete {
                 return None;
@@ -269,7 +274,7 @@ mod tests {
     use super::*;
 
     /// Applies a step to slots 10 to 19, and returns whether it was accepted.
-    fn step(slots: &mut Slots, move_id: u64, action: SlotAction) -> bool {
+    fn try_step(slots: &mut Slots, move_id: u64, action: SlotAction) -> bool {
         let ranges = vec![SlotRange { first: 10, last: 19 }];
         slots
             .apply_step(
@@ -284,10 +289,10 @@ mod tests {
             .is_some()
     }
 
-    fn cursor(index: u64, until: u64) -> SlotCursor {
+    fn cursor(imported_index: u64, pass_end_index: u64) -> SlotCursor {
         SlotCursor {
-            imported_index: index,
-            pass_end_index: until,
+            imported_index,
+            pass_end_index,
             ..SlotCursor::default()
         }
     }
@@ -295,21 +300,20 @@ mod tests {
     #[test]
     fn the_source_stops_writes_before_it_stops_reads() {
         let mut slots = Slots::default();
-        assert!(!step(&mut slots, 1, Freeze) && step(&mut slots, 1, Leave) && !step(&mut slots, 1, Leave));
+        assert!(!try_step(&mut slots, 1, Freeze) && try_step(&mut slots, 1, Leave) && !try_step(&mut slots, 1, Leave));
         assert!(
-            slots.is_readable(10) && slots.is_writable(19) && slots.is_writable(20) && !step(&mut slots, 2, Arrive)
+            slots.is_readable(10) && slots.is_writable(19) && slots.is_writable(20) && !try_step(&mut slots, 2, Arrive)
         );
-        assert!(!step(&mut slots, 1, Release) && !step(&mut slots, 2, Freeze) && step(&mut slots, 1, Freeze));
+        assert!(!try_step(&mut slots, 1, Release) && !try_step(&mut slots, 2, Freeze));
+        assert!(try_step(&mut slots, 1, Freeze));
         assert!(slots.is_readable(10) && !slots.is_writable(10) && slots.is_writable(20));
+        assert!(try_step(&mut slots, 1, Release));
+        assert!(!slots.is_readable(10) && slots.holds_records_outside(&SlotSet::default()));
+        assert!(try_step(&mut slots, 1, Forget));
+        assert!(!slots.is_readable(10) && !slots.holds_records_outside(&SlotSet::default()));
+        assert!(!try_step(&mut slots, 1, Leave), "a finished move cannot restart");
         assert!(
-            step(&mut slots, 1, Release) && !slots.is_readable(10) && slots.holds_records_outside(&SlotSet::default())
-        );
-        assert!(
-            step(&mut slots, 1, Forget) && !slots.is_readable(10) && !slots.holds_records_outside(&SlotSet::default())
-        );
-        assert!(!step(&mut slots, 1, Leave), "a finished move cannot restart");
-        assert!(
-            !step(&mut slots, 2, Leave),
+            !try_step(&mut slots, 2, Leave),
             "a group cannot export slots that it does not own"
         );
         assert_eq!(Slots::from_stored(slots.to_stored()), slots);
@@ -318,9 +322,9 @@ mod tests {
     #[test]
     fn the_target_serves_once_the_import_is_complete() {
         let mut slots = Slots::default();
-        assert!(step(&mut slots, 3, Arrive) && !slots.is_readable(10) && !slots.is_writable(10));
-        assert!(!step(&mut slots, 3, Accept), "nothing was imported");
-        assert!(slots.advance_import(3, cursor(0, 0), cursor(0, 5), 2).is_some() && !step(&mut slots, 3, Accept));
+        assert!(try_step(&mut slots, 3, Arrive) && !slots.is_readable(10) && !slots.is_writable(10));
+        assert!(!try_step(&mut slots, 3, Accept), "nothing was imported");
+        assert!(slots.advance_import(3, cursor(0, 0), cursor(0, 5), 2).is_some() && !try_step(&mut slots, 3, Accept));
         assert_eq!(
             slots.advance_import(3, cursor(0, 0), cursor(0, 5), 2),
             None,
@@ -328,8 +332,8 @@ mod tests {
         );
         assert!(
             slots.advance_import(3, cursor(0, 5), cursor(5, 0), 2).is_some()
-                && !step(&mut slots, 3, Open)
-                && step(&mut slots, 3, Accept)
+                && !try_step(&mut slots, 3, Open)
+                && try_step(&mut slots, 3, Accept)
         );
         assert!(
             slots.is_readable(10)
@@ -338,7 +342,7 @@ mod tests {
         );
         assert_eq!(Slots::from_stored(slots.to_stored()), slots);
         assert!(
-            step(&mut slots, 3, Open)
+            try_step(&mut slots, 3, Open)
                 && slots.is_writable(10)
                 && slots.allows_new_image_in_retry(10)
                 && !slots.allows_new_image_in_retry(9)
@@ -346,25 +350,25 @@ mod tests {
 
         // Move the slots away, and then start to move them back.
         assert!(
-            step(&mut slots, 4, Leave)
-                && step(&mut slots, 4, Freeze)
-                && step(&mut slots, 4, Release)
-                && step(&mut slots, 4, Forget)
+            try_step(&mut slots, 4, Leave)
+                && try_step(&mut slots, 4, Freeze)
+                && try_step(&mut slots, 4, Release)
+                && try_step(&mut slots, 4, Forget)
         );
-        assert!(step(&mut slots, 5, Arrive) && slots.current_move.as_ref().unwrap().copied_count == 0);
+        assert!(try_step(&mut slots, 5, Arrive) && slots.current_move.as_ref().unwrap().copied_count == 0);
     }
 
     #[test]
     fn requested_slots_must_be_readable() {
         let mut slots = Slots::default();
-        let all: SlotSet = (0..SLOT_COUNT).collect();
+        let all_slots: SlotSet = (0..SLOT_COUNT).collect();
         assert!(
-            slots.are_readable(&all)
-                && slots.readable_slots() == all
+            slots.are_readable(&all_slots)
+                && slots.readable_slots() == all_slots
                 && !slots.holds_records_outside(&SlotSet::default())
         );
-        step(&mut slots, 1, Arrive);
-        assert!(!slots.are_readable(&all) && slots.are_readable(&(20..30).collect()));
+        try_step(&mut slots, 1, Arrive);
+        assert!(!slots.are_readable(&all_slots) && slots.are_readable(&(20..30).collect()));
         assert!(slots.holds_records_outside(&(20..30).collect()) && !slots.holds_records_outside(&(5..30).collect()));
         assert_eq!(slots.readable_slots().len(), usize::from(SLOT_COUNT) - 10);
     }

@@ -1,7 +1,8 @@
 //! Writes records and field values, and keeps the counts and digests of their collection up to date.
 //!
 //! A stored image, or *document*, has one *record* with its image ID, and a *value* for each field. The *version* of a
-//! field value is the position in the Raft log of the write that stored it.
+//! field value is the position in the Raft log of the write that stored it. A document's ID (`doc`) is the version of
+//! the write that created the document, so `value.version != doc` means that the value was written later.
 
 use omma_common::ids::FieldId;
 use omma_common::schema::stored;
@@ -56,13 +57,14 @@ pub(in crate::images) fn write_value(
 ) {
     let uid = collection.uid;
 
-    // The version is stored as an offset from the document ID, which is usually 0 and takes one byte.
+    // The version is stored as an offset from the document ID. The offset is usually 0 and takes one byte.
     let mut encoded = Vec::with_capacity(value.bytes.len() + MAX_VARINT_BYTES);
     encode_varint(value.version.saturating_sub(doc), &mut encoded);
     encoded.extend_from_slice(&value.bytes);
     batch.insert(keys::value(uid, field, doc), with_checksum(&encoded));
 
-    // A vector index requires its rows in version order. This entry lets a restart replay them in that order.
+    // After a restart, embeddings must be added to the vector index in version order, but values are keyed by document
+    // ID. An embedding that is newer than its document therefore gets a second entry, which is keyed by its version.
     if value.version != doc && has_vector_index(collection, field) {
         batch.insert(
             keys::later_version(uid, field, value.version),
@@ -70,6 +72,7 @@ pub(in crate::images) fn write_value(
         );
     }
 
+    // Track the highest estimated cost of adding a single value to the attribute index.
     if schema_of(collection)
         .fields
         .get(&field)
@@ -83,7 +86,8 @@ pub(in crate::images) fn write_value(
     update_totals(collection, field, doc, value, ValueChange::Added);
 }
 
-/// Removes a field value in `batch`. Removed embeddings leave a tombstone, because a checkpoint may still contain them.
+/// Removes a field value in `batch`. Removed embeddings leave a tombstone, because the copy of the vector index on
+/// disk (the checkpoint) may still contain them.
 pub(in crate::images) fn remove_value(
     batch: &mut Batch,
     collection: &mut StoredCollection,

@@ -39,12 +39,14 @@ impl ImageState {
             .map(|field| (field.id, field.name.clone()))
             .collect();
 
+        // Field IDs only increase. A field in `header` that the stored schema lacks was therefore dropped, unless its
+        // ID is higher than any that this group has seen.
         let schema = schema_of(&collection);
-        let lacks_new_field = schema.last_field_id > header.last_field_id;
-        let has_dropped_field = names
+        let header_lacks_new_field = schema.last_field_id > header.last_field_id;
+        let header_has_dropped_field = names
             .keys()
             .any(|id| *id <= schema.last_field_id && !schema.fields.contains_key(id));
-        if lacks_new_field || has_dropped_field {
+        if header_lacks_new_field || header_has_dropped_field {
             return Err(StateError::FieldDropped);
         }
 
@@ -66,9 +68,10 @@ impl ImageState {
         })
     }
 
-    /// Reads the page of backup `id` that follows the document `after`.
+    /// Reads the page of backup `id` that follows the document `after_doc`.
     ///
-    /// A page holds up to `max_bytes` bytes, but at least one image if any is left. `last_doc` is 0 on the last page.
+    /// A page holds up to `max_bytes` bytes, but at least one image if any is left. The response's `last_doc` is the
+    /// value of `after_doc` for the next page, or 0 on the last page.
     ///
     /// # Errors
     /// Fails if the collection is dropped, the snapshot has expired, or the table cannot be read.
@@ -76,7 +79,7 @@ impl ImageState {
         &self,
         id: u64,
         uid: u64,
-        after: u64,
+        after_doc: u64,
         max_bytes: usize,
     ) -> Result<ReadGroupBackupResponse, StateError> {
         // Fails if the collection was dropped after the snapshot was opened.
@@ -91,7 +94,7 @@ impl ImageState {
 
         let mut page = ReadGroupBackupResponse::default();
         let mut bytes = 0;
-        for document in images.scan(after.saturating_add(1), &fields) {
+        for document in images.scan(after_doc.saturating_add(1), &fields) {
             let document = document?;
             let doc = document.doc;
             let image = backup_image(document, names);
@@ -169,14 +172,14 @@ mod tests {
         backup: &BeginGroupBackupResponse,
         max_bytes: usize,
     ) -> Result<Vec<BackupImage>, StateError> {
-        let mut all = Vec::new();
-        let mut after = 0;
+        let mut images = Vec::new();
+        let mut after_doc = 0;
         loop {
-            let page = state.read_group_backup(backup.backup_id, UID, after, max_bytes)?;
-            after = page.last_doc;
-            all.extend(page.images);
-            if after == 0 {
-                return Ok(all);
+            let page = state.read_group_backup(backup.backup_id, UID, after_doc, max_bytes)?;
+            after_doc = page.last_doc;
+            images.extend(page.images);
+            if after_doc == 0 {
+                return Ok(images);
             }
         }
     }
@@ -195,14 +198,18 @@ mod tests {
             apply(&state, index, upsert(&mut rng, index % 300));
         }
 
-        let before = sorted(read_all(&state, &begin(&state).unwrap(), 1 << 20).unwrap());
+        let images_before_writes = sorted(read_all(&state, &begin(&state).unwrap(), 1 << 20).unwrap());
         let backup_snapshot = begin(&state).unwrap();
         assert_eq!(
-            (backup_snapshot.applied_index, backup_snapshot.image_count, before.len()),
+            (
+                backup_snapshot.applied_index,
+                backup_snapshot.image_count,
+                images_before_writes.len()
+            ),
             (399, 300, 300)
         );
         assert!(
-            before
+            images_before_writes
                 .iter()
                 .all(|image| image.values.iter().map(|value| &value.field).eq(["first"]))
         );
@@ -227,14 +234,19 @@ mod tests {
                 }
             });
             for _ in 0..20 {
-                // Small pages, so that most changes fall between them.
-                let again = begin(&state).unwrap();
-                let all = read_all(&state, &again, 400).unwrap();
-                assert_eq!(all.len() as u64, again.image_count, "at {}", again.applied_index);
+                // Use pages of only 400 bytes, so that many writes happen between the reads of two pages.
+                let later_backup = begin(&state).unwrap();
+                let images = read_all(&state, &later_backup, 400).unwrap();
+                assert_eq!(
+                    images.len() as u64,
+                    later_backup.image_count,
+                    "at {}",
+                    later_backup.applied_index
+                );
             }
-            let first = sorted(read_all(&state, &backup_snapshot, 400).unwrap());
+            let images_after_writes = sorted(read_all(&state, &backup_snapshot, 400).unwrap());
             stop.store(true, Ordering::Relaxed);
-            assert!(first == before, "the snapshot has changed");
+            assert!(images_after_writes == images_before_writes, "the snapshot has changed");
         });
     }
 
@@ -287,13 +299,13 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_is_charged_with_the_files_that_only_it_keeps() {
+    fn backup_disk_bytes_counts_files_retained_only_by_the_snapshot() {
         let dir = tempfile::tempdir().unwrap();
         let mut rng = StdRng::seed_from_u64(seed());
         let state = open(&dir);
-        let mut write_all = |first: u64| {
+        let mut write_all = |first_index: u64| {
             for n in 0..50 {
-                apply(&state, first + n, upsert(&mut rng, n));
+                apply(&state, first_index + n, upsert(&mut rng, n));
             }
             state.data().table.compact().unwrap();
         };
@@ -314,6 +326,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let state = open(&dir);
         let snapshot = begin(&state).unwrap();
+        // The open backup must not prevent the store from releasing the old versions of an unrelated table.
         let other = state.replica.store.table("other").unwrap();
         for _ in 0..20 {
             other.release_old_versions().unwrap();

@@ -31,14 +31,14 @@ const MAX_BATCH_ENTRIES: usize = 512;
 /// Approximate maximum size of a batch.
 const MAX_BATCH_BYTES: usize = 1 << 20;
 /// Maximum number of records or outcomes that one scan examines for a batch.
-const MAX_SCANNED: usize = 20_000;
+const MAX_SCANNED_ENTRIES: usize = 20_000;
 /// The collection UID in a cursor that points into the outcomes, which come after all collections.
 const OUTCOMES_UID: u64 = u64::MAX;
 
 impl ImageState {
     /// Returns the next batch of changes after `cursor` for the move `move_id`, as a command for the target group.
     ///
-    /// If there are no changes, the batch has only its cursors, and `until` is 0 in the end cursor.
+    /// If there are no changes, the batch has only its cursors, and `pass_end_index` is 0 in the end cursor.
     ///
     /// # Errors
     /// Returns [`StateError::SlotsMoved`] if this group is not exporting slots in that move. Fails if the table cannot
@@ -70,7 +70,7 @@ impl ImageState {
         })
     }
 
-    /// Finds the next images to delete from the slots that were released in the move `move_id`.
+    /// Finds the next images to delete from the slots that this group released (handed over) in the move `move_id`.
     ///
     /// The scan starts at `start_doc` in the collection `uid`, or at the start of the next live collection. Returns
     /// `None` if no collection is left. Released slots get no new images, so a single pass finds them all.
@@ -100,9 +100,9 @@ impl ImageState {
             resume_at: (collection.uid + 1, 0),
         };
         let first_doc = if collection.uid == uid { start_doc } else { 0 };
-        for (scanned, document) in images.scan_without_values(first_doc).enumerate() {
+        for (scanned_count, document) in images.scan_without_values(first_doc).enumerate() {
             let Document { doc, record, .. } = document?;
-            if scanned == MAX_SCANNED || purge.ids.len() == MAX_BATCH_ENTRIES {
+            if scanned_count == MAX_SCANNED_ENTRIES || purge.ids.len() == MAX_BATCH_ENTRIES {
                 purge.resume_at = (collection.uid, doc);
                 break;
             }
@@ -141,7 +141,8 @@ struct ChangeReader<'a> {
     data: &'a ReplicaData,
     /// The slots that are being exported.
     leaving_slots: SlotSet,
-    /// The position up to which the batch is filled.
+    /// The position up to which the batch is filled. Its `key` identifies the last entry that was read: a version in
+    /// the change log, the ID of a new document, or the log index of an outcome.
     cursor: SlotCursor,
     /// The collection of the batch, or 0 while the batch has no records or removals.
     uid: u64,
@@ -153,17 +154,17 @@ struct ChangeReader<'a> {
 impl ChangeReader<'_> {
     /// Fills the batch until it is full or the pass ends. Starts a new pass if none is in progress.
     fn read(&mut self) -> Result<(), StateError> {
-        // Read the index before the collections, so that they include everything applied up to this index.
-        let until = self.data.applied_index();
+        // Read the applied index first, so that the list of collections reflects at least all entries up to that index.
+        let applied_index = self.data.applied_index();
         let collections = self.data.collections.all_collections();
-        // A cursor's `until` is the log index at which its pass ends, or 0 if no pass is in progress.
+        // `pass_end_index` is 0 if no pass is in progress. Start a pass if there are changes that the target lacks.
         if self.cursor.pass_end_index == 0 {
-            if until <= self.cursor.imported_index {
+            if applied_index <= self.cursor.imported_index {
                 return Ok(());
             }
             self.cursor = SlotCursor {
                 imported_index: self.cursor.imported_index,
-                pass_end_index: until,
+                pass_end_index: applied_index,
                 ..SlotCursor::default()
             };
             self.batch.dropped_uids = collections
@@ -173,10 +174,10 @@ impl ChangeReader<'_> {
                 .collect();
         }
 
-        let first = self.cursor.collection_uid;
+        let first_uid = self.cursor.collection_uid;
         for collection in collections
             .iter()
-            .filter(|collection| !collection.dropped && collection.uid >= first)
+            .filter(|collection| !collection.dropped && collection.uid >= first_uid)
         {
             if !self.read_collection(collection)? {
                 return Ok(());
@@ -214,11 +215,11 @@ impl ChangeReader<'_> {
         if self.uid != 0 && self.uid != uid {
             return Ok(false);
         }
-        let start = first_version_after(self.cursor.imported_index) - 1;
+        let last_imported_version = first_version_after(self.cursor.imported_index) - 1;
         if self.cursor.collection_uid != uid {
             self.cursor.collection_uid = uid;
             self.cursor.is_copying_new_images = false;
-            self.cursor.key = start;
+            self.cursor.key = last_imported_version;
         }
 
         let view = match self.data.view(uid) {
@@ -231,21 +232,26 @@ impl ChangeReader<'_> {
             collection: &view.collection,
         });
 
-        // The cursor points into the change log until its `records` flag is set.
+        // The cursor points into the change log until `is_copying_new_images` is set.
         if !self.cursor.is_copying_new_images {
-            if !images.as_ref().map_or(Ok(true), |images| self.read_changes(images))? {
+            if let Some(images) = &images
+                && !self.read_changes(images)?
+            {
                 return Ok(false);
             }
             self.cursor.is_copying_new_images = true;
-            self.cursor.key = start;
+            self.cursor.key = last_imported_version;
         }
 
-        let is_complete = images.map_or(Ok(true), |images| self.read_documents(&images))?;
+        let is_complete = match &images {
+            Some(images) => self.read_documents(images)?,
+            None => true,
+        };
         if is_complete {
             self.cursor = SlotCursor {
                 collection_uid: uid + 1,
                 is_copying_new_images: false,
-                key: start,
+                key: last_imported_version,
                 ..self.cursor
             };
         }
@@ -258,10 +264,10 @@ impl ChangeReader<'_> {
     fn read_changes(&mut self, images: &DocumentReader<TableView>) -> Result<bool, StateError> {
         let uid = images.collection.uid;
         let move_id = self.batch.move_id;
-        let bound = |key| keys::move_log_entry(move_id, uid, key);
+        let change_log_key = |key| keys::move_log_entry(move_id, uid, key);
         for entry in images
             .table
-            .range(bound(self.cursor.key + 1)..bound(first_version_after(self.cursor.pass_end_index)))
+            .range(change_log_key(self.cursor.key + 1)..change_log_key(first_version_after(self.cursor.pass_end_index)))
         {
             if self.is_full() {
                 return Ok(false);
@@ -281,12 +287,12 @@ impl ChangeReader<'_> {
 
     /// Reads the documents created during the pass, and returns whether they were read to the end.
     fn read_documents(&mut self, images: &DocumentReader<TableView>) -> Result<bool, StateError> {
-        for (scanned, document) in images.scan_without_values(self.cursor.key + 1).enumerate() {
+        for (scanned_count, document) in images.scan_without_values(self.cursor.key + 1).enumerate() {
             let Document { doc, record, .. } = document?;
             if keys::log_index_of(doc) > self.cursor.pass_end_index {
                 break;
             }
-            if self.is_full() || scanned == MAX_SCANNED {
+            if self.is_full() || scanned_count == MAX_SCANNED_ENTRIES {
                 return Ok(false);
             }
             if self.leaving_slots.contains(slot_of(&record.id)) {
@@ -308,28 +314,31 @@ impl ChangeReader<'_> {
     /// Reads the request outcomes, and returns whether they were read to the end. All outcomes of one log entry go into
     /// the same batch.
     fn read_outcomes(&mut self) -> Result<bool, StateError> {
-        for (scanned, stored) in
+        for (scanned_count, outcome) in
             outcomes::outcomes_between(&self.data.table, self.cursor.key, self.cursor.pass_end_index).enumerate()
         {
-            let stored = stored?;
-            if stored.log_index != self.cursor.key && (self.is_full() || scanned >= MAX_SCANNED) {
+            let outcome = outcome?;
+            if outcome.log_index != self.cursor.key && (self.is_full() || scanned_count >= MAX_SCANNED_ENTRIES) {
                 return Ok(false);
             }
-            self.cursor.key = stored.log_index;
-            if stored
+            self.cursor.key = outcome.log_index;
+            // An outcome has a fingerprint for each image of its request, which includes the image's slot. The target
+            // needs the outcome only if one of these images is moving.
+            if outcome
                 .image_fingerprints
                 .iter()
                 .any(|fingerprint| self.leaving_slots.contains(slot_of_fingerprint(*fingerprint)))
             {
-                self.bytes += stored.encoded_len();
-                self.batch.outcomes.push(stored);
+                self.bytes += outcome.encoded_len();
+                self.batch.outcomes.push(outcome);
             }
         }
         Ok(true)
     }
 }
 
-/// The first version after log `index`.
+/// The first version after log `index`. A version identifies a write by its log index and its position within that log
+/// entry. A document's ID is the version of the write that created it.
 fn first_version_after(index: u64) -> DocId {
     keys::version(index + 1, 0)
 }

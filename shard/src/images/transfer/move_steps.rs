@@ -2,8 +2,15 @@
 //!
 //! This module does no I/O. The leader that drives the move calls [`next_action`] and executes the result.
 //!
-//! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group. See
-//! [`crate::images::slots`] for the states and actions.
+//! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group:
+//!
+//! 1. `Leave` and `Arrive` start the move on the source and the target. The target then copies the images.
+//! 2. `Freeze` blocks writes on the source, so that the target can copy the last changes.
+//! 3. `Accept` lets the target serve reads. The cluster map (the routing table) is then *switched* to the target.
+//! 4. `Release` stops reads on the source, whose slots are now `Gone`. `Open` lets the target serve writes.
+//! 5. The source deletes the moved images, and `Forget` removes its record of the move.
+//!
+//! [`crate::images::slots`] lists the state that results from each action.
 
 use omma_proto::internal::v1::{AdvanceSlotMoveResponse, SlotAction, SlotCursor, SlotMove, SlotState};
 
@@ -68,6 +75,7 @@ pub(crate) fn next_action(
         .as_ref()
         .and_then(|current| current.cursor)
         .unwrap_or_default();
+    // The log index at which a group entered its current state.
     let step_index = |report: &AdvanceSlotMoveResponse| report.r#move.as_ref().map_or(0, |current| current.step_index);
 
     let source_state = state_in_move(slot_move.move_id, source, Gone);

@@ -8,8 +8,8 @@
 //! 4. The subscription events and the records of each collection.
 //! 5. An end item.
 //!
-//! It is read from a point-in-time view of the store, so the sender continues to apply entries. Indexes are not sent;
-//! the receiver rebuilds them.
+//! The snapshot is read from a point-in-time view of the store, so the sender can continue to apply entries. Indexes
+//! are not sent; the receiver rebuilds them.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -53,14 +53,15 @@ pub(in crate::images) fn create(data: &ReplicaData) -> SnapshotChunks {
     let table = data.table.snapshot_view().into_pinned();
     let collections = data.collections.all_collections();
     let slots = data.slots();
-    let live: Vec<_> = collections
+    let live_collections: Vec<_> = collections
         .iter()
         .filter(|collection| !collection.dropped)
         .cloned()
         .collect();
 
-    let unexpired = outcomes::outcomes_between(&table, data.forgotten_index.load(Ordering::Relaxed), u64::MAX);
-    let outcomes = unexpired.map(|outcome| outcome.map(Item::Outcome));
+    // The outcomes up to the log index `forgotten_index` have expired, and are not sent.
+    let unexpired_outcomes = outcomes::outcomes_between(&table, data.forgotten_index.load(Ordering::Relaxed), u64::MAX);
+    let outcomes = unexpired_outcomes.map(|outcome| outcome.map(Item::Outcome));
     let changes = slots
         .current_move
         .as_ref()
@@ -73,7 +74,7 @@ pub(in crate::images) fn create(data: &ReplicaData) -> SnapshotChunks {
         collections,
         slots: Some(slots.to_stored()),
     });
-    let contents = live.into_iter().flat_map(move |collection| {
+    let contents = live_collections.into_iter().flat_map(move |collection| {
         let records = records(&table, &collection);
         events(&table, collection.uid).chain(records)
     });
@@ -131,7 +132,7 @@ fn records(
     })
 }
 
-/// The subscription events and log heads of a collection, as snapshot items.
+/// The subscription events of a collection, including the header entry of each event log, as snapshot items.
 fn events(table: &TableView, collection_uid: u64) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
     let item = move |event| {
         Item::Event(SnapshotEvent {
@@ -269,6 +270,7 @@ impl Receiver {
             self.batch.insert(keys::SLOTS, message_with_checksum(slots));
         }
 
+        // Reset the counts and digests. They are recomputed as the records and events arrive.
         let without_totals = |collection: StoredCollection| StoredCollection {
             uid: collection.uid,
             schema: collection.schema,
@@ -297,6 +299,7 @@ impl Receiver {
             .ok_or_else(|| damaged("a record belongs to no collection"))?;
         let record = record.ok_or_else(|| damaged("a record is empty"))?;
 
+        // The document ID is the version (log position) of the write that created the document. No value can be older.
         let is_valid = |(id, value): (&FieldId, &StoredValue)| {
             value.version >= doc
                 && schema_of(collection)

@@ -27,21 +27,29 @@ pub(super) fn trim(metadata: &mut Metadata) {
         .collect();
     newest_first.sort_unstable_by_key(|job| Reverse((job.end_time.map(|time| (time.seconds, time.nanos)), job.id)));
 
-    // A job's rank is its position among the jobs of its tenant.
-    let mut counts: HashMap<Option<&str>, usize> = HashMap::new();
-    let mut ranked = Vec::new();
+    // Rank the jobs of each tenant, with 0 for the newest. Keeping the lowest ranks then keeps every tenant's newest
+    // job first, then every tenant's second newest job, and so on.
+    let mut job_counts_by_tenant: HashMap<Option<&str>, usize> = HashMap::new();
+    let mut ranks_and_job_ids = Vec::new();
     for job in newest_first {
-        let count = counts.entry(tenants.get(&job.collection_uid).copied()).or_default();
-        ranked.push((*count, job.id));
+        let count = job_counts_by_tenant
+            .entry(tenants.get(&job.collection_uid).copied())
+            .or_default();
+        ranks_and_job_ids.push((*count, job.id));
         *count += 1;
     }
-    ranked.sort_by_key(|(rank, _)| *rank);
+    ranks_and_job_ids.sort_by_key(|(rank, _)| *rank);
 
-    let removed_ids: Vec<u64> = ranked.into_iter().skip(MAX_ENDED_JOBS).map(|(_, id)| id).collect();
+    let removed_ids: Vec<u64> = ranks_and_job_ids
+        .into_iter()
+        .skip(MAX_ENDED_JOBS)
+        .map(|(_, id)| id)
+        .collect();
     metadata.jobs.retain(|job| !removed_ids.contains(&job.id));
 }
 
-/// Whether the next search for duplicates will continue from the cursors of this job.
+/// Whether `job` records how far its collection has been checked for duplicates. Such a job must be kept, because
+/// duplicate detection is incremental: the next job continues from this job's scan positions (cursors).
 fn has_needed_cursors(metadata: &Metadata, job: &JobEntry) -> bool {
     let uid = job.collection_uid;
     finds_duplicates(job)

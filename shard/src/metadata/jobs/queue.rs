@@ -1,7 +1,8 @@
 //! Queues for jobs that must not overlap. They run one at a time, in the order in which they were accepted.
 //!
 //! Only the job at the head of a queue runs. It blocks the queue until it is done or canceled, even while it is paused
-//! or has failed. Later jobs may rely on its changes, and if they ran first, resuming it could overwrite their changes.
+//! or has failed. There are two reasons: later jobs may rely on the head job's changes, and if they ran first, the head
+//! job could overwrite their changes when it is resumed.
 
 use std::collections::HashMap;
 
@@ -10,7 +11,8 @@ use omma_proto::v1::JobState;
 
 use super::{finds_duplicates, has_ended, has_filter};
 
-/// A job queue. Each variant holds the UID of its collection. Backfills have no queue.
+/// A job queue. Each variant holds the UID of its collection. Backfills, which compute a field for existing images,
+/// can run concurrently and have no queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Queue {
     /// Updates and deletions by filter.
@@ -43,7 +45,8 @@ impl Queue {
     }
 }
 
-/// Starts every queued job that has no job ahead of it, and records which job each of the others waits for.
+/// Starts every queued job that has no job ahead of it. For every other queued job, sets `blocking_job_id` to the head
+/// of its queue. A `blocking_job_id` of 0 means that the job is not blocked.
 pub(super) fn advance(metadata: &mut Metadata) {
     let mut heads: HashMap<Queue, u64> = HashMap::new();
     for position in 0..metadata.jobs.len() {
@@ -63,25 +66,27 @@ pub(super) fn advance(metadata: &mut Metadata) {
         }
 
         job.set_state(JobState::Running);
-        if finds_duplicates(job) && !has_reported(job) {
+        if finds_duplicates(job) && !has_reported_progress(job) {
             inherit_cursors(metadata, position);
         }
     }
 }
 
-fn has_reported(job: &JobEntry) -> bool {
+fn has_reported_progress(job: &JobEntry) -> bool {
     job.parts.iter().any(|part| part.report_time.is_some())
 }
 
-/// The job whose cursors tell which images of a collection have been checked for duplicates.
+/// Returns the collection's latest duplicate detection job that has reported progress. Its `parts` hold a cursor for
+/// each shard group, up to which the group's images have been checked for duplicates.
 pub(super) fn job_with_duplicate_cursors(metadata: &Metadata, uid: u64) -> Option<&JobEntry> {
     metadata
         .jobs
         .iter()
-        .rfind(|job| job.collection_uid == uid && finds_duplicates(job) && has_reported(job))
+        .rfind(|job| job.collection_uid == uid && finds_duplicates(job) && has_reported_progress(job))
 }
 
-/// Lets the search for duplicates at `position` continue where the previous one stopped.
+/// Copies the cursors of the previous duplicate detection job to `metadata.jobs[position]`, so that the new job
+/// continues where the previous job stopped.
 fn inherit_cursors(metadata: &mut Metadata, position: usize) {
     let Some(previous) = job_with_duplicate_cursors(metadata, metadata.jobs[position].collection_uid) else {
         return;

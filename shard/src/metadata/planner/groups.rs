@@ -1,6 +1,7 @@
 //! Plans resharding: adds and retires shard groups, and moves as few hash slots as possible between them.
 //!
-//! In the end, the slot counts of the remaining groups differ by at most one.
+//! Each image ID hashes to one of a fixed number of *slots*, and each slot is owned by one shard group. Once resharding
+//! is complete, the slot counts of the groups differ by at most one.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -18,11 +19,12 @@ use crate::metadata::nodes::replication_factor;
 /// Maximum number of concurrent slot moves.
 const MAX_SLOT_MOVES: usize = 2;
 
-/// Returns the next steps. One round either adds a group, retires a group, or starts slot moves. It never combines
-/// these, because each changes the state from which the others are planned.
+/// Returns the next resharding steps. One call either adds a group, retires (removes) an empty group, or starts slot
+/// moves. It never combines these actions, because each of them changes the state on which the other two are based.
 pub(super) fn plan_resharding(view: &ClusterView) -> Vec<Step> {
     let metadata = view.metadata;
-    if metadata.moves_paused || metadata.target_groups == 0 {
+    let is_resharding_requested = metadata.target_groups != 0;
+    if metadata.moves_paused || !is_resharding_requested {
         return Vec::new();
     }
 
@@ -47,20 +49,24 @@ pub(super) fn plan_resharding(view: &ClusterView) -> Vec<Step> {
 /// Returns how many slots each group should own. If there are too many groups, the groups with the highest IDs get no
 /// slots. If the slots cannot be divided evenly, the largest groups get one extra slot each.
 fn target_slot_counts(metadata: &Metadata) -> BTreeMap<GroupId, i64> {
-    let mut remaining: Vec<&Group> = metadata.groups.iter().collect();
-    remaining.sort_by_key(|group| group.group_id);
-    let retiring = remaining.split_off(target_group_count(metadata).min(remaining.len()));
-    remaining.sort_by_key(|group| (Reverse(slot_count_after_moves(metadata, group)), group.group_id));
+    let mut surviving_groups: Vec<&Group> = metadata.groups.iter().collect();
+    surviving_groups.sort_by_key(|group| group.group_id);
+    let retiring_groups = surviving_groups.split_off(target_group_count(metadata).min(surviving_groups.len()));
+    surviving_groups.sort_by_key(|group| (Reverse(slot_count_after_moves(metadata, group)), group.group_id));
 
-    let group_count = remaining.len().max(1) as i64;
+    let group_count = surviving_groups.len().max(1) as i64;
     let slots_per_group = i64::from(SLOT_COUNT) / group_count;
     let extra_slots = i64::from(SLOT_COUNT) % group_count;
 
     let mut targets = BTreeMap::new();
-    for (rank, group) in (0..).zip(remaining) {
-        targets.insert(group.group_id, slots_per_group + i64::from(rank < extra_slots));
+    for (rank, group) in (0..).zip(surviving_groups) {
+        let mut target = slots_per_group;
+        if rank < extra_slots {
+            target += 1;
+        }
+        targets.insert(group.group_id, target);
     }
-    for group in retiring {
+    for group in retiring_groups {
         targets.insert(group.group_id, 0);
     }
     targets
@@ -69,6 +75,7 @@ fn target_slot_counts(metadata: &Metadata) -> BTreeMap<GroupId, i64> {
 /// Returns how many slots the group will own once the moves in progress have completed.
 fn slot_count_after_moves(metadata: &Metadata, group: &Group) -> i64 {
     let mut count = slot_count(&group.slots);
+    // A `switched` move has already transferred the ownership of its slots, so `group.slots` reflects it.
     for slot_move in metadata.slot_moves.iter().filter(|slot_move| !slot_move.switched) {
         if slot_move.from_group_id == group.group_id {
             count -= slot_count(&slot_move.slots);
@@ -93,7 +100,7 @@ fn start_slot_moves(view: &ClusterView, targets: &BTreeMap<GroupId, i64>) -> Vec
     // The surplus of each available group, which is negative if the group lacks slots.
     let mut surpluses: Vec<(i64, &Group)> = Vec::new();
     for group in &metadata.groups {
-        // If a group's leader does not respond, its move would only delay the moves of other groups.
+        // Skip a group whose leader does not respond. Its move would stall, and still count toward `MAX_SLOT_MOVES`.
         let has_leader = view.groups.contains_key(&group.group_id);
         if has_leader && !has_slot_move(metadata, group.group_id) {
             let target = targets.get(&group.group_id).copied().unwrap_or(0);
@@ -103,9 +110,9 @@ fn start_slot_moves(view: &ClusterView, targets: &BTreeMap<GroupId, i64>) -> Vec
     surpluses.sort_by_key(|(surplus, group)| (*surplus, group.group_id));
 
     let mut steps = Vec::new();
-    let mut unpaired = surpluses.as_slice();
+    let mut unpaired_groups = surpluses.as_slice();
     while metadata.slot_moves.len() + steps.len() < MAX_SLOT_MOVES
-        && let [(lowest_surplus, to), middle @ .., (highest_surplus, from)] = unpaired
+        && let [(lowest_surplus, to), middle @ .., (highest_surplus, from)] = unpaired_groups
         && *lowest_surplus < 0
         && *highest_surplus > 0
     {
@@ -118,7 +125,7 @@ fn start_slot_moves(view: &ClusterView, targets: &BTreeMap<GroupId, i64>) -> Vec
             to: to.group_id,
             slots: slot_ranges(&slots),
         });
-        unpaired = middle;
+        unpaired_groups = middle;
     }
     steps
 }

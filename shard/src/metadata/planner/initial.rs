@@ -1,4 +1,5 @@
-//! The initial placement of a new cluster's groups.
+//! Chooses the nodes for the Raft groups of a new cluster: the metadata group and the shard groups. Also divides the
+//! slots (the hash buckets of image IDs) among the shard groups.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +14,9 @@ const NO_IMAGES: u64 = 0;
 /// The number of voters in the metadata group of a cluster with `node_count` active nodes: one, three or five. `zones`
 /// has the zone of each node that could vote.
 ///
-/// Five or more nodes normally get five voters. They get three if only that survives the loss of any one zone. For
-/// example, with nodes in the zones a, a, a, b and c, zone a would hold three of five voters, but only one of three.
+/// Five or more nodes normally get five voters. They get three instead if three voters can keep a quorum after the loss
+/// of any one zone, but five cannot. For example, with nodes in the zones a, a, a, b and c, zone a would hold three of
+/// five voters, but only one of three.
 pub(super) fn metadata_voter_count<'a>(node_count: usize, zones: impl Iterator<Item = &'a str>) -> usize {
     if node_count < 5 {
         return match node_count {
@@ -29,8 +31,8 @@ pub(super) fn metadata_voter_count<'a>(node_count: usize, zones: impl Iterator<I
         *nodes_per_zone.entry(zone).or_default() += 1;
     }
     // A zone may hold at most two of five voters. Otherwise, losing the zone would lose the quorum.
-    let spreadable_voters: usize = nodes_per_zone.values().map(|count| (*count).min(2)).sum();
-    if nodes_per_zone.len() >= 3 && spreadable_voters < 5 {
+    let max_voters_within_zone_limit: usize = nodes_per_zone.values().map(|count| (*count).min(2)).sum();
+    if nodes_per_zone.len() >= 3 && max_voters_within_zone_limit < 5 {
         3
     } else {
         5
@@ -53,10 +55,10 @@ pub(super) fn spread_over_zones(mut candidates: Vec<&Node>, count: usize) -> Vec
 
 /// Chooses the initial voters of the metadata group, spread over zones.
 pub(crate) fn initial_metadata_voters(nodes: &[Node]) -> Vec<&Node> {
-    let size = metadata_voter_count(nodes.len(), nodes.iter().map(|node| node.zone.as_str()));
+    let voter_count = metadata_voter_count(nodes.len(), nodes.iter().map(|node| node.zone.as_str()));
     let mut candidates: Vec<&Node> = nodes.iter().collect();
     candidates.sort_by_key(|node| node.node_id);
-    spread_over_zones(candidates, size)
+    spread_over_zones(candidates, voter_count)
 }
 
 /// Places `group_count` shard groups with `replication` replicas each, and divides the slots evenly among them.
@@ -105,8 +107,8 @@ pub(crate) fn initial_placement(nodes: &[Node], group_count: u32, replication: u
     Ok(groups)
 }
 
-/// Makes the changes that the planner would otherwise make right after the cluster has formed. `groups` must have the
-/// IDs 1, 2, 3 and so on.
+/// Balances replicas and preferred leaders over the nodes, so that the placement planner has nothing to move right
+/// after the cluster has formed. `groups` must have the IDs 1, 2, 3 and so on.
 fn rebalance(groups: &mut [Group], placement: &mut Placement) {
     while let Some(best) = placement.best_move(|_| true) {
         placement.apply(best, NO_IMAGES);
@@ -118,6 +120,7 @@ fn rebalance(groups: &mut [Group], placement: &mut Placement) {
     }
 
     while let Some((group_id, leader)) = better_preferred_leader(groups, |_| true) {
+        // Move the new preferred leader to the front (`false` sorts first).
         groups[group_id as usize - 1]
             .replicas
             .sort_by_key(|replica| *replica != leader);

@@ -1,18 +1,21 @@
-//! Repairs the cluster map if a Raft group has completed a replica move that the map records as canceled.
+//! Repairs the cluster map if a Raft group has completed a replica move that the map records as canceled. The
+//! cluster map is the metadata group's record of which nodes hold the replicas of each group.
 //!
-//! This takes a race. The planner cancels a move, but that command is delayed. Meanwhile the move becomes necessary
-//! again, and the group completes it. The delayed command then removes the move from the map.
+//! A race can cause this mismatch. The planner cancels a move, but the cancel command is delayed. Meanwhile the move
+//! becomes necessary again, and the group completes its membership change. The delayed command then removes the move
+//! from the map, which still lists the old replica.
 
 use omma_proto::internal::v1::Group;
 use omma_proto::v1::MoveReason;
 
 use super::{ClusterView, MAX_CONCURRENT_MOVES, Step};
 
-/// Starts a move that a group has already completed, so that the next round can finish it and thereby update the map.
+/// Returns a step that adds the completed move to the map again. The planner's next run then sees that the move is
+/// complete, and records the new replica in the map.
 pub(super) fn plan_repair(view: &ClusterView) -> Option<Step> {
     let groups = &view.metadata.groups;
-    let active_moves = groups.iter().filter(|group| group.r#move.is_some()).count();
-    if active_moves >= MAX_CONCURRENT_MOVES {
+    let active_move_count = groups.iter().filter(|group| group.r#move.is_some()).count();
+    if active_move_count >= MAX_CONCURRENT_MOVES {
         return None;
     }
 
@@ -24,13 +27,13 @@ pub(super) fn plan_repair(view: &ClusterView) -> Option<Step> {
 
 /// Returns the move that explains a difference between a group's replicas in the map and its committed voters.
 fn unrecorded_move(view: &ClusterView, group: &Group) -> Option<Step> {
-    let members = view.groups.get(&group.group_id)?;
-    if !members.is_membership_committed || members.is_joint_consensus {
+    let group_view = view.groups.get(&group.group_id)?;
+    if !group_view.is_membership_committed || group_view.is_joint_consensus {
         return None;
     }
 
-    let from = *group.replicas.iter().find(|id| !members.voters.contains(id))?;
-    let to = *members
+    let from = *group.replicas.iter().find(|id| !group_view.voters.contains(id))?;
+    let to = *group_view
         .voters
         .iter()
         .find(|id| !group.replicas.contains(id) && view.node(**id).is_some())?;
@@ -54,7 +57,7 @@ mod tests {
 
     /// Returns the repair step and the move step for a group with these voters. The map places the group on nodes 1, 2
     /// and 3 of five.
-    fn next(voters: &[NodeId], replica_move: Option<ReplicaMove>) -> (Option<Step>, Option<Step>) {
+    fn next_steps(voters: &[NodeId], replica_move: Option<ReplicaMove>) -> (Option<Step>, Option<Step>) {
         let group = Group {
             group_id: 1,
             replicas: vec![1, 2, 3],
@@ -72,7 +75,7 @@ mod tests {
             groups: vec![group.clone()],
             ..Metadata::default()
         };
-        let members = GroupView {
+        let group_view = GroupView {
             leader: 1,
             has_stable_leader: true,
             membership_log_index: 7,
@@ -84,19 +87,22 @@ mod tests {
             eligible_leaders: voters.iter().copied().collect(),
             image_count: 0,
         };
-        let groups = BTreeMap::from([(1, members.clone())]);
+        let groups = BTreeMap::from([(1, group_view.clone())]);
         let view = ClusterView {
             metadata: &metadata,
             nodes: &BTreeMap::new(),
             groups: &groups,
-            may_transfer: true,
+            may_transfer_leadership: true,
         };
-        (plan_repair(&view), move_step::plan_move_step(&view, &group, &members))
+        (
+            plan_repair(&view),
+            move_step::plan_move_step(&view, &group, &group_view),
+        )
     }
 
     #[test]
     fn a_move_that_the_group_has_made_is_added_to_the_map() {
-        assert_eq!(next(&[1, 2, 3], None), (None, None));
+        assert_eq!(next_steps(&[1, 2, 3], None), (None, None));
 
         let start = Step::StartMove {
             group: 1,
@@ -104,7 +110,7 @@ mod tests {
             to: 5,
             reason: MoveReason::Rebalance,
         };
-        assert_eq!(next(&[1, 2, 5], None), (Some(start), None));
+        assert_eq!(next_steps(&[1, 2, 5], None), (Some(start), None));
 
         let replica_move = ReplicaMove {
             from_node_id: 3,
@@ -116,10 +122,10 @@ mod tests {
             to: 5,
             done: true,
         };
-        assert_eq!(next(&[1, 2, 5], Some(replica_move)), (None, Some(finish)));
+        assert_eq!(next_steps(&[1, 2, 5], Some(replica_move)), (None, Some(finish)));
 
         assert_eq!(
-            next(&[1, 2, 9], None),
+            next_steps(&[1, 2, 9], None),
             (None, None),
             "a node that the map does not know"
         );

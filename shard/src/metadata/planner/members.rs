@@ -12,42 +12,42 @@ use super::{ClusterView, GroupView, Health, Step};
 use crate::metadata::nodes::is_active;
 
 /// The next change of the metadata group's members, or `None` if nothing needs to be done now.
-pub(super) fn plan_membership_change(view: &ClusterView, members: &GroupView) -> Option<Step> {
-    let change = |change| Some(members.change_step(METADATA_GROUP, change));
-    if !members.is_membership_committed {
+pub(super) fn plan_membership_change(view: &ClusterView, group_view: &GroupView) -> Option<Step> {
+    let change = |change| Some(group_view.change_step(METADATA_GROUP, change));
+    if !group_view.is_membership_committed {
         return None;
     }
-    if members.is_joint_consensus {
+    if group_view.is_joint_consensus {
         return change(Change::LeaveJoint(true));
     }
 
-    let is_member = |id: &NodeId| members.voters.contains(id) || members.learners.contains(id);
-    let missing = view
+    let is_member = |id: &NodeId| group_view.voters.contains(id) || group_view.learners.contains(id);
+    let non_member = view
         .metadata
         .nodes
         .iter()
         .find(|node| node.state() != NodeState::Replaced && !is_member(&node.node_id));
-    if let Some(node) = missing {
+    if let Some(node) = non_member {
         return change(Change::AddLearner(RaftNode {
             node_id: node.node_id,
             address: node.address.clone(),
         }));
     }
-    if let Some(removed_node) = members.learners.iter().find(|id| view.node(**id).is_none()) {
+    if let Some(removed_node) = group_view.learners.iter().find(|id| view.node(**id).is_none()) {
         return change(Change::RemoveLearner(*removed_node));
     }
 
-    let voters = target_voters(view, members);
-    // A majority of the new voters must respond. Otherwise the change would never be committed, nor anything after it.
-    let has_quorum = voters.intersection(&members.caught_up_members).count() * 2 > voters.len();
-    if voters == members.voters || !has_quorum {
+    let voters = target_voters(view, group_view);
+    // A majority of the new voters must respond. Otherwise neither the change nor any later entry could be committed.
+    let has_quorum = voters.intersection(&group_view.caught_up_members).count() * 2 > voters.len();
+    if voters == group_view.voters || !has_quorum {
         return None;
     }
 
-    if !voters.contains(&members.leader)
+    if !voters.contains(&group_view.leader)
         && let Some(next_leader) = voters
             .iter()
-            .find(|id| members.voters.contains(id) && members.caught_up_members.contains(id))
+            .find(|id| group_view.voters.contains(id) && group_view.caught_up_members.contains(id))
     {
         return change(Change::TransferTo(*next_leader));
     }
@@ -58,33 +58,33 @@ pub(super) fn plan_membership_change(view: &ClusterView, members: &GroupView) ->
 
 /// The nodes that should vote, spread over zones as evenly as possible. Among equally good choices, the current voters
 /// stay. A voter that should leave keeps its place until another node can take it.
-fn target_voters(view: &ClusterView, members: &GroupView) -> BTreeSet<NodeId> {
-    let active: Vec<&Node> = view.metadata.nodes.iter().filter(|node| is_active(node)).collect();
-    let mut candidates = active.clone();
+fn target_voters(view: &ClusterView, group_view: &GroupView) -> BTreeSet<NodeId> {
+    let active_nodes: Vec<&Node> = view.metadata.nodes.iter().filter(|node| is_active(node)).collect();
+    let mut candidates = active_nodes.clone();
     candidates.retain(|node| view.health(node.node_id) != Health::Lost);
-    let size = metadata_voter_count(active.len(), candidates.iter().map(|node| node.zone.as_str()));
+    let voter_count = metadata_voter_count(active_nodes.len(), candidates.iter().map(|node| node.zone.as_str()));
 
     // A voter that is briefly offline remains a candidate. A learner must have caught up before it can vote.
-    let is_voter = |id: NodeId| members.voters.contains(&id);
-    let is_ready = |id: NodeId| view.is_usable(id) && members.caught_up_members.contains(&id);
+    let is_voter = |id: NodeId| group_view.voters.contains(&id);
+    let is_ready = |id: NodeId| view.is_usable(id) && group_view.caught_up_members.contains(&id);
     candidates.retain(|node| is_voter(node.node_id) || is_ready(node.node_id));
-    // Prefer the leader, to avoid a leadership transfer.
+    // Prefer the leader, to avoid a leadership transfer, then current voters, then healthy nodes. `false` sorts first.
     candidates.sort_by_key(|node| {
         let id = node.node_id;
-        (id != members.leader, !is_voter(id), view.health(id), id)
+        (id != group_view.leader, !is_voter(id), view.health(id), id)
     });
-    let mut voters: BTreeSet<NodeId> = spread_over_zones(candidates, size)
+    let mut voters: BTreeSet<NodeId> = spread_over_zones(candidates, voter_count)
         .iter()
         .map(|node| node.node_id)
         .collect();
 
-    // Voters that should leave fill the remaining places: first those that respond, then unreachable ones, then
-    // replaced ones.
-    let mut leaving: Vec<NodeId> = members.voters.difference(&voters).copied().collect();
+    // If there are too few candidates, keep some of the voters that should leave. Prefer nodes that respond, then
+    // unreachable nodes, and lastly replaced nodes, whose address a new node has taken over.
+    let mut leaving_voters: Vec<NodeId> = group_view.voters.difference(&voters).copied().collect();
     let is_replaced = |id| view.eviction_reason(id) == Some(MoveReason::Replaced);
-    leaving.sort_by_key(|id| (is_replaced(*id), view.health(*id), *id));
-    leaving.truncate(size - voters.len());
-    voters.extend(leaving);
+    leaving_voters.sort_by_key(|id| (is_replaced(*id), view.health(*id), *id));
+    leaving_voters.truncate(voter_count - voters.len());
+    voters.extend(leaving_voters);
     voters
 }
 
@@ -116,7 +116,7 @@ mod tests {
             feature_level: 0,
         };
         let node_views: BTreeMap<_, _> = (1..=3).map(|id| (id, node_view(id))).collect();
-        let members = GroupView {
+        let group_view = GroupView {
             leader: 2,
             has_stable_leader: true,
             membership_log_index: 7,
@@ -132,9 +132,9 @@ mod tests {
             metadata: &metadata,
             nodes: &node_views,
             groups: &BTreeMap::new(),
-            may_transfer: true,
+            may_transfer_leadership: true,
         };
-        plan_membership_change(&view, &members)
+        plan_membership_change(&view, &group_view)
     }
 
     #[test]

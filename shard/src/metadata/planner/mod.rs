@@ -4,6 +4,9 @@
 //! progress is recorded in replicated data, namely the cluster map and each group's Raft membership. A new leader can
 //! therefore continue where the old one stopped, and lost, delayed or duplicated steps do no harm.
 //!
+//! The *cluster map* is the part of the metadata that assigns replicas to nodes, and slots (the hash buckets of image
+//! IDs) to shard groups. Its *epoch* is a version number that every change increments.
+//!
 //! A replica moves in four steps, during which its group never has fewer voters than the replication factor:
 //!
 //! 1. `StartMove` records the move in the map.
@@ -62,7 +65,8 @@ pub(crate) struct NodeView {
     pub(crate) groups_on_disk: BTreeSet<GroupId>,
     /// The node's free disk space, as last reported.
     pub(crate) disk_space: DiskSpaceLevel,
-    /// The highest feature level that the node supports, or 0 if it has never reported one.
+    /// The highest feature level that the node supports, or 0 if it has never reported one. The feature level is a
+    /// cluster-wide version number that enables new behavior after a rolling upgrade.
     pub(crate) feature_level: u32,
 }
 
@@ -111,7 +115,7 @@ pub(crate) struct ClusterView<'a> {
     /// Groups whose leader responds, including the metadata group.
     pub(crate) groups: &'a BTreeMap<GroupId, GroupView>,
     /// Whether leadership may be transferred now. Transfers are rate-limited.
-    pub(crate) may_transfer: bool,
+    pub(crate) may_transfer_leadership: bool,
 }
 
 /// An action for the metadata leader to execute.
@@ -127,11 +131,11 @@ pub(crate) enum Step {
         to: NodeId,
         reason: MoveReason,
     },
-    /// Ends the move to the node `to`, which has either completed (`done`) or been canceled.
+    /// Ends the move to the node `to`. `done` is `true` if the move has completed, and `false` if it is canceled.
     FinishMove { group: GroupId, to: NodeId, done: bool },
     /// Changes a group's members, or moves its leadership.
     ChangeMembers(ChangeMembersRequest),
-    /// Makes the node's replica the preferred leader: it becomes the first in the map.
+    /// Makes the node's replica the preferred leader, by listing it first among the group's replicas in the map.
     PreferLeader { group: GroupId, node: NodeId },
     /// Marks a node without replicas as drained.
     MarkDrained { node: NodeId },
@@ -155,19 +159,28 @@ pub(crate) enum Step {
 pub(crate) fn plan(view: &ClusterView) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     for group in &view.metadata.groups {
-        if let Some(members) = view.groups.get(&group.group_id) {
-            steps.extend(move_step::plan_move_step(view, group, members));
+        if let Some(members) = view.groups.get(&group.group_id)
+            && let Some(step) = move_step::plan_move_step(view, group, members)
+        {
+            steps.push(step);
         }
     }
-    if let Some(members) = view.groups.get(&METADATA_GROUP) {
-        steps.extend(members::plan_membership_change(view, members));
+    if let Some(members) = view.groups.get(&METADATA_GROUP)
+        && let Some(step) = members::plan_membership_change(view, members)
+    {
+        steps.push(step);
     }
     for node in &view.metadata.nodes {
-        steps.extend(next_for_leaving_node(view, node));
+        if let Some(step) = plan_node_departure(view, node) {
+            steps.push(step);
+        }
     }
 
-    // This runs even while moves are paused: it copies no data, and writes are blocked until it happens.
-    steps.extend(leadership::transfer_from_unwritable_node(view));
+    // A leader that rejects writes blocks its whole group. Transferring its leadership copies no data, so the transfer
+    // is planned even while moves are paused.
+    if let Some(step) = leadership::transfer_from_unwritable_node(view) {
+        steps.push(step);
+    }
 
     if let Some(repair) = map_repair::plan_repair(view) {
         steps.push(repair);
@@ -181,17 +194,24 @@ pub(crate) fn plan(view: &ClusterView) -> Vec<Step> {
     if !starts_or_ends_move {
         steps.extend(groups::plan_resharding(view));
     }
-    if steps.is_empty() && !view.metadata.moves_paused {
-        steps.extend(spread::balance_preferred_leaders(view).or_else(|| leadership::return_to_preferred(view)));
+    if steps.is_empty()
+        && !view.metadata.moves_paused
+        && let Some(step) =
+            spread::balance_preferred_leaders(view).or_else(|| leadership::transfer_to_preferred_leader(view))
+    {
+        steps.push(step);
     }
 
-    // This step must be last. The executor assumes that each command increments the map's epoch, but this one does not.
-    steps.extend(upgrade::plan_upgrade(view));
+    // Raising the feature level must come last. The caller assumes that each command increments the map's epoch, but
+    // `RaiseFeatureLevel` does not, so a command after it would carry the wrong epoch.
+    if let Some(step) = upgrade::plan_upgrade(view) {
+        steps.push(step);
+    }
     steps
 }
 
 /// Returns the final step for a draining or replaced node, once it has no replicas and votes in no group.
-fn next_for_leaving_node(view: &ClusterView, node: &Node) -> Option<Step> {
+fn plan_node_departure(view: &ClusterView, node: &Node) -> Option<Step> {
     let node_id = node.node_id;
     let metadata_voters_are_known = view
         .groups
@@ -203,10 +223,11 @@ fn next_for_leaving_node(view: &ClusterView, node: &Node) -> Option<Step> {
         return None;
     }
 
-    let observed = view.nodes.get(&node_id)?;
+    let node_view = view.nodes.get(&node_id)?;
     match node.state() {
-        // An unreachable node cannot report what is on its disk, but none of that is needed anymore.
-        NodeState::Draining if observed.groups_on_disk.is_empty() || observed.health != Health::Up => {
+        // Wait until the node has deleted the data of its former replicas. An unreachable node cannot confirm the
+        // deletion, but the cluster no longer needs its data, so it also counts as drained.
+        NodeState::Draining if node_view.groups_on_disk.is_empty() || node_view.health != Health::Up => {
             Some(Step::MarkDrained { node: node_id })
         }
         NodeState::Replaced => Some(Step::RemoveNode { node: node_id }),

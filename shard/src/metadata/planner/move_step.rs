@@ -10,27 +10,27 @@ use super::{ClusterView, GroupView, Health, Step};
 use crate::metadata::nodes::is_active;
 
 /// Returns the next step for a group, or `None` if there is nothing to do or the move has to wait.
-pub(super) fn plan_move_step(view: &ClusterView, group: &Group, members: &GroupView) -> Option<Step> {
+pub(super) fn plan_move_step(view: &ClusterView, group: &Group, group_view: &GroupView) -> Option<Step> {
     let group_id = group.group_id;
-    let change = |change| Some(members.change_step(group_id, change));
-    if !members.is_membership_committed {
+    let change = |change| Some(group_view.change_step(group_id, change));
+    if !group_view.is_membership_committed {
         return None;
     }
-    if members.is_joint_consensus {
+    if group_view.is_joint_consensus {
         return change(Change::LeaveJoint(true));
     }
 
     // Any learner but the target is left over from a move that was canceled just as it began.
     let target = group.r#move.as_ref().map(|replica_move| replica_move.to_node_id);
-    if let Some(leftover) = members.learners.iter().find(|learner| Some(**learner) != target) {
+    if let Some(leftover) = group_view.learners.iter().find(|learner| Some(**learner) != target) {
         return change(Change::RemoveLearner(*leftover));
     }
 
     let replica_move = group.r#move.as_ref()?;
     let from = replica_move.from_node_id;
     let to = replica_move.to_node_id;
-    let target_is_learner = members.learners.contains(&to);
-    let target_is_voter = members.voters.contains(&to);
+    let target_is_learner = group_view.learners.contains(&to);
+    let target_is_voter = group_view.voters.contains(&to);
     let finish = |done| {
         Some(Step::FinishMove {
             group: group_id,
@@ -38,11 +38,11 @@ pub(super) fn plan_move_step(view: &ClusterView, group: &Group, members: &GroupV
             done,
         })
     };
-    if target_is_voter && !members.voters.contains(&from) {
+    if target_is_voter && !group_view.voters.contains(&from) {
         return finish(/* done */ true);
     }
     if !target_is_voter && !should_continue(view, replica_move) {
-        // The learner leaves the group first, so that no delayed step can make it a voter.
+        // Cancel the move. Remove the learner first, so that a delayed `SetVoters` step cannot make it a voter.
         if target_is_learner {
             return change(Change::RemoveLearner(to));
         }
@@ -56,7 +56,7 @@ pub(super) fn plan_move_step(view: &ClusterView, group: &Group, members: &GroupV
         let address = view.node(to)?.address.clone();
         return change(Change::AddLearner(RaftNode { node_id: to, address }));
     }
-    change(promote_target(view, group, members, replica_move)?)
+    change(promote_target(view, group, group_view, replica_move)?)
 }
 
 /// Returns the change that replaces the source of a move with its target among the voters, or the leadership transfer
@@ -64,33 +64,34 @@ pub(super) fn plan_move_step(view: &ClusterView, group: &Group, members: &GroupV
 fn promote_target(
     view: &ClusterView,
     group: &Group,
-    members: &GroupView,
+    group_view: &GroupView,
     replica_move: &ReplicaMove,
 ) -> Option<Change> {
     let from = replica_move.from_node_id;
     let to = replica_move.to_node_id;
-    let mut voters = members.voters.clone();
+    let mut voters = group_view.voters.clone();
     voters.remove(&from);
 
-    // The next leader should be eligible, which includes having a small indexing backlog. This is not required if the
-    // source is ineligible itself. All replicas are under the same load, so the wait might then never end.
-    let needs_eligible_leader = members.eligible_leaders.contains(&from);
+    // The move normally waits until the next leader is eligible, meaning that it could accept writes: it has the
+    // cluster's embedding model and a small indexing backlog. If the source is not eligible itself, the move does not
+    // wait, because all replicas are under the same write load, and none of them might ever become eligible.
+    let needs_eligible_leader = group_view.eligible_leaders.contains(&from);
     // If the group has a single replica, the target becomes the leader at once.
     let acceptable_targets = if voters.is_empty() && needs_eligible_leader {
-        &members.eligible_leaders
+        &group_view.eligible_leaders
     } else {
-        &members.caught_up_members
+        &group_view.caught_up_members
     };
     if !acceptable_targets.contains(&to) {
         return None;
     }
 
-    if members.leader == from && !voters.is_empty() {
+    if group_view.leader == from && !voters.is_empty() {
         let can_lead = |id: &&NodeId| {
-            voters.contains(*id) && members.caught_up_members.contains(*id) && view.health(**id) == Health::Up
+            voters.contains(*id) && group_view.caught_up_members.contains(*id) && view.health(**id) == Health::Up
         };
         let mut candidates = group.replicas.iter().filter(can_lead);
-        let next_leader = match candidates.clone().find(|id| members.eligible_leaders.contains(*id)) {
+        let next_leader = match candidates.clone().find(|id| group_view.eligible_leaders.contains(*id)) {
             Some(eligible_candidate) => eligible_candidate,
             None if needs_eligible_leader => return None,
             None => candidates.next()?,
@@ -112,7 +113,7 @@ fn should_continue(view: &ClusterView, replica_move: &ReplicaMove) -> bool {
     }
 
     match replica_move.reason() {
-        // The source may have come back, or its drain may have been canceled.
+        // The move is no longer necessary if the source has come back online, or if its drain was canceled.
         MoveReason::Offline | MoveReason::Drain => {
             view.eviction_reason(from).is_some() || view.health(from) == Health::Offline
         }
@@ -152,7 +153,7 @@ mod tests {
             groups: vec![group.clone()],
             ..Metadata::default()
         };
-        let members = GroupView {
+        let group_view = GroupView {
             leader: 1,
             has_stable_leader: true,
             membership_log_index: 7,
@@ -171,14 +172,14 @@ mod tests {
             feature_level: 0,
         };
         let nodes: BTreeMap<NodeId, NodeView> = (1..=4).map(|id| (id, healthy.clone())).collect();
-        let groups = BTreeMap::from([(1, members.clone())]);
+        let groups = BTreeMap::from([(1, group_view.clone())]);
         let view = ClusterView {
             metadata: &metadata,
             nodes: &nodes,
             groups: &groups,
-            may_transfer: true,
+            may_transfer_leadership: true,
         };
-        plan_move_step(&view, &group, &members)
+        plan_move_step(&view, &group, &group_view)
     }
 
     #[test]

@@ -1,5 +1,8 @@
 //! Chooses which replica moves to start. Evicting replicas from draining, replaced and lost nodes takes priority over
 //! balancing them across zones and nodes.
+//!
+//! A node is *replaced* if a new node has taken over its address, *lost* if it has been unreachable for a long time,
+//! and *usable* if it is active and responds. A group's *preferred leader* is the first node in its list of replicas.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +34,7 @@ pub(super) struct Move {
 }
 
 impl Move {
-    fn start(self, reason: MoveReason) -> Step {
+    fn into_start_step(self, reason: MoveReason) -> Step {
         let Self { group, from, to } = self;
         Step::StartMove {
             group,
@@ -48,6 +51,7 @@ struct Benefit {
     zones_gained: i64,
     /// How many more replicas the source has than the target.
     imbalance: i64,
+    /// The number of images on the target. Fewer is better.
     target_images: Reverse<u64>,
 }
 
@@ -164,31 +168,31 @@ impl<'a> Placement<'a> {
 
     /// Chooses the nodes for a new group: spread evenly over as many zones as possible, and then by lowest load. The
     /// first node is the preferred leader. Returns `None` if there are too few usable nodes.
-    pub(super) fn place_new_group(&self, existing: &[Group], replication: usize) -> Option<Vec<NodeId>> {
-        let mut chosen: Vec<NodeId> = Vec::new();
-        while chosen.len() < replication {
-            let candidates = self.loads.keys().copied().filter(|id| !chosen.contains(id));
+    pub(super) fn place_new_group(&self, existing_groups: &[Group], replication: usize) -> Option<Vec<NodeId>> {
+        let mut chosen_nodes: Vec<NodeId> = Vec::new();
+        while chosen_nodes.len() < replication {
+            let candidates = self.loads.keys().copied().filter(|id| !chosen_nodes.contains(id));
             let chosen_in_zone = |id: &NodeId| {
-                chosen
+                chosen_nodes
                     .iter()
                     .filter(|other| self.zones.get(*other) == self.zones.get(id))
                     .count()
             };
             let best = candidates.min_by_key(|id| (chosen_in_zone(id), self.loads.get(id).copied(), *id))?;
-            chosen.push(best);
+            chosen_nodes.push(best);
         }
 
-        let groups_led = |id: NodeId| {
-            existing
+        let led_group_count = |id: NodeId| {
+            existing_groups
                 .iter()
                 .filter(|group| group.replicas.first() == Some(&id))
                 .count()
         };
-        chosen.sort_by_key(|id| (groups_led(*id), *id));
-        Some(chosen)
+        chosen_nodes.sort_by_key(|id| (led_group_count(*id), *id));
+        Some(chosen_nodes)
     }
 
-    /// Records a move of a group that has this number of `images`.
+    /// Updates the placement and the node loads for a move. `images` is the number of images in the moved replica.
     pub(super) fn apply(&mut self, replica_move: Move, images: u64) {
         if let Some(replicas) = self.groups.get_mut(&replica_move.group) {
             replicas.remove(&replica_move.from);
@@ -209,30 +213,32 @@ impl<'a> Placement<'a> {
 /// temporarily offline.
 pub(super) fn start_moves(view: &ClusterView) -> Vec<Step> {
     let mut placement = Placement::from_view(view);
-    let in_progress = view.metadata.groups.iter().filter_map(|group| group.r#move.as_ref());
-    let mut busy_targets: BTreeSet<NodeId> = in_progress
+    let active_moves = view.metadata.groups.iter().filter_map(|group| group.r#move.as_ref());
+    let mut busy_targets: BTreeSet<NodeId> = active_moves
         .clone()
         .map(|replica_move| replica_move.to_node_id)
         .collect();
-    let mut move_count = in_progress.count();
+    let mut move_count = active_moves.count();
 
     let mut steps = Vec::new();
     let mut needs_eviction = false;
     for group in view.metadata.groups.iter().filter(|group| is_stable(view, group)) {
-        let evicted = group
+        let replica_to_evict = group
             .replicas
             .iter()
             .find_map(|node| Some((*node, view.eviction_reason(*node)?)));
-        let Some((from, reason)) = evicted else { continue };
+        let Some((from, reason)) = replica_to_evict else {
+            continue;
+        };
         needs_eviction = true;
 
         let Some(eviction) = placement.best_eviction(group.group_id, from) else {
             continue;
         };
-        // If the best target is receiving another replica, the move waits for it.
+        // If the best target is receiving another replica, postpone this move instead of choosing a worse target.
         if move_count < MAX_CONCURRENT_MOVES && busy_targets.insert(eviction.to) {
             placement.apply(eviction, image_count(view, group.group_id));
-            steps.push(eviction.start(reason));
+            steps.push(eviction.into_start_step(reason));
             move_count += 1;
         }
     }
@@ -250,7 +256,7 @@ pub(super) fn start_moves(view: &ClusterView) -> Vec<Step> {
 
 /// Returns the moves that improve the placement most. No other move may be in progress.
 fn balancing_moves(view: &ClusterView, mut placement: Placement) -> Vec<Step> {
-    let mut movable: BTreeSet<GroupId> = view
+    let mut movable_groups: BTreeSet<GroupId> = view
         .metadata
         .groups
         .iter()
@@ -261,28 +267,28 @@ fn balancing_moves(view: &ClusterView, mut placement: Placement) -> Vec<Step> {
 
     let mut steps = Vec::new();
     while steps.len() < MAX_CONCURRENT_MOVES
-        && let Some(best) = placement.best_move(|id| movable.contains(&id))
+        && let Some(best) = placement.best_move(|id| movable_groups.contains(&id))
         && busy_targets.insert(best.to)
     {
         placement.apply(best, image_count(view, best.group));
-        steps.push(best.start(MoveReason::Rebalance));
-        movable.remove(&best.group);
+        steps.push(best.into_start_step(MoveReason::Rebalance));
+        movable_groups.remove(&best.group);
     }
     steps
 }
 
 fn image_count(view: &ClusterView, group: GroupId) -> u64 {
-    view.groups.get(&group).map_or(0, |members| members.image_count)
+    view.groups.get(&group).map_or(0, |group_view| group_view.image_count)
 }
 
-/// Whether the group has no move, and its committed membership matches the map.
+/// Whether the group has no move, and its committed Raft membership matches its replicas in the cluster metadata.
 fn is_stable(view: &ClusterView, group: &Group) -> bool {
     let replicas: BTreeSet<NodeId> = group.replicas.iter().copied().collect();
-    let matches_map = |members: &GroupView| {
-        members.is_membership_committed
-            && !members.is_joint_consensus
-            && members.learners.is_empty()
-            && members.voters == replicas
+    let matches_map = |group_view: &GroupView| {
+        group_view.is_membership_committed
+            && !group_view.is_joint_consensus
+            && group_view.learners.is_empty()
+            && group_view.voters == replicas
     };
     group.r#move.is_none() && view.groups.get(&group.group_id).is_some_and(matches_map)
 }
@@ -307,14 +313,14 @@ pub(super) fn better_preferred_leader(
         *counts.entry(*leader).or_default() += 1;
     }
 
-    let groups_led = |id: &NodeId| counts.get(id).copied().unwrap_or(0);
+    let led_group_count = |id: &NodeId| counts.get(id).copied().unwrap_or(0);
     groups.iter().find_map(|group| {
         let (leader, followers) = group.replicas.split_first()?;
         let candidate = followers
             .iter()
             .filter(|id| is_usable(**id))
-            .min_by_key(|id| groups_led(id))?;
-        let is_better = groups_led(leader) >= groups_led(candidate) + MIN_IMBALANCE;
+            .min_by_key(|id| led_group_count(id))?;
+        let is_better = led_group_count(leader) >= led_group_count(candidate) + MIN_IMBALANCE;
         is_better.then_some((group.group_id, *candidate))
     })
 }

@@ -1,5 +1,5 @@
-//! Raises the cluster's feature level once all nodes support a higher one. The feature level enables new behavior after
-//! a rolling upgrade.
+//! Raises the cluster's feature level once all nodes support a higher one. The feature level is a cluster-wide version
+//! number that enables new behavior after a rolling upgrade.
 
 use omma_proto::internal::v1::Node;
 use omma_proto::v1::NodeState;
@@ -10,7 +10,8 @@ use super::{ClusterView, Health, Step};
 /// back with an older version.
 pub(super) fn plan_upgrade(view: &ClusterView) -> Option<Step> {
     let supported_level = |node: &Node| match view.nodes.get(&node.node_id) {
-        Some(observed) if observed.health == Health::Up => observed.feature_level,
+        Some(node_view) if node_view.health == Health::Up => node_view.feature_level,
+        // Assume the lowest level, which prevents any upgrade.
         _ => 0,
     };
     let members = view
@@ -51,19 +52,19 @@ mod tests {
             feature_level: 3,
             ..Metadata::default()
         };
-        let next_step = |observed: [(Health, u32); 3]| {
+        let next_step = |node_reports: [(Health, u32); 3]| {
             let view = |(health, feature_level)| NodeView {
                 health,
                 groups_on_disk: BTreeSet::new(),
                 disk_space: DiskSpaceLevel::Ample,
                 feature_level,
             };
-            let nodes: BTreeMap<_, _> = (1..).zip(observed.map(view)).collect();
+            let nodes: BTreeMap<_, _> = (1..).zip(node_reports.map(view)).collect();
             plan_upgrade(&ClusterView {
                 metadata: &metadata,
                 nodes: &nodes,
                 groups: &BTreeMap::new(),
-                may_transfer: true,
+                may_transfer_leadership: true,
             })
         };
 

@@ -196,7 +196,7 @@ fn the_quota_on_weights_also_bounds_the_words_in_the_metadata() {
             ..Collection::default()
         },
         alias_count: 0,
-        open_jobs: Vec::new(),
+        unfinished_jobs: Vec::new(),
         subscriptions: &[],
     };
 

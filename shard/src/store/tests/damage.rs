@@ -131,7 +131,7 @@ fn copy_and_flip_random_bit(from: &Path, to: &Path, rng: &mut StdRng) -> String 
 }
 
 /// Damage in the journal can look like a torn write, in which case the store opens in the state before that write.
-/// `GroupHost` detects the missing entries when it starts the replica.
+/// `RaftHost` detects the missing entries when it starts the replica.
 ///
 /// Set `OMMA_SEED` to repeat a run, and `OMMA_FLIPS` to change the number of flips.
 #[test]

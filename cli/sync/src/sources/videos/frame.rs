@@ -23,7 +23,7 @@ pub(super) struct RawFrame {
     pub(super) transfer: Option<Transfer>,
 }
 
-/// The mean color of each cell in a 16 x 16 grid over a frame.
+/// The mean color of each cell in a 16 x 16 grid over a frame. It is used to detect frames that look the same.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct FrameSignature([[u8; 3]; GRID_SIZE * GRID_SIZE]);
 
@@ -80,11 +80,14 @@ impl RawFrame {
     pub(super) fn signature(&self) -> FrameSignature {
         let width = self.width as usize;
         let height = self.height as usize;
+        // For each grid cell, the sums of its red, green and blue values, and the number of sampled pixels.
         let mut sums = [([0u32; 3], 0u32); GRID_SIZE * GRID_SIZE];
-        // Every second row and column is enough.
+        // Sample only every second row and column, which is accurate enough for a mean color.
         for (y, row) in self.pixels.chunks_exact(width * 3).enumerate().step_by(2) {
             for (x, pixel) in row.chunks_exact(3).enumerate().step_by(2) {
-                let (channel_sums, count) = &mut sums[y * GRID_SIZE / height * GRID_SIZE + x * GRID_SIZE / width];
+                let cell_row = y * GRID_SIZE / height;
+                let cell_column = x * GRID_SIZE / width;
+                let (channel_sums, count) = &mut sums[cell_row * GRID_SIZE + cell_column];
                 for (sum, value) in channel_sums.iter_mut().zip(pixel) {
                     *sum += u32::from(*value);
                 }

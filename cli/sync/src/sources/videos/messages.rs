@@ -16,29 +16,31 @@ const MAX_LINE_BYTES: u64 = 64 << 10;
 /// Reads ffmpeg's log in a background task. ffmpeg would block if its log were not drained.
 #[derive(Debug)]
 pub(super) struct FfmpegLog {
-    /// The time in seconds and the HDR transfer function of each upcoming frame. The queue is bounded by the number of
-    /// frames that ffmpeg buffers.
-    pub(super) times: mpsc::UnboundedReceiver<(f64, Option<Transfer>)>,
+    /// The time in seconds and the HDR transfer function of each upcoming frame. Although the channel is unbounded, it
+    /// stays small, because ffmpeg only logs as many frames ahead as it can buffer.
+    pub(super) frame_times: mpsc::UnboundedReceiver<(f64, Option<Transfer>)>,
     /// The video's metadata, which is complete once the first frame arrives.
     pub(super) metadata: Arc<Mutex<FileMetadata>>,
+    /// The task that reads the log. Its result is the first error message in the log.
     task: Option<JoinHandle<Option<String>>>,
 }
 
 impl FfmpegLog {
     pub(super) fn spawn(log: ChildStderr) -> Self {
-        let (sender, times) = mpsc::unbounded_channel();
+        let (sender, frame_times) = mpsc::unbounded_channel();
         let metadata = Arc::<Mutex<FileMetadata>>::default();
         let shared_metadata = Arc::clone(&metadata);
         let task = tokio::spawn(async move {
             let mut log = BufReader::new(log);
             let mut line = Vec::new();
             let mut first_error = None;
+            // `None` until the log has described the video stream, and then the result of `parse_dynamic_range`.
             let mut dynamic_range = None;
             while (&mut log)
                 .take(MAX_LINE_BYTES)
                 .read_until(b'\n', &mut line)
                 .await
-                .is_ok_and(|read| read > 0)
+                .is_ok_and(|bytes_read| bytes_read > 0)
             {
                 let text = String::from_utf8_lossy(&line);
                 if let Some(time) = parse_frame_time(&text) {
@@ -53,7 +55,7 @@ impl FfmpegLog {
             first_error
         });
         Self {
-            times,
+            frame_times,
             metadata,
             task: Some(task),
         }
@@ -70,9 +72,12 @@ fn parse_metadata(metadata: &mut FileMetadata, line: &str) {
     let Some((name, value)) = line.strip_prefix("[info]").and_then(|line| line.split_once(": ")) else {
         return;
     };
-    // Devices without a clock write a timestamp of zero, which shows as 1970-01-01 or earlier.
+    // Devices without a clock write a timestamp of zero, which shows as 1970-01-01 or earlier. Ignore such times. ISO
+    // 8601 dates sort alphabetically, so a string comparison is enough.
     let time = omma_decode::parse_time(value).filter(|_| value > "1970-01-02");
     match (name.trim(), time) {
+        // Apple devices also record the local time, which replaces the UTC time below. `TAKEN_ATTRIBUTE` holds the
+        // capture time, and counts as local time if `TAKEN_SOURCE` is absent.
         ("com.apple.quicktime.creationdate", Some(local_time)) => {
             metadata.remove(TAKEN_SOURCE);
             metadata.insert(TAKEN_ATTRIBUTE.to_owned(), local_time);
@@ -85,8 +90,10 @@ fn parse_metadata(metadata: &mut FileMetadata, line: &str) {
         }
         // The format is ISO 6709, such as "+48.1400+011.5800+520.0/".
         ("location" | "com.apple.quicktime.location.ISO6709", _) => {
-            let spaced = value.replace('+', " +").replace('-', " -").replace('/', " ");
-            let mut degrees = spaced.split_whitespace().map_while(|number| number.parse().ok());
+            let space_separated = value.replace('+', " +").replace('-', " -").replace('/', " ");
+            let mut degrees = space_separated
+                .split_whitespace()
+                .map_while(|number| number.parse().ok());
             metadata.extend(location_metadata(degrees.next(), degrees.next()));
         }
         _ => {}
@@ -102,6 +109,7 @@ fn parse_frame_time(line: &str) -> Option<f64> {
 /// Parses a stream description such as `Video: hevc, yuv420p10le(tv, bt2020nc/bt2020/smpte2084)`. Returns `None` for
 /// other lines, and `Some(None)` for a stream that is not HDR.
 fn parse_dynamic_range(line: &str) -> Option<Option<Transfer>> {
+    // ffmpeg lists cover art as a video stream with this label.
     if line.contains("attached pic") {
         return None;
     }

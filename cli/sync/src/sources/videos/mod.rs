@@ -26,16 +26,21 @@ use messages::FfmpegLog;
 const ALLOWED_FORMATS: &str = "mov,matroska,avi,asf,flv,mpeg,mpegts,mpegvideo,m4v,h264,hevc,ogg,mxf";
 /// Part of ffmpeg's error message for a format that is not allowed.
 const DISALLOWED_FORMAT_MESSAGE: &str = "not on whitelist";
-/// The timeout for extracting one frame, which covers up to two seconds of video.
+/// The timeout for extracting the next frame, for which ffmpeg must decode up to two seconds of video.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The filter graph that selects frames and logs their times. A scene cut is a change of more than 30 %. Cuts are
-/// detected at 8 frames per second and at most 512 pixels on the shorter side, because comparing all frames at full
-/// size would take longer than decoding them.
+/// The ffmpeg filter graph that selects frames. Each line is one step:
+///
+/// 1. Keep at most 8 frames per second.
+/// 2. Downscale them to at most 512 pixels on the shorter side.
+/// 3. Keep one frame every two seconds, and each scene cut (a change of more than 30 %). `showinfo` logs their times.
+///
+/// The first two steps save time: comparing all frames at full size would take longer than decoding them.
 const FILTER: &str = "select='isnan(prev_selected_t)+gt(floor(t*8),floor(prev_selected_t*8))',\
      scale=w='trunc(iw*sar*min(1,512/min(iw*sar,ih)))':h='trunc(ih*min(1,512/min(iw*sar,ih)))':flags=area,\
      select='isnan(prev_selected_t)+gt(floor(t/2),floor(prev_selected_t/2))+gt(scene,0.3)',format=rgb24,showinfo";
 
+/// The settings for running the installed `ffmpeg` program.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Ffmpeg {
     /// Whether the version is older than 5.1, which replaced `-vsync` with `-fps_mode`.
@@ -81,7 +86,7 @@ impl Ffmpeg {
                 "-i",
             ])
             .arg(url);
-        // The capital V excludes cover art.
+        // Select the first video stream, and drop audio, subtitles and data. Unlike "v", "V" does not match cover art.
         command.args(["-map", "0:V:0", "-an", "-sn", "-dn", "-vf", FILTER]);
         command.args(if self.needs_vsync_flag {
             ["-vsync", "passthrough"]
@@ -110,6 +115,7 @@ impl Ffmpeg {
 
 /// Returns whether the output of `ffmpeg -version` shows a version before 5.1. Development builds count as newer.
 fn is_before_5_1(text: &str) -> bool {
+    // The output starts with "ffmpeg version 5.1.2", or with "ffmpeg version n5.1.2" in some builds.
     let version = text
         .split_whitespace()
         .nth(2)
@@ -131,6 +137,7 @@ pub(crate) struct Video {
     log: FfmpegLog,
     /// The time and signature of the previous frame.
     previous_frame: Option<(f64, FrameSignature)>,
+    /// The remaining part of the timeout for the whole video.
     time_left: Duration,
 }
 
@@ -138,17 +145,19 @@ impl Video {
     /// Returns the next frame that differs from the previous one, or `None` at the end. Fails if the rest of the video
     /// cannot be read.
     pub(crate) async fn next(&mut self) -> Result<Option<Frame>, String> {
-        while let Some((raw, second)) = self.read_with_timeout().await? {
-            let last = self.previous_frame.take();
+        while let Some((raw_frame, second)) = self.read_with_timeout().await? {
+            let last_frame = self.previous_frame.take();
+            // Returns the time and signature to compare the next frame with, and this frame's JPEG. There is no JPEG if
+            // this frame is skipped, because it looks like the previous one or its rounded time is not later.
             let encode = move || {
-                let signature = raw.signature();
-                match last {
+                let signature = raw_frame.signature();
+                match last_frame {
                     Some((last_second, last_signature))
                         if last_second >= second || last_signature.is_similar(&signature) =>
                     {
                         Ok((last_second, last_signature, None))
                     }
-                    _ => raw.into_jpeg().map(|jpeg| (second, signature, Some(jpeg))),
+                    _ => raw_frame.into_jpeg().map(|jpeg| (second, signature, Some(jpeg))),
                 }
             };
             let encoded = tokio::task::spawn_blocking(encode)
@@ -171,10 +180,11 @@ impl Video {
     async fn read_with_timeout(&mut self) -> Result<Option<(RawFrame, f64)>, String> {
         let started_at = Instant::now();
         let limit = self.time_left.min(FRAME_TIMEOUT);
-        let read = timeout(limit, self.read()).await;
+        let result = timeout(limit, self.read()).await;
         self.time_left = self.time_left.saturating_sub(started_at.elapsed());
-        match read {
-            Ok(read) if !self.time_left.is_zero() => read,
+        match result {
+            Ok(frame_result) if !self.time_left.is_zero() => frame_result,
+            // The timeout for the whole video has expired, not the timeout for one frame.
             _ if limit < FRAME_TIMEOUT => Err("takes too long to decode (--video-timeout allows more time)".into()),
             _ => Err(format!(
                 "makes ffmpeg hang: there was no frame for {}",
@@ -185,15 +195,15 @@ impl Video {
 
     /// Returns the next frame and its time in seconds, or `None` if ffmpeg has exited successfully.
     async fn read(&mut self) -> Result<Option<(RawFrame, f64)>, String> {
-        if let Some(mut raw) = RawFrame::read(&mut self.frames).await? {
+        if let Some(mut raw_frame) = RawFrame::read(&mut self.frames).await? {
             let (second, transfer) = self
                 .log
-                .times
+                .frame_times
                 .recv()
                 .await
                 .ok_or("ffmpeg did not report the time of a frame")?;
-            raw.transfer = transfer;
-            return Ok(Some((raw, round_to_tenths(second))));
+            raw_frame.transfer = transfer;
+            return Ok(Some((raw_frame, round_to_tenths(second))));
         }
 
         let status = self.process.wait().await.map_err(|e| e.to_string())?;
@@ -211,8 +221,9 @@ impl Video {
 ///
 /// A time that is at most 0.03 s past a tenth is rounded down anyway, so that 2.002 becomes 2.0.
 fn round_to_tenths(second: f64) -> f64 {
-    // Adding zero turns -0.0 into 0.0.
-    (second * 10.0 - 0.3).ceil().max(0.0) / 10.0 + 0.0
+    const TOLERANCE_TENTHS: f64 = 0.3;
+    // Adding zero turns -0.0 into 0.0, so that no minus sign appears in a frame's ID.
+    (second * 10.0 - TOLERANCE_TENTHS).ceil().max(0.0) / 10.0 + 0.0
 }
 
 #[cfg(test)]

@@ -20,7 +20,8 @@ use crate::validate;
 const MAX_IMAGES: usize = 20_000;
 /// The maximum number of floats in all training embeddings together.
 const MAX_TOTAL_FLOATS: usize = 16 << 20;
-/// The minimum number of images to sample from a class. With very many classes, some are left out to maintain it.
+/// The minimum number of images to sample from a class. If the sample has no room for this many images of every class,
+/// whole classes are left out.
 const MIN_IMAGES_PER_CLASS: usize = 8;
 /// The maximum number of unknown IDs that the response lists.
 const MAX_REPORTED_IDS: usize = 10;
@@ -61,7 +62,7 @@ pub(super) async fn read_classes(
         "" => ("labels", &request.labels),
         attribute => ("label_attribute", &read_labels(reader, attribute).await?),
     };
-    let ids = sample(labels, MAX_IMAGES.min(MAX_TOTAL_FLOATS / input.dimension()));
+    let ids = sample_ids_by_class(labels, MAX_IMAGES.min(MAX_TOTAL_FLOATS / input.dimension()));
     let mut embeddings = get::embeddings(reader, input, &ids.concat()).await?;
 
     let unknown_ids: Vec<&String> = ids
@@ -117,14 +118,14 @@ fn describe_shortage(response: &pb::LearnProjectionResponse) -> Option<String> {
 async fn read_labels(reader: GroupReader<'_>, attribute: &str) -> Result<Labels, ApiError> {
     let mut labels = Labels::new();
     let mut scanned_count = 0;
-    let label = |image: GroupImage| {
+    let to_id_and_label = |image: GroupImage| {
         let (mut attributes, mut file_attributes) = values::user_and_file_attributes(&image.values);
         let label = match attributes
             .remove(attribute)
             .or_else(|| file_attributes.remove(attribute))?
             .kind?
         {
-            // Only equality matters, so a hash can replace a string of any length.
+            // Labels are only compared for equality, so store a hash, which bounds the memory for long strings.
             Kind::StringValue(text) => blake3::hash(text.as_bytes()).to_hex().to_string(),
             Kind::IntegerValue(number) => number.to_string(),
             Kind::BoolValue(flag) => flag.to_string(),
@@ -134,7 +135,7 @@ async fn read_labels(reader: GroupReader<'_>, attribute: &str) -> Result<Labels,
     };
     let visit = |images: Vec<GroupImage>| {
         scanned_count += images.len();
-        labels.extend(images.into_iter().filter_map(label));
+        labels.extend(images.into_iter().filter_map(to_id_and_label));
         Ok(if scanned_count < MAX_LABELS {
             ControlFlow::Continue(())
         } else {
@@ -158,7 +159,7 @@ async fn read_labels(reader: GroupReader<'_>, attribute: &str) -> Result<Labels,
 
 /// Returns a stratified sample of up to `max_images` IDs, grouped by class. IDs are shuffled by hash, because their
 /// natural order is biased: consecutive photos often show the same scene.
-fn sample(labels: &Labels, max_images: usize) -> Vec<Vec<String>> {
+fn sample_ids_by_class(labels: &Labels, max_images: usize) -> Vec<Vec<String>> {
     let mut classes = BTreeMap::<&str, Vec<String>>::new();
     for (id, label) in labels {
         if !label.is_empty() {
@@ -171,18 +172,16 @@ fn sample(labels: &Labels, max_images: usize) -> Vec<Vec<String>> {
     for ids in &mut classes {
         ids.sort_by_cached_key(hash);
     }
-    // Shuffle the classes by hashing one ID from each. The first ID would not do: it now has the smallest hash of its
-    // class, which would favor large classes. Classes with a single image are useless for training, so they come last.
+    // Shuffle the classes too, by sorting on the hash of each class's alphabetically last ID. Using `ids[0]` would be
+    // biased: it now has the smallest hash of its class, and larger classes tend to have a smaller minimum.
+    // Classes with a single image are useless for training, so they come last.
     classes.sort_by_cached_key(|ids| (ids.len() == 1, ids.iter().max().map(hash)));
 
-    let mut remaining = max_images;
+    let mut remaining_capacity = max_images;
     for ids in &mut classes {
-        ids.truncate(
-            (ids.len() * max_images / labels.len())
-                .max(MIN_IMAGES_PER_CLASS)
-                .min(remaining),
-        );
-        remaining -= ids.len();
+        let proportional_share = ids.len() * max_images / labels.len();
+        ids.truncate(proportional_share.max(MIN_IMAGES_PER_CLASS).min(remaining_capacity));
+        remaining_capacity -= ids.len();
     }
     classes
 }
@@ -193,10 +192,14 @@ mod tests {
 
     #[test]
     fn a_sample_keeps_the_shares_of_large_classes_and_all_of_small_ones() {
-        let class = |i: usize| ["a", "b", "c"][usize::from(i >= 900) + usize::from(i >= 996)];
+        let class = |i: usize| match i {
+            0..900 => "a",
+            900..996 => "b",
+            _ => "c",
+        };
         let labels: Labels = (0..1000).map(|i| (i.to_string(), class(i).to_owned())).collect();
         let sizes = |max_images| {
-            let mut sizes: Vec<_> = sample(&labels, max_images).iter().map(Vec::len).collect();
+            let mut sizes: Vec<_> = sample_ids_by_class(&labels, max_images).iter().map(Vec::len).collect();
             sizes.sort_unstable();
             sizes
         };

@@ -1,4 +1,7 @@
 //! Builds the 2D map of a collection: lays out a random sample of its images, and names the resulting clusters.
+//!
+//! The layout is computed from the embeddings in the vector field `input`. A cluster is named after a word whose text
+//! embedding is similar to the cluster's mean embedding.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAP_PCA_DIMENSION, MAX_CLASS_NAME_BYTES};
@@ -55,6 +58,8 @@ pub(super) async fn build(
     let cluster_words = best_words(&clusters, &words, default_min_score(reader, input));
     let (cluster_names, name_indexes) = name_clusters(&clusters, &cluster_words);
 
+    // Serialize the layout as one array of floats: the PCA projection, and then a row for each landmark (sampled image)
+    // with its projected embedding, its position, and the index of its cluster's name.
     let mut layout = projection;
     for landmark in landmarks {
         layout.extend(landmark.projected);
@@ -92,6 +97,7 @@ async fn embed_candidates(
 /// Whether [`name_clusters`] could have produced `cluster_names` from these `candidates`.
 pub(super) fn could_be_named_from(cluster_names: &[String], candidates: &[String]) -> bool {
     let is_candidate = |name: &str| name == FALLBACK_NAME || candidates.iter().any(|word| word == name);
+    // A name may have a number appended, as in "dog 2".
     cluster_names
         .iter()
         .all(|name| is_candidate(name) || name.rsplit_once(' ').is_some_and(|(word, _)| is_candidate(word)))
@@ -113,19 +119,20 @@ async fn sample_embeddings(reader: GroupReader<'_>, input: FieldView<'_>) -> Res
     let mut sample = Vec::new();
     let mut listed_count = 0;
     while sample.len() < MAX_SAMPLE_SIZE && listed_count < MAX_LISTED_IMAGES {
+        // Each page gets its own context, so that its memory reservation is released before the next page is read.
         let page_reader = GroupReader {
             context: &reader.context.for_step(),
             ..reader
         };
-        let (images, next) = list::read_merged_page(page_reader, &request).await?;
+        let (images, next_cursor) = list::read_merged_page(page_reader, &request).await?;
         listed_count += images.len();
         sample.extend(
             images
                 .iter()
                 .filter_map(|image| values::whole_image_embedding(&image.values, input.id)),
         );
-        let Some(after) = next else { break };
-        request.after = after;
+        let Some(cursor) = next_cursor else { break };
+        request.after = cursor;
     }
 
     if sample.is_empty() {

@@ -18,11 +18,11 @@ const COPY_WORDS: &str = "again backup copia copie copy dup duplicate kopia kopi
 /// The words that only describe a version of a file, and the "of" in "Copy of" in several languages.
 const VERSION_WORDS: &str = "de di downscaled half identical jpeg jpg large medium of orig original png preview px \
     quarter resized scaled small smaller thumb thumbnail von webp";
-/// The [`VERSION_WORDS`] that are also the sizes of products.
+/// The [`VERSION_WORDS`] that can also be the size of a product, as in `Shirt small.jpg`.
 const SIZE_WORDS: &str = "large medium small";
 /// The minimum number of digits for a numeric name to count as a product number.
 const MIN_PRODUCT_NUMBER_DIGITS: usize = 4;
-/// The marks of a copy in scripts that are written without spaces.
+/// The words for "copy" in Japanese, Chinese and Korean. They are matched as substrings rather than as whole words.
 const UNSPACED_COPY_MARKS: [&str; 7] = ["のコピー", "コピー", "副本", "拷贝", "拷貝", "복사본", "사본"];
 /// The words that identify folders for temporary files or backups.
 const TEMPORARY_FOLDER_WORDS: &str =
@@ -46,6 +46,7 @@ impl FileName {
     /// Analyzes an image ID. An ID without a file extension is not a file name but an application's key, and has no
     /// terms.
     pub(super) fn from_id(id: &str) -> Self {
+        // The ID of a video frame or a document page is the file's path followed by a fragment. Remove the fragment.
         let path = ["#t=", "#page="]
             .iter()
             .find_map(|fragment| id.rsplit_once(fragment))
@@ -75,7 +76,7 @@ impl FileName {
             } else if word.len() == 1 || contains(SIZE_WORDS, &word) {
                 variant_labels.insert(word);
             } else if contains(GENERATED_WORDS, &word) || contains(VERSION_WORDS, &word) {
-                // Programs add these words.
+                // Ignore the word, because a program added it.
             } else if word.chars().all(char::is_numeric) {
                 numbers.push(word);
             } else {
@@ -83,12 +84,14 @@ impl FileName {
             }
         }
 
-        // A number is information in "Invoice 4711", but not in "IMG_4711".
+        // Numbers and variant labels only have a meaning next to a word that a person chose: the number matters in
+        // "Invoice 4711", but not in "IMG_4711".
         if terms.is_empty() {
             variant_labels.clear();
         } else {
             terms.extend(numbers);
         }
+        // In a name such as "Boot copy 2", the "2" counts the copies, and does not denote a variant.
         if is_marked_as_copy {
             variant_labels.clear();
         } else if is_product_number(stem) {

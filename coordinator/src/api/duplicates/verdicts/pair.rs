@@ -10,7 +10,7 @@ use super::Candidate;
 /// The attributes that only locate a frame in its video, or a file in its archive.
 const LOCATOR_ATTRIBUTES: [&str; 3] = ["video", "second", "archive"];
 
-/// Returns the verdict that a copy of `kept` needs a review.
+/// Returns a `Review` verdict for a copy, which names `kept` as the preferred image.
 pub(super) fn review_verdict(kept: &Candidate<'_>, reason: ReviewReason) -> DuplicateImage {
     DuplicateImage {
         verdict: Verdict::Review.into(),
@@ -24,7 +24,7 @@ pub(super) fn review_verdict(kept: &Candidate<'_>, reason: ReviewReason) -> Dupl
 pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateImage {
     let is_identical = has_identical_content(copy, kept);
     let has_same_pixels = is_identical || kept.quality.has_same_pixels(&copy.quality);
-    let losses = losses(copy, kept, is_identical);
+    let losses = data_lost_by_deleting(copy, kept, is_identical);
 
     let is_link = copy.shares_file || copy.file().flag(SYMLINK_FLAG);
     let mut image = if is_link && !copy.file().flag(MISSING_FLAG) {
@@ -39,6 +39,7 @@ pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateIm
     } else if !has_same_pixels && (has_fine_detail(copy.file()) || has_fine_detail(kept.file())) {
         review_verdict(kept, ReviewReason::FineDetail)
     } else if !is_identical && !kept.quality.is_intact {
+        // The kept file is missing or damaged, so `copy` may be the last intact version.
         review_verdict(kept, ReviewReason::LastCopy)
     } else if !is_identical && !kept.quality.makes_redundant(&copy.quality) {
         review_verdict(kept, ReviewReason::Ambiguous)
@@ -61,8 +62,8 @@ pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateIm
 /// Returns whether either image may be an edited version of the other.
 ///
 /// A difference in colors suggests an edit. So does a difference in the `software` metadata, provided that the copy
-/// still has its capture time. Any software that the copy names counts, because the list of known editors is
-/// incomplete.
+/// still has its capture time. For `kept`, the software must be a known image editor. For `copy`, which might be
+/// deleted, any software counts, because the list of known editors is incomplete.
 fn may_be_edited(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
     let software = copy.file().string("software");
     let has_other_software =
@@ -79,9 +80,11 @@ fn has_fine_detail(file: FileAttributesView<'_>) -> bool {
 /// Returns whether both images come from byte-identical files, and from the same page or frame of them.
 fn has_identical_content(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
     let is_equal = |name: &str| copy.member.file_attributes.get(name) == kept.member.file_attributes.get(name);
+    // The ID of a video frame ends with its time, as in `clip.mp4#t=12.5`.
     let is_page_or_frame =
         |candidate: &Candidate<'_>| candidate.file().is_later_page() || candidate.member.id.contains("#t=");
-    // The digest of a frame or a page does not cover the rest of its file.
+    // The `content_digest` of a frame or a page does not cover the rest of its file. Such files are only known to be
+    // identical if they also have a `FILE_DIGEST`, which covers the whole file.
     let is_whole_file_covered =
         copy.file().string(FILE_DIGEST).is_some() || !(is_page_or_frame(copy) || is_page_or_frame(kept));
 
@@ -102,12 +105,13 @@ fn preference_among_equals(copy: &Candidate<'_>, kept: &Candidate<'_>) -> KeepRe
     {
         KeepReason::MoreMetadata
     } else {
+        // The images are equally good, so their IDs broke the tie.
         KeepReason::FirstId
     }
 }
 
 /// Returns the sorted names of everything that `copy` has and `kept` lacks.
-fn losses(copy: &Candidate<'_>, kept: &Candidate<'_>, is_identical: bool) -> Vec<String> {
+fn data_lost_by_deleting(copy: &Candidate<'_>, kept: &Candidate<'_>, is_identical: bool) -> Vec<String> {
     let mut losses = find_extra_data(copy.file(), kept.file(), is_identical);
 
     // Names such as `Boot A` and `Boot B` suggest different items. This only counts if the files are identical, because
@@ -115,13 +119,17 @@ fn losses(copy: &Candidate<'_>, kept: &Candidate<'_>, is_identical: bool) -> Vec
     let denotes_different_item = is_identical && copy.name.denotes_different_item(&kept.name);
     let boxes = copy.file().string_list(BOXES);
 
+    // Each entry names a kind of data, and says whether deleting the copy would lose it.
     let checks = [
+        // The bounding boxes of objects in the image.
         (BOXES, !boxes.is_empty() && boxes != kept.file().string_list(BOXES)),
-        // Extra pixels count even if the copy seems to be upscaled. That estimate is too unreliable to delete a file.
+        // A higher resolution counts as a loss even if the copy seems to be upscaled. The detection of upscaling is too
+        // unreliable to justify deleting a file.
         (
             "pixels",
             !is_identical && copy.quality.pixel_count > kept.quality.pixel_count,
         ),
+        // The copy is only a part of its file, and the other pages or frames were not compared.
         ("pages", !is_identical && !copy.quality.is_whole_file),
         (
             "sensor_data",

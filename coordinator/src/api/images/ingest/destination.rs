@@ -1,8 +1,9 @@
-//! Pins an ingest stream to one collection, even if its alias is switched or its name is reused.
+//! Pins an ingest stream to the UID of one collection. All images then go to that collection, even if the stream names
+//! an alias that is switched to another collection, or if a new collection is created under the same name.
 //!
-//! The pin also survives if the client retries the stream through an alias. Shard groups cannot ensure this, because
-//! each group only remembers the requests that it has received. The metadata group therefore records the collection
-//! under the request ID of the stream's first image.
+//! If a client retries a stream that names an alias, the retry must write to the same collection as the first attempt.
+//! The shard groups cannot ensure this, because a group that received no image in the first attempt knows nothing about
+//! that attempt. The metadata group therefore records the collection under the request ID of the stream's first image.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -45,12 +46,17 @@ impl Destination {
             &message.collection
         };
         let uid = message.collection_uid;
-        let is_same = *name == self.name && (uid == 0 || uid == self.uid.load(Ordering::SeqCst));
-        let may_be_retry = self.name.is_empty() && uid == 0 && !message.request_id.is_empty();
-        (!is_same).then(|| Self {
+        let has_uid = uid != UNRESOLVED_UID;
+        if *name == self.name && (!has_uid || uid == self.uid.load(Ordering::SeqCst)) {
+            return None;
+        }
+
+        let is_first_message = self.name.is_empty();
+        let may_be_retry = is_first_message && !has_uid && !message.request_id.is_empty();
+        Some(Self {
             name: name.clone(),
             uid: uid.into(),
-            is_confirmed: (uid != 0).into(),
+            is_confirmed: has_uid.into(),
             first_request_id: may_be_retry.then(|| message.request_id.clone()),
             alias_pinned: OnceCell::new(),
         })
@@ -77,10 +83,11 @@ impl Destination {
             return Ok(());
         }
 
-        // Refresh the map first. A recorded UID cannot be changed, so it must not belong to a deleted collection.
+        // Refresh the cached cluster map, in which the alias might still point to a deleted collection. Once the
+        // metadata group has recorded a UID for this stream, it cannot be corrected.
         context.cluster().fresh_map(context.deadline).await?;
         let collection_uid = context.collection(self.scope()).await?.entry.uid;
-        // Request IDs of images are only unique per collection name.
+        // Clients may use the same request ID with different collection names, so the stream's ID includes the name.
         let stream_id = blake3::hash(format!("{}/{request_id}", self.name).as_bytes()).to_hex();
         let identity = request_identity(context, &pb::IngestImagesRequest::default(), &stream_id[..32])?;
         let first_attempt = remember_request(context, &identity, RememberRequest { collection_uid }).await?;
@@ -93,25 +100,26 @@ impl Destination {
         Ok(())
     }
 
-    /// Like [`Context::reload_collection`], but only switches to a recreated collection if nothing has been written
-    /// yet.
+    /// Returns the current collection for a retry, if a write failed with `error` because `stale_collection` was
+    /// outdated. Otherwise, returns the error. If the collection was deleted and recreated, the stream only switches
+    /// to the new collection if its UID has not been confirmed yet.
     pub(super) async fn reload_collection(
         &self,
         context: &Context,
-        old: &Collection,
+        stale_collection: &Collection,
         error: ApiError,
     ) -> Result<Arc<Collection>, ApiError> {
         if error.reason == Reason::CollectionNotFound
             && self.is_confirmed.load(Ordering::SeqCst)
-            && self.uid.load(Ordering::SeqCst) == old.entry.uid
+            && self.uid.load(Ordering::SeqCst) == stale_collection.entry.uid
         {
             return Err(error);
         }
 
         let new = context
-            .reload_collection(Scope::CollectionOrAlias(&self.name), old, error)
+            .reload_collection(Scope::CollectionOrAlias(&self.name), stale_collection, error)
             .await?;
-        self.swap_uid(context, old.entry.uid, new).await
+        self.swap_uid(context, stale_collection.entry.uid, new).await
     }
 
     /// Makes the UID final. Call this once a shard group has responded to a write.

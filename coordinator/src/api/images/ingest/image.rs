@@ -62,7 +62,7 @@ pub(super) async fn write_image(
     let context = &context;
     let task = async {
         if let Some(previous_write) = previous_write {
-            // The sender is only ever dropped, so this is always an error.
+            // The previous write signals its end by dropping the sender, so the receive error is expected.
             let _ = previous_write.await;
         }
 
@@ -85,6 +85,7 @@ pub(super) async fn write_image(
             .await;
 
         let mut collection = destination.collection(context).await?;
+        // Retry while the write fails because the cached collection is stale. `reload_collection` returns other errors.
         let mut response = loop {
             match validate_and_upsert(context, &collection, image.clone(), &write_id).await {
                 Ok(response) => break response,
@@ -101,14 +102,15 @@ pub(super) async fn write_image(
     context.deadline.run("the write of an image", task).await.flatten()
 }
 
-/// Returns the cost of writing one image, which counts against the client's limit on decoded protobuf fields. The base
-/// cost limits a client to 256 concurrent writes across all of its streams.
+/// Estimates the CPU cost of writing one image, as a number of permits. Each client has 131,072 permits for its writes,
+/// and one permit stands for the cost of decoding one protobuf field. The base cost therefore limits a client to 256
+/// concurrent writes across all of its streams.
 fn write_cost(image: &pb::NewImage) -> usize {
     const BASE_COST: usize = 512;
     const COST_PER_ENTRY: usize = 8;
-    const BYTES_PER_FIELD: usize = 64;
+    const BYTES_PER_PERMIT: usize = 64;
     let embedding_bytes: usize = image.embeddings.values().map(Message::encoded_len).sum();
-    BASE_COST + COST_PER_ENTRY * entry_count(image) + embedding_bytes / BYTES_PER_FIELD
+    BASE_COST + COST_PER_ENTRY * entry_count(image) + embedding_bytes / BYTES_PER_PERMIT
 }
 
 /// Estimates the memory that a decoded message takes.
@@ -137,14 +139,14 @@ pub(super) fn build_response(
 ) -> pb::IngestImagesResponse {
     let (result, session_token, collection_uid) = match response {
         Ok((mut response, uid)) => (response.results.pop().unwrap_or_default(), response.session_token, uid),
-        Err(error) => (
-            pb::WriteResult {
+        Err(error) => {
+            let result = pb::WriteResult {
                 error: Some(error.to_rpc_status()),
                 ..Default::default()
-            },
-            None,
-            0,
-        ),
+            };
+            let unset_collection_uid = 0;
+            (result, None, unset_collection_uid)
+        }
     };
     pb::IngestImagesResponse {
         sequence,
@@ -162,6 +164,8 @@ async fn validate_and_upsert(
 ) -> Result<pb::UpsertImagesResponse, ApiError> {
     match validate::image("image", &mut image, collection, &context.coordinator.limits) {
         Ok(()) => upsert::write_images(context, collection, &[image], write_id).await,
+        // This may be the retry of a write that succeeded before the collection's schema changed. If a shard group has
+        // saved a response for it, return that response instead of the validation error.
         Err(rejection) => upsert::replay::replay_or_reject(context, collection, &[image], write_id, rejection).await,
     }
 }

@@ -1,4 +1,4 @@
-//! Registers the ingest stream in the RPC table.
+//! Registers `IngestImages`, the streaming RPC for bulk uploads, in the table of all public RPCs.
 
 use omma_proto::v1 as pb;
 use tower::service_fn;
@@ -11,7 +11,7 @@ pub(crate) fn add_stream(
     table: &mut RpcTable,
     role: Role,
 ) -> RpcEntryBuilder<'_, pb::IngestImagesRequest, pb::IngestImagesResponse> {
-    let serve: Box<ServeFn> = Box::new(|api, _, request| {
+    let serve: Box<ServeFn> = Box::new(|api, _rpc_info, request| {
         let mut grpc = grpc_server(&api);
         let service = service_fn(move |request| std::future::ready(super::open(&api, request)));
         Box::pin(async move { grpc.streaming(service, request).await })
@@ -19,6 +19,7 @@ pub(crate) fn add_stream(
     table.add(
         role,
         serve,
+        // The fuzzer sends single messages instead of streams, so it calls the handler for one image.
         #[cfg(any(test, fuzzing))]
         crate::api::rpc::fuzz_support::in_collection(super::image::ingest_one),
     )

@@ -32,7 +32,8 @@ pub(crate) async fn replay_or_reject(
     write_id: &WriteId,
     rejection: ApiError,
 ) -> Result<pb::UpsertImagesResponse, ApiError> {
-    // There can be no saved results if the request has no request ID, or if an image ID is invalid.
+    // There can be no saved results if the request has no request ID, or if an image ID is invalid. Image digests are
+    // only computed for requests with a request ID, so their absence shows that the client sent none.
     let has_digests = write_id.image_digests.len() == images.len();
     if !has_digests || images.iter().any(|image| validate::image_id("id", &image.id).is_err()) {
         return Err(rejection);
@@ -60,12 +61,13 @@ pub(crate) async fn replay_or_reject(
     };
     let replay_all = |map: Arc<ClusterMap>| async move {
         let positions: Vec<_> = (0..images.len()).collect();
-        let pending: Vec<_> = split_into_batches(&map, images, &positions)
+        let replay_requests: Vec<_> = split_into_batches(&map, images, &positions)
             .into_iter()
             .map(replay_batch)
             .collect();
-        Ok((map.epoch, try_join_all(pending).await?))
+        Ok((map.epoch, try_join_all(replay_requests).await?))
     };
+    // Retry if resharding moves the images to other groups. Treat any other failure as if no results were saved.
     let (epoch, responses) = Box::pin(retry_if_moved(context, ANY_EPOCH, replay_all))
         .await
         .unwrap_or_default();

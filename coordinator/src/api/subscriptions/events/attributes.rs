@@ -1,5 +1,7 @@
-//! Adds the current attributes of each image to its events. Storing them with the events would duplicate them for every
-//! subscription, and would retain them after the image is deleted.
+//! Adds image attributes to subscription events. An event records that an image matched a subscription (a saved query).
+//!
+//! The attributes are looked up when an event is read. If they were stored in the event, they would be duplicated for
+//! every subscription, and would remain after the image is deleted.
 
 use std::collections::HashMap;
 
@@ -13,7 +15,7 @@ use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::get;
 use crate::router::GroupReader;
-use crate::scatter::freshness::Freshness;
+use crate::scatter::read_consistency::ReadConsistency;
 
 /// The number of images to read at a time.
 const BATCH_SIZE: usize = 100;
@@ -29,10 +31,10 @@ pub(super) async fn add_to_events(
     let reader = GroupReader {
         context,
         collection,
-        freshness: &Freshness::linearizable(),
+        read_consistency: &ReadConsistency::linearizable(),
     };
     let all_events = std::mem::take(&mut page.events);
-    let mut bytes = 0;
+    let mut page_bytes = 0;
     for events in all_events.chunks(BATCH_SIZE) {
         let ids: Vec<_> = events.iter().map(|event| event.image_id.clone()).collect();
         let images = get::images(reader, &ids, &[ATTRIBUTES]).await?;
@@ -47,9 +49,9 @@ pub(super) async fn add_to_events(
                 attributes: attributes.unwrap_or_default(),
                 ..event.clone()
             };
-            bytes += full_event.encoded_len();
+            page_bytes += full_event.encoded_len();
             page.events.push(full_event);
-            if bytes >= MAX_PAGE_BYTES {
+            if page_bytes >= MAX_PAGE_BYTES {
                 page.cursor.clone_from(&event.cursor);
                 return Ok(());
             }

@@ -1,4 +1,5 @@
-//! Merges the events of all shard groups into one page, and advances the cursor.
+//! Merges a subscription's events from all shard groups into one page, and advances the cursor. A subscription is a
+//! saved query, and an event records that an upserted image matched it.
 //!
 //! An event's origin is the shard group that created it. The events of one origin are ordered by a numeric key, and a
 //! cursor holds the last key that was read from each origin. During resharding, one group can take over the events of
@@ -24,6 +25,9 @@ const MAX_CURSOR_BYTES: usize = 16 << 10;
 const MAX_EVENT_BYTES: usize = 512;
 /// The maximum size of one origin in an event's cursor.
 const MAX_ORIGIN_BYTES: usize = 26;
+/// The key of the header of an origin's event log. The header is sent like an event, but only reports the key up to
+/// which the origin's events have expired, in `last_removed_key`.
+const LOG_HEADER_KEY: u64 = 0;
 
 /// Where a reader begins.
 #[derive(Debug)]
@@ -51,12 +55,12 @@ fn encode_cursor(cursor: &EventCursor) -> String {
     URL_SAFE_NO_PAD.encode(cursor.encode_to_vec())
 }
 
-/// Returns a page with the oldest `count` events after `cursor`, and the cursor of the next page.
+/// Returns a page with the oldest `max_events` events after `cursor`, and the cursor of the next page.
 pub(super) fn merge(
     start: &Start,
     mut cursor: EventCursor,
     responses: Vec<(GroupId, ListGroupEventsResponse)>,
-    count: usize,
+    max_events: usize,
 ) -> (pb::ListEventsResponse, EventCursor) {
     let mut logs = BTreeMap::<GroupId, BTreeMap<u64, StoredEvent>>::new();
     let mut missed = false;
@@ -67,20 +71,22 @@ pub(super) fn merge(
     for event in responses.into_iter().flat_map(|(_, response)| response.events) {
         let position = event.position.unwrap_or_default();
         let cursor_key = cursor.keys.entry(position.origin_group_id).or_default();
-        if position.key != 0 {
+        if position.key != LOG_HEADER_KEY {
             logs.entry(position.origin_group_id)
                 .or_default()
                 .insert(position.key, event);
         } else if event.last_removed_key > *cursor_key {
-            // Key 0 is a marker that reports up to which key the origin's events have expired.
+            // Events after the cursor have expired, so skip them. Only a reader that resumes from an earlier position
+            // is told that it has missed events.
             *cursor_key = event.last_removed_key;
             missed = matches!(start, Start::After(_));
         }
     }
 
     if let Start::Now = start {
-        // Skip all existing events. An origin that did not respond itself is a removed group, which will never have
-        // new events, so its position moves to the maximum.
+        // Skip all existing events. First move every origin to the maximum key, and then reset each group that
+        // responded to its latest key. The origins that stay at the maximum are groups that resharding has removed,
+        // which will never have new events.
         for key in cursor.keys.values_mut() {
             *key = u64::MAX;
         }
@@ -102,9 +108,10 @@ pub(super) fn merge(
             .pop_front()
     };
 
-    // Each event carries a cursor, which is long in a cluster with hundreds of groups.
-    let count = count.min(MAX_PAGE_BYTES / (MAX_EVENT_BYTES + MAX_ORIGIN_BYTES * cursor.keys.len()));
-    while events.len() < count
+    // Return fewer events if the page would get too large: each event carries a cursor, which grows with the number of
+    // origins.
+    let max_events = max_events.min(MAX_PAGE_BYTES / (MAX_EVENT_BYTES + MAX_ORIGIN_BYTES * cursor.keys.len()));
+    while events.len() < max_events
         && let Some(event) = pop_oldest(&mut logs)
     {
         if let Some(position) = event.position {
@@ -149,7 +156,7 @@ mod tests {
             ..Default::default()
         };
         let log = |&(origin, expired_key, keys): &(GroupId, u64, &[u64])| {
-            [event(origin, 0, expired_key)]
+            [event(origin, LOG_HEADER_KEY, expired_key)]
                 .into_iter()
                 .chain(keys.iter().map(|key| event(origin, *key, 0)))
                 .collect::<Vec<_>>()
@@ -163,7 +170,9 @@ mod tests {
         )
     }
 
-    fn read(start: Start, count: usize) -> (String, bool, Start) {
+    /// Reads a page from a fixed set of events. Returns the events as `origin.key`, separated by spaces, whether any
+    /// events were missed, and the start of the next page.
+    fn read(start: Start, max_events: usize) -> (String, bool, Start) {
         // Group 2 is taking over the events of group 3, and has all events of the removed group 4.
         let responses = vec![
             response(2, &[(2, 2, &[4, 8]), (3, 0, &[3]), (4, 0, &[7])]),
@@ -174,8 +183,8 @@ mod tests {
         } else {
             EventCursor::default()
         };
-        let (page, next) = merge(&start, cursor, responses, count);
-        assert_eq!(decode_cursor(&page.cursor).unwrap().as_ref(), Some(&next));
+        let (page, next_cursor) = merge(&start, cursor, responses, max_events);
+        assert_eq!(decode_cursor(&page.cursor).unwrap().as_ref(), Some(&next_cursor));
         assert!(page.events.last().is_none_or(|last| last.cursor == page.cursor));
         (
             page.events
@@ -184,7 +193,7 @@ mod tests {
                 .collect::<Vec<_>>()
                 .join(" "),
             page.missed,
-            Start::After(next),
+            Start::After(next_cursor),
         )
     }
 
@@ -200,18 +209,23 @@ mod tests {
 
     #[test]
     fn events_and_gaps_are_reported_exactly_once() {
-        let (first, missed, next) = read(Start::Oldest, 2);
-        assert_eq!((first.as_str(), missed), ("3.3 2.4", false));
-        assert!(matches!(read(next, 9), (rest, false, _) if rest == "3.5 4.7 2.8"));
-        let (_, missed, next) = read(
+        let (first_ids, missed, next_start) = read(Start::Oldest, 2);
+        assert_eq!((first_ids.as_str(), missed), ("3.3 2.4", false));
+        assert!(matches!(read(next_start, 9), (rest, false, _) if rest == "3.5 4.7 2.8"));
+
+        // This cursor is at key 1 of origin 2, whose events have expired up to key 2.
+        let (_, missed, next_start) = read(
             Start::After(EventCursor {
                 keys: [(2, 1)].into(),
                 ..Default::default()
             }),
             1,
         );
-        assert!(missed && !read(next, 1).1);
-        let (ids, missed, next) = read(Start::Now, 9);
-        assert!(ids.is_empty() && !missed && read(next, 9).0.is_empty());
+        let (_, missed_again, _) = read(next_start, 1);
+        assert!(missed && !missed_again);
+
+        let (ids, missed, next_start) = read(Start::Now, 9);
+        let (next_ids, _, _) = read(next_start, 9);
+        assert!(ids.is_empty() && !missed && next_ids.is_empty());
     }
 }

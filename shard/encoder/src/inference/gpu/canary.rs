@@ -7,20 +7,21 @@ use crate::pipeline::Infer;
 
 pub(crate) struct CanarySession {
     session: Box<dyn Infer>,
-    image: Vec<f32>,
+    canary_image: Vec<f32>,
     /// Whether the canary needs a separate run, because the graph only accepts batches of one.
     runs_separately: bool,
-    /// The canary's embedding from the first batch, which the self-test verifies against the CPU.
-    embedding: Option<Vec<f32>>,
+    /// The canary's embedding from the first batch. It can be trusted, because the first batch belongs to the GPU's
+    /// self-test, whose results are compared with the CPU's.
+    expected_embedding: Option<Vec<f32>>,
 }
 
 impl CanarySession {
     pub(crate) fn new(session: Box<dyn Infer>, shape: [usize; 3], runs_separately: bool) -> Self {
         Self {
             session,
-            image: synthetic_image(shape, 0).collect(),
+            canary_image: synthetic_image(shape, 0).collect(),
             runs_separately,
-            embedding: None,
+            expected_embedding: None,
         }
     }
 }
@@ -28,19 +29,24 @@ impl CanarySession {
 impl Infer for CanarySession {
     fn run(&mut self, images: &[f32], batch_size: usize) -> Result<Vec<Vec<f32>>, BoxError> {
         let mut embeddings = if self.runs_separately {
-            [self.session.run(images, batch_size)?, self.session.run(&self.image, 1)?].concat()
+            [
+                self.session.run(images, batch_size)?,
+                self.session.run(&self.canary_image, 1)?,
+            ]
+            .concat()
         } else {
-            self.session.run(&[images, &self.image].concat(), batch_size + 1)?
+            self.session
+                .run(&[images, &self.canary_image].concat(), batch_size + 1)?
         };
 
-        let current = embeddings.pop().unwrap_or_default();
+        let canary_embedding = embeddings.pop().unwrap_or_default();
         match self
-            .embedding
+            .expected_embedding
             .as_ref()
-            .map(|expected| cosine(current.clone(), expected.clone()))
+            .map(|expected| cosine(canary_embedding.clone(), expected.clone()))
         {
-            None => self.embedding = Some(current),
-            Some(MIN_SIMILARITY..) => {}
+            None => self.expected_embedding = Some(canary_embedding),
+            Some(similarity) if similarity >= MIN_SIMILARITY => {}
             Some(similarity) => {
                 return Err(format!(
                     "its embedding of a known image has changed: the cosine similarity is {similarity:.3}"

@@ -31,6 +31,7 @@ pub(super) fn batch_sizes(largest: usize) -> Vec<usize> {
 pub(crate) struct SharedGpu {
     /// The model and the device, for messages.
     model_and_device: [String; 2],
+    /// The sizes to which batches are padded, in ascending order.
     sizes: Vec<usize>,
     state: Mutex<State>,
     /// The reason for falling back to the CPU. It has its own lock, so that readers need not wait for a batch.
@@ -41,7 +42,8 @@ pub(crate) struct SharedGpu {
 struct State {
     session: Box<dyn Infer>,
     /// The largest batch size that works, or 0 if none does.
-    limit: usize,
+    batch_limit: usize,
+    /// The time from which batch sizes above `batch_limit` may be tried again.
     retry_at: Instant,
     /// The number of consecutive non-finite embeddings.
     non_finite_streak: usize,
@@ -58,12 +60,13 @@ impl Infer for FallbackSession {
         let input_len = images.len() / batch_size;
         let mut embeddings = Vec::with_capacity(batch_size);
         while embeddings.len() < batch_size {
-            let rest = &images[embeddings.len() * input_len..];
-            let mut results = self.gpu.run_batch(rest, input_len).into_iter();
+            let remaining_images = &images[embeddings.len() * input_len..];
+            let mut gpu_embeddings = self.gpu.run_batch(remaining_images, input_len).into_iter();
             // Embed an image on the CPU if its GPU embedding overflowed 16-bit floats. If the whole GPU batch failed,
             // embed one image on the CPU and then try the GPU again.
-            for image in rest.chunks(input_len).take(results.len().max(1)) {
-                embeddings.push(match results.next().filter(|embedding| is_finite(embedding)) {
+            let image_count = gpu_embeddings.len().max(1);
+            for image in remaining_images.chunks(input_len).take(image_count) {
+                embeddings.push(match gpu_embeddings.next().filter(|embedding| is_finite(embedding)) {
                     Some(embedding) => embedding,
                     None => self.cpu.run(image, 1)?.pop().ok_or("the output is empty")?,
                 });
@@ -82,16 +85,16 @@ impl Infer for FallbackSession {
 }
 
 impl SharedGpu {
-    /// `max_batch` is the configured batch size, and `limit` is the largest size that is known to work.
+    /// `max_batch` is the configured batch size, and `batch_limit` is the largest size that is known to work.
     pub(crate) fn new(
         model_and_device: [String; 2],
         session: Box<dyn Infer>,
         max_batch: usize,
-        limit: usize,
+        batch_limit: usize,
     ) -> Arc<Self> {
         let state = Mutex::new(State {
             session,
-            limit,
+            batch_limit,
             retry_at: Instant::now() + RETRY_INTERVAL,
             non_finite_streak: 0,
         });
@@ -138,35 +141,37 @@ impl SharedGpu {
         self.state.lock().retry_at = Instant::now();
     }
 
-    /// Embeds as many of the leading `images` as fit in one GPU batch. Each image has `input_len` values.
+    /// Embeds as many of the leading `images` as fit in one GPU batch. Each image has `input_len` values. Returns no
+    /// embeddings if the GPU hangs, or fails at every batch size.
     fn run_batch(&self, images: &[f32], input_len: usize) -> Vec<Vec<f32>> {
         let Some(mut guard) = self.lock_session() else {
             return Vec::new();
         };
         let state = &mut *guard;
-        let count = images.len() / input_len;
+        let image_count = images.len() / input_len;
         let max_size = if Instant::now() < state.retry_at {
-            state.limit
+            state.batch_limit
         } else {
             usize::MAX
         };
 
         // Try the smallest batch size that holds all images, and then ever smaller ones.
-        let mut untried: Vec<_> = self.sizes.iter().copied().filter(|size| *size <= max_size).collect();
-        untried.truncate(untried.partition_point(|size| *size < count) + 1);
+        let mut sizes_to_try: Vec<_> = self.sizes.iter().copied().filter(|size| *size <= max_size).collect();
+        sizes_to_try.truncate(sizes_to_try.partition_point(|size| *size < image_count) + 1);
         let mut embeddings = Vec::new();
-        let mut size = 0;
+        // The batch size that worked, or 0 if none did.
+        let mut working_size = 0;
         let mut failure = None;
-        while let Some(next) = untried.pop() {
+        while let Some(batch_size) = sizes_to_try.pop() {
             match run_padded(
                 state.session.as_mut(),
-                &images[..count.min(next) * input_len],
+                &images[..image_count.min(batch_size) * input_len],
                 input_len,
-                next,
+                batch_size,
             ) {
-                Ok(results) => {
-                    embeddings = results;
-                    size = next;
+                Ok(gpu_embeddings) => {
+                    embeddings = gpu_embeddings;
+                    working_size = batch_size;
                     break;
                 }
                 Err(error) => failure = Some(super::summarize_error(&error)),
@@ -180,24 +185,26 @@ impl SharedGpu {
                 state.non_finite_streak + 1
             };
         }
-        if size > 0 && state.non_finite_streak >= MAX_NON_FINITE_STREAK {
-            size = 0;
+        if working_size > 0 && state.non_finite_streak >= MAX_NON_FINITE_STREAK {
+            working_size = 0;
             failure = Some("its embeddings are not finite".to_owned());
         }
 
         if failure.is_some() {
             state.retry_at = Instant::now() + RETRY_INTERVAL;
         }
-        if failure.is_some() || size > state.limit {
-            self.report_limit(std::mem::replace(&mut state.limit, size), size, failure);
+        // Lower the limit after a failure, or raise it after a larger batch has worked again.
+        if failure.is_some() || working_size > state.batch_limit {
+            let old_limit = std::mem::replace(&mut state.batch_limit, working_size);
+            self.report_limit(old_limit, working_size, failure);
         }
         embeddings
     }
 
-    /// Logs a change of the batch size limit, and records whether the GPU has failed.
-    fn report_limit(&self, old: usize, new: usize, error: Option<String>) {
+    /// Logs a change of the batch size limit, and records whether the GPU has failed, which a limit of 0 indicates.
+    fn report_limit(&self, old_limit: usize, new_limit: usize, error: Option<String>) {
         let [model, device] = &self.model_and_device;
-        match (old, new) {
+        match (old_limit, new_limit) {
             (0, 0) => {}
             (_, 0) => tracing::error!(
                 model,
@@ -206,10 +213,12 @@ impl SharedGpu {
                 "the GPU has failed, falling back to the CPU until it recovers; this may require a restart"
             ),
             (0, _) => tracing::info!(model, device, "the GPU works again"),
-            _ if new < old => tracing::warn!(model, device, error, batch = new, "reducing the GPU batch size"),
+            _ if new_limit < old_limit => {
+                tracing::warn!(model, device, error, batch = new_limit, "reducing the GPU batch size");
+            }
             _ => {}
         }
-        *self.failure.lock() = error.filter(|_| new == 0);
+        *self.failure.lock() = if new_limit == 0 { error } else { None };
     }
 }
 
@@ -224,12 +233,12 @@ fn run_padded(
     input_len: usize,
     size: usize,
 ) -> Result<Vec<Vec<f32>>, BoxError> {
-    let count = images.len() / input_len;
+    let image_count = images.len() / input_len;
     let mut padded = Cow::Borrowed(images);
-    if count < size {
+    if image_count < size {
         padded.to_mut().resize(size * input_len, 0.0);
     }
     let mut embeddings = session.run(&padded, size)?;
-    embeddings.truncate(count);
+    embeddings.truncate(image_count);
     Ok(embeddings)
 }

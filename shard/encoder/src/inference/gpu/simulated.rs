@@ -12,8 +12,10 @@ use std::time::{Duration, Instant};
 use crate::error::BoxError;
 use crate::pipeline::Infer;
 
-/// The number of runs that a node needs to test and time a GPU.
+/// The number of batches that a node runs when it loads a model, to check a GPU's results (the self-test) and speed.
 const SELF_TEST_RUNS: usize = 6;
+/// The cache key of an image is a hash of every n-th value of its tensor, which is enough to tell images apart.
+const CACHE_KEY_STRIDE: usize = 61;
 
 pub(crate) struct GpuSimulation {
     batch_time: Duration,
@@ -24,14 +26,15 @@ struct SimulatedGpu {
     simulation: GpuSimulation,
     cpu: Box<dyn Infer>,
     cache: HashMap<u64, Vec<f32>>,
-    runs: usize,
+    run_count: usize,
 }
 
 impl GpuSimulation {
     pub(crate) fn from_env() -> Option<Self> {
-        let text = std::env::var("OMMA_SIMULATED_GPU")
-            .ok()
-            .filter(|_| env!("OMMA_PROFILE") == "debug")?;
+        if env!("OMMA_PROFILE") != "debug" {
+            return None;
+        }
+        let text = std::env::var("OMMA_SIMULATED_GPU").ok()?;
         let (millis, fault) = text.split_once(',').unwrap_or((&text, ""));
         Some(Self {
             batch_time: Duration::from_millis(millis.parse().ok()?),
@@ -48,7 +51,7 @@ impl GpuSimulation {
     /// | `wrong` | Every embedding is wrong, including those of the self-test |
     /// | `later` | Batches fail after the self-test |
     /// | `wrong-later` | Embeddings are wrong after the self-test |
-    /// | `lies` | Like `wrong-later`, but the test image that ends each batch stays correct |
+    /// | `lies` | Like `wrong-later`, but the canary (a test image that the node appends to each batch) stays correct |
     /// | `hangs` | Batches hang shortly after the self-test |
     pub(crate) fn open(self, cpu: Box<dyn Infer>) -> Result<Box<dyn Infer>, BoxError> {
         match self.fault.as_str() {
@@ -57,20 +60,19 @@ impl GpuSimulation {
                 simulation: self,
                 cpu,
                 cache: HashMap::new(),
-                runs: 0,
+                run_count: 0,
             })),
         }
     }
 }
 
 impl Infer for SimulatedGpu {
-    fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+    fn run(&mut self, images: &[f32], batch_size: usize) -> Result<Vec<Vec<f32>>, BoxError> {
         let end = Instant::now() + self.simulation.batch_time;
         let mut embeddings = Vec::new();
-        for image in images.chunks(images.len() / batch) {
-            // A sample of the values is enough for a cache key.
+        for image in images.chunks(images.len() / batch_size) {
             let mut hasher = DefaultHasher::new();
-            for value in image.iter().step_by(61) {
+            for value in image.iter().step_by(CACHE_KEY_STRIDE) {
                 hasher.write_u32(value.to_bits());
             }
             embeddings.push(match self.cache.entry(hasher.finish()) {
@@ -80,13 +82,14 @@ impl Infer for SimulatedGpu {
         }
         std::thread::sleep(end.saturating_duration_since(Instant::now()));
 
-        self.runs += 1;
-        match (self.simulation.fault.as_str(), self.runs > SELF_TEST_RUNS) {
+        self.run_count += 1;
+        let is_after_self_test = self.run_count > SELF_TEST_RUNS;
+        match (self.simulation.fault.as_str(), is_after_self_test) {
             ("first-run", _) | ("later", true) => return Err("CUDA failure 719: unspecified launch failure".into()),
             ("wrong", _) | ("wrong-later", true) => corrupt(&mut embeddings),
-            ("lies", true) => corrupt(&mut embeddings[..batch - 1]),
-            // Respond correctly a few times first, so that other nodes start to rely on this one.
-            ("hangs", _) if self.runs > 2 * SELF_TEST_RUNS => std::thread::sleep(Duration::from_hours(1)),
+            ("lies", true) => corrupt(&mut embeddings[..batch_size - 1]),
+            // Respond correctly a few times first, so that other nodes start to send their images to this node.
+            ("hangs", _) if self.run_count > 2 * SELF_TEST_RUNS => std::thread::sleep(Duration::from_hours(1)),
             _ => {}
         }
         Ok(embeddings)

@@ -23,11 +23,11 @@ pub(super) fn external_files(model: &[u8]) -> Result<BTreeSet<String>, DecodeErr
         }
     }
 
-    let external = tensors
+    let external_tensors = tensors
         .0
         .into_iter()
         .filter(|tensor| tensor.data_location != INLINE_DATA);
-    let entries = external.flat_map(|tensor| tensor.external_data);
+    let entries = external_tensors.flat_map(|tensor| tensor.external_data);
     Ok(entries
         .filter(|entry| entry.key == "location")
         .map(|entry| entry.value)

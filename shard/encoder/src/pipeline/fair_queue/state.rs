@@ -1,6 +1,6 @@
 //! The scheduling policy of a fair queue, separated from locking and blocking.
 //!
-//! A flow is the unit of fair queuing: either the queries or the writes of one tenant.
+//! A flow is the unit of fair queuing: either the queries or the writes of one tenant. Query flows are "urgent".
 //! A lane is the sub-queue for the images of one flow that need the same set of models.
 
 use std::collections::VecDeque;
@@ -15,43 +15,45 @@ use crate::pipeline::virtual_time::VirtualTime;
 pub(super) const ACTIVITY_WINDOW: Duration = Duration::from_secs(1);
 
 pub(super) struct State<T> {
-    /// The non-empty lanes. Ties are broken in this order.
+    /// The non-empty lanes with their entries. Among lanes of equal priority, the first is served and then moved to the
+    /// back, so that they take turns.
     pub(super) lanes: VecDeque<(Lane, VecDeque<(Deadline, T)>)>,
     /// The lane of each entry that a thread of this queue works on.
     running: Vec<Lane>,
-    /// The lane of each entry that has moved on to a later stage, but still counts toward its tenant's limit.
+    /// The lane of each entry that has moved on from decoding to inference, but still counts toward its tenant's limit.
     pub(super) running_elsewhere: Vec<Lane>,
+    /// The thread time that each tenant has used, relative to the most recently served tenant.
     usage: VirtualTime,
     last_served: LastServed,
-    pub(super) closed: bool,
+    pub(super) is_closed: bool,
 }
 
 /// Tracks when tenants were last served.
 #[derive(Debug, Default)]
 pub(super) struct LastServed {
     /// The most recently served tenant, and when it was served.
-    last: Option<(u64, Instant)>,
+    last_service: Option<(u64, Instant)>,
     /// When any other tenant was last served.
-    last_other: Option<Instant>,
+    other_tenant_served_at: Option<Instant>,
 }
 
 impl LastServed {
     pub(super) fn record(&mut self, tenant: u64, now: Instant) {
-        if let Some((other, served_at)) = self.last
+        if let Some((other, served_at)) = self.last_service
             && other != tenant
         {
-            self.last_other = Some(served_at);
+            self.other_tenant_served_at = Some(served_at);
         }
-        self.last = Some((tenant, now));
+        self.last_service = Some((tenant, now));
     }
 
     /// Whether a tenant other than `tenant` was served within [`ACTIVITY_WINDOW`].
-    pub(super) fn others_active(&self, tenant: u64, now: Instant) -> bool {
-        let last = match self.last {
+    pub(super) fn is_other_tenant_active(&self, tenant: u64, now: Instant) -> bool {
+        let last_service = match self.last_service {
             Some((other, served_at)) if other != tenant => Some(served_at),
-            _ => self.last_other,
+            _ => self.other_tenant_served_at,
         };
-        last.is_some_and(|served_at| now.saturating_duration_since(served_at) < ACTIVITY_WINDOW)
+        last_service.is_some_and(|served_at| now.saturating_duration_since(served_at) < ACTIVITY_WINDOW)
     }
 }
 
@@ -63,14 +65,15 @@ impl<T> State<T> {
             running_elsewhere: Vec::new(),
             usage: VirtualTime::default(),
             last_served: LastServed::default(),
-            closed: false,
+            is_closed: false,
         }
     }
 
-    /// Returns how many entries of `lane` would be served before a new entry with `deadline`.
+    /// Returns how many entries of `lane` would be served before a new entry with `deadline`. Queries are ordered by
+    /// deadline, whereas a write always goes to the end of its lane.
     pub(super) fn entries_ahead(&self, lane: Lane, deadline: Deadline) -> usize {
-        let existing = self.lanes.iter().find(|(other, _)| *other == lane);
-        existing.map_or(0, |(_, entries)| {
+        let queued_lane = self.lanes.iter().find(|(other, _)| *other == lane);
+        queued_lane.map_or(0, |(_, entries)| {
             entries.partition_point(|(entry_deadline, _)| !lane.flow.is_urgent || *entry_deadline <= deadline)
         })
     }
@@ -91,9 +94,11 @@ impl<T> State<T> {
         is_ready: &impl Fn(&T) -> bool,
     ) -> Option<(Lane, T)> {
         let candidates = self.lanes.iter().enumerate().filter(|(_, (lane, entries))| {
-            self.may_start(*lane, max_per_tenant, now) && entries.front().is_some_and(|(_, first)| is_ready(first))
+            self.may_start(*lane, max_per_tenant, now)
+                && entries.front().is_some_and(|(_, first_entry)| is_ready(first_entry))
         });
-        // Work is only charged when it finishes, so rank by the number of entries in progress first.
+        // Serve the tenant with the fewest entries in progress, and break ties by the lowest usage. Usage alone would
+        // not be enough, because it does not include an entry until that entry has finished.
         let rank = |tenant| (self.in_progress(tenant).count(), self.usage.get(tenant));
         let (index, _) = candidates.min_by_key(|(_, (lane, _))| rank(lane.flow.tenant))?;
 
@@ -114,24 +119,28 @@ impl<T> State<T> {
     /// The limit is `max_per_tenant`, or one less while other tenants are active. It applies to two counts:
     ///
     /// 1. The threads of this queue that the tenant occupies.
-    /// 2. The tenant's entries in progress, including later stages. If no other tenant is active, only entries for the
-    ///    lane's models count. The same holds for a query if the tenant has no other query in progress, so that the
-    ///    query need not wait for writes that use a slow model.
+    /// 2. The tenant's entries in progress, including those in `running_elsewhere`.
+    ///
+    /// In two cases, the second count only includes entries that need the same models as `lane`:
+    ///
+    /// - No other tenant is active.
+    /// - The entry is a query, and the tenant has no other query in progress. The query then need not wait for the
+    ///   tenant's writes that use another, slower model.
     fn may_start(&self, lane: Lane, max_per_tenant: usize, now: Instant) -> bool {
         let flow = lane.flow;
-        let is_only_tenant = !self.last_served.others_active(flow.tenant, now);
+        let is_only_tenant = !self.last_served.is_other_tenant_active(flow.tenant, now);
         let limit = if is_only_tenant {
             max_per_tenant
         } else {
             max_per_tenant.saturating_sub(1).max(1)
         };
 
-        let threads = self
+        let thread_count = self
             .running
             .iter()
             .filter(|other| other.flow.tenant == flow.tenant)
             .count();
-        if threads >= limit {
+        if thread_count >= limit {
             return false;
         }
 

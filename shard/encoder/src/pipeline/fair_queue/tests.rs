@@ -133,15 +133,15 @@ fn serving_one_client_does_not_hide_the_others() {
     let mut served = LastServed::default();
     let start = Instant::now();
     let after = |millis| start + Duration::from_millis(millis);
-    assert!(!served.others_active(1, start));
+    assert!(!served.is_other_tenant_active(1, start));
     served.record(1, start);
-    assert!(!served.others_active(1, start) && served.others_active(2, start));
+    assert!(!served.is_other_tenant_active(1, start) && served.is_other_tenant_active(2, start));
     served.record(2, after(100));
     for millis in (200..900).step_by(100) {
         served.record(1, after(millis));
     }
-    assert!(served.others_active(1, after(1099)) && !served.others_active(1, after(1100)));
-    assert!(served.others_active(2, after(1799)) && !served.others_active(2, after(1800)));
+    assert!(served.is_other_tenant_active(1, after(1099)) && !served.is_other_tenant_active(1, after(1100)));
+    assert!(served.is_other_tenant_active(2, after(1799)) && !served.is_other_tenant_active(2, after(1800)));
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! The request queue of a text encoder, and its worker thread. There is only one worker, because a session's token
-//! embeddings can take gigabytes.
+//! The request queue of a text encoder, and its worker thread. There is only one worker, because each worker would
+//! need its own ONNX Runtime session, whose token embedding table can take gigabytes.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -24,16 +24,18 @@ const CACHE_BYTES: usize = 32 << 20;
 
 struct TextRequest {
     text: String,
+    /// The latest time at which encoding may start and still meet the deadline. After that, the request is rejected.
     latest_start: LatestStart,
     sender: oneshot::Sender<Result<Vec<f32>, ApiError>>,
+    /// Holds the request's share of the queue's capacity until the request is dropped.
     _reservation: Reservation,
 }
 
 /// The queue and cache of a text encoder. Dropping it blocks until the worker has stopped and freed the encoder.
 pub(super) struct TextQueue {
-    waiting: Arc<FairQueue<TextRequest>>,
+    pending_requests: Arc<FairQueue<TextRequest>>,
     capacity: Arc<QueueCapacity>,
-    pub(super) embeddings: Arc<Cache<String, Vec<f32>>>,
+    pub(super) embedding_cache: Arc<Cache<String, Vec<f32>>>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -43,13 +45,13 @@ impl TextQueue {
         dimension: usize,
         mut infer: impl FnMut(&str) -> Result<Vec<f32>, BoxError> + Send + 'static,
     ) -> Result<Self, ApiError> {
-        let embeddings = Arc::new(Cache::new(
+        let embedding_cache = Arc::new(Cache::new(
             CACHE_BYTES / (size_of::<f32>() * dimension + MAX_TEXT_BYTES),
         ));
-        let max_per_tenant = 1;
-        let waiting = Arc::new(FairQueue::new(max_per_tenant));
-        let queue = Arc::clone(&waiting);
-        let cache = Arc::clone(&embeddings);
+        let max_running_per_tenant = 1;
+        let pending_requests = Arc::new(FairQueue::new(max_running_per_tenant));
+        let queue = Arc::clone(&pending_requests);
+        let cache = Arc::clone(&embedding_cache);
 
         let handle_request = move |_, request: TextRequest| {
             let compute = || {
@@ -59,7 +61,7 @@ impl TextQueue {
                     .map_err(|error| ApiError::new(Reason::Internal, format!("the text could not be encoded: {error}")))
             };
             if !request.sender.is_closed() {
-                // Equal texts that arrive together are encoded once.
+                // Check the cache again: an equal text may have been encoded while this request was queued.
                 let embedding = cache.get_or_insert_with(request.text.as_str(), compute);
                 let _ = request.sender.send(embedding);
             }
@@ -70,9 +72,9 @@ impl TextQueue {
             .spawn(move || queue.serve(handle_request));
         let capacity = QueueCapacity::new(MAX_QUEUED_TEXTS, "texts that wait for a model", None);
         Ok(Self {
-            waiting,
+            pending_requests,
             capacity,
-            embeddings,
+            embedding_cache,
             thread: Some(thread.map_err(spawn_error)?),
         })
     }
@@ -83,20 +85,22 @@ impl TextQueue {
         if deadline.has_passed() {
             return Err(deadline_exceeded());
         }
-        if let Some(embedding) = self.embeddings.get(&text) {
+        if let Some(embedding) = self.embedding_cache.get(&text) {
             return Ok(embedding);
         }
 
-        self.waiting.remove_cancelled(|request| request.sender.is_closed());
+        self.pending_requests
+            .remove_cancelled(|request| request.sender.is_closed());
+        // A flow is the unit of fair queuing: the queries (urgent) or the writes of one tenant. Texts count as queries.
         let flow = Flow {
             tenant,
             is_urgent: true,
         };
         let (sender, receiver) = oneshot::channel();
-        // There are no estimates of the queue time and the processing time for texts.
+        // There are no estimates of the queue time and the processing time for texts, so both are passed as zero.
         let latest_start = LatestStart::admit(deadline, Duration::ZERO, Duration::ZERO)?;
         let _reservation = self.capacity.try_reserve(flow, 1)?;
-        self.waiting.push(
+        self.pending_requests.push(
             flow.into(),
             deadline,
             TextRequest {
@@ -116,8 +120,10 @@ impl TextQueue {
 
 impl Drop for TextQueue {
     fn drop(&mut self) {
-        self.waiting.close();
-        drop(self.thread.take().map(JoinHandle::join));
+        self.pending_requests.close();
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
     }
 }
 
@@ -131,6 +137,7 @@ mod tests {
     async fn a_text_overtakes_another_tenants_backlog_even_if_it_contains_the_same_text() {
         let (release, blocker) = std::sync::mpsc::channel::<()>();
         let mut runs = 0.0;
+        // The fake encoder blocks until `release` is dropped. Its "embedding" is the sequence number of the run.
         let count_runs = move |_: &str| {
             let _ = blocker.recv_timeout(Duration::from_secs(60));
             runs += 1.0;
@@ -139,6 +146,7 @@ mod tests {
         let queue = TextQueue::start(1, count_runs).unwrap();
         let deadline = Deadline::after(Duration::from_secs(60));
         let request = |text: usize, tenant| Box::pin(queue.embed(text.to_string(), tenant, deadline));
+        // Tenant 1 fills its share of the queue, which is about half. Tenant 2 then sends tenant 1's last text.
         let mut requests: Vec<_> = (0..513).map(|text| request(text, 1)).chain([request(512, 2)]).collect();
         assert!(requests.iter_mut().all(|request| request.now_or_never().is_none()));
         let error = request(999, 1).await.unwrap_err();
@@ -147,6 +155,7 @@ mod tests {
             "{error}"
         );
         drop(release);
+        // Tenant 2's text is encoded second, and tenant 1's last request gets that result from the cache.
         assert_eq!(
             futures::future::try_join_all(requests).await.unwrap()[512..],
             [[2.0], [2.0]]

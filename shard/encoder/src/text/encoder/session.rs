@@ -1,4 +1,5 @@
-//! Runs the graph of a text encoder, which turns tokens into a vector. Its inputs are detected from the graph.
+//! Runs the ONNX graph of a text encoder, which turns tokens into a vector. Graphs differ in the inputs that they take,
+//! so the role of each input is inferred from its name, type and shape.
 
 use ort::session::{Session, SessionInputValue};
 use ort::value::{Tensor, TensorElementType};
@@ -10,21 +11,21 @@ use crate::inference::embedding_output::{EmbeddingOutput, Pooling, TEXT_OUTPUT_N
 use crate::inference::session::{extract_floats, float_outputs, integer_tensor, is_integer, shape};
 use crate::transformer::TokenTable;
 
-/// A text encoder on its device.
+/// An ONNX Runtime session of a text encoder, with a description of its inputs and its output.
 pub(super) struct TextSession {
     session: Session,
     inputs: Vec<Input>,
     embedding_output: EmbeddingOutput,
     pooling: TokenPooling,
     /// The token embedding table, for a graph that takes token embeddings instead of token IDs.
-    table: Option<TokenTable>,
+    token_table: Option<TokenTable>,
     /// Number of tokens that the graph needs, if it is fixed.
     pub fixed_length: Option<usize>,
 }
 
 struct Input {
     name: String,
-    kind: TensorElementType,
+    data_type: TensorElementType,
     role: InputRole,
 }
 
@@ -49,19 +50,19 @@ impl TextSession {
         session: Session,
         pooling: TokenPooling,
         image_shape: [usize; 3],
-        table: Option<TokenTable>,
+        token_table: Option<TokenTable>,
     ) -> Result<Self, BoxError> {
         let mut inputs = Vec::new();
         let mut fixed_length = None;
-        for outlet in session.inputs() {
-            let name = outlet.name();
-            let shape = shape(outlet);
+        for graph_input in session.inputs() {
+            let name = graph_input.name();
+            let shape = shape(graph_input);
             let role = match name {
-                _ if table.is_some() => InputRole::TokenEmbeddings,
-                _ if !is_integer(outlet) && shape.len() == 4 => InputRole::Images(image_shape),
-                _ if !is_integer(outlet) || shape.len() != 2 => {
-                    let kind = outlet.dtype();
-                    return Err(format!("it has an input {name} of {kind:?}, which is not a text input").into());
+                _ if token_table.is_some() => InputRole::TokenEmbeddings,
+                _ if !is_integer(graph_input) && shape.len() == 4 => InputRole::Images(image_shape),
+                _ if !is_integer(graph_input) || shape.len() != 2 => {
+                    let data_type = graph_input.dtype();
+                    return Err(format!("it has an input {name} of {data_type:?}, which is not a text input").into());
                 }
                 _ if name.contains("mask") => InputRole::AttentionMask,
                 _ if name.contains("type") => InputRole::TokenTypeIds,
@@ -71,12 +72,13 @@ impl TextSession {
                 _ => InputRole::TokenIds,
             };
             if role == InputRole::TokenIds {
+                // The shape is `[batch, tokens]`. A dynamic number of tokens is reported as -1.
                 fixed_length = usize::try_from(shape[1]).ok().filter(|&fixed_length| fixed_length > 0);
             }
-            let kind = outlet.dtype().tensor_type().unwrap_or(TensorElementType::Int64);
+            let data_type = graph_input.dtype().tensor_type().unwrap_or(TensorElementType::Int64);
             inputs.push(Input {
                 name: name.to_owned(),
-                kind,
+                data_type,
                 role,
             });
         }
@@ -95,12 +97,12 @@ impl TextSession {
             inputs,
             embedding_output,
             pooling,
-            table,
+            token_table,
             fixed_length,
         })
     }
 
-    /// Whether the graph knows which tokens are padding.
+    /// Whether the attention mask is used: either as an input of the graph, or when the token embeddings are looked up.
     pub(super) fn takes_mask(&self) -> bool {
         self.inputs
             .iter()
@@ -109,15 +111,15 @@ impl TextSession {
 
     /// Embeds one text. The vector is not normalized.
     pub(super) fn run(&mut self, tokens: &Tokens) -> Result<Vec<f32>, BoxError> {
-        let value = |input: &Input| -> Result<SessionInputValue<'static>, BoxError> {
+        let build_tensor = |input: &Input| -> Result<SessionInputValue<'static>, BoxError> {
             match input.role {
-                InputRole::TokenIds => integer_tensor(input.kind, &tokens.ids),
+                InputRole::TokenIds => integer_tensor(input.data_type, &tokens.ids),
                 InputRole::TokenEmbeddings => {
-                    let table = self.table.as_ref().ok_or("it has no token embedding table")?;
-                    Ok(Tensor::from_array(table.input_tensor(&tokens.ids, &tokens.mask)?)?.into())
+                    let token_table = self.token_table.as_ref().ok_or("it has no token embedding table")?;
+                    Ok(Tensor::from_array(token_table.input_tensor(&tokens.ids, &tokens.mask)?)?.into())
                 }
-                InputRole::AttentionMask => integer_tensor(input.kind, &tokens.mask),
-                InputRole::TokenTypeIds => integer_tensor(input.kind, &vec![0; tokens.ids.len()]),
+                InputRole::AttentionMask => integer_tensor(input.data_type, &tokens.mask),
+                InputRole::TokenTypeIds => integer_tensor(input.data_type, &vec![0; tokens.ids.len()]),
                 InputRole::Images([channels, height, width]) => {
                     Ok(Tensor::from_array(([0, channels, height, width], Vec::<f32>::new()))?.into())
                 }
@@ -126,7 +128,7 @@ impl TextSession {
         let inputs: Result<Vec<_>, BoxError> = self
             .inputs
             .iter()
-            .map(|input| Ok((input.name.as_str(), value(input)?)))
+            .map(|input| Ok((input.name.as_str(), build_tensor(input)?)))
             .collect();
 
         let outputs = self.session.run(inputs?)?;
@@ -135,7 +137,8 @@ impl TextSession {
                 .get(&self.embedding_output.name)
                 .ok_or("the output is missing")?,
         )?;
-        // `FirstToken` is the default for an output with one vector per token. The model's settings may override it.
+        // `Pooling::FirstToken` means that the output has one vector per token, of which the first is used by default.
+        // If the model's configuration asks for mean pooling, combine the vectors of all tokens instead.
         if let (Pooling::FirstToken, TokenPooling::Mean) = (self.embedding_output.pooling, self.pooling) {
             return masked_sum(&values, &tokens.mask);
         }

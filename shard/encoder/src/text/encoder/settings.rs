@@ -10,8 +10,10 @@ use serde_json::Value;
 use crate::error::{BoxError, read_error};
 
 /// The default length limit in tokens, which most transformers use.
-const DEFAULT_LENGTH: usize = 512;
-/// Valid length limits in tokens. Some files declare huge ones to say that any length is accepted.
+const DEFAULT_MAX_TOKENS: usize = 512;
+const SIGLIP_DEFAULT_MAX_TOKENS: usize = 64;
+const OPEN_CLIP_DEFAULT_MAX_TOKENS: usize = 77;
+/// Valid length limits in tokens. Some files declare a huge limit to mean "unlimited", and such a limit is ignored.
 const VALID_LENGTHS: std::ops::RangeInclusive<usize> = 4..=65_536;
 
 /// Text normalization that is applied before the normalizer in `tokenizer.json`.
@@ -20,8 +22,9 @@ pub(super) enum Normalization {
     None,
     /// Curly quotes become straight, as in CLIP's training data.
     StraightQuotes,
+    /// Converts the text to lower case.
     Lower,
-    /// Lower case, without punctuation; `_` becomes a space.
+    /// open_clip's `canonicalize`: converts to lower case, replaces `_` with a space, and removes other punctuation.
     Canonical,
 }
 
@@ -46,13 +49,13 @@ pub(super) enum TokenPooling {
 pub(super) struct TextSettings {
     /// The maximum number of tokens, including the start and end tokens.
     pub max_tokens: usize,
-    /// Whether all texts are padded to that length.
+    /// Whether all texts are padded to `max_tokens`.
     pub is_fixed_length: bool,
     /// The padding token.
     pub padding: Option<Padding>,
     /// The normalization that is applied before tokenizing.
     pub normalization: Normalization,
-    /// Prefix for each text.
+    /// A prompt that is prepended to each text, such as `search_query: `.
     pub prefix: String,
     /// Pooling for outputs with one vector per token.
     pub pooling: TokenPooling,
@@ -64,8 +67,9 @@ struct ConfigFiles {
     config: Value,
     tokenizer: Value,
     preprocessor: Value,
-    /// The pooling of Sentence Transformers.
+    /// The pooling configuration of a Sentence Transformers model.
     pooling: Value,
+    /// The main configuration of a Sentence Transformers model, which contains its prompts.
     prompts: Value,
 }
 
@@ -114,28 +118,29 @@ impl From<&ConfigFiles> for TextSettings {
         let siglip = is_siglip(files);
         let open_clip = config.get("text_cfg").is_some();
 
-        let number = |value: &Value, pointer: &str| {
-            let number = value
+        let read_length = |value: &Value, pointer: &str| {
+            value
                 .pointer(pointer)
                 .and_then(Value::as_u64)
-                .and_then(|n| usize::try_from(n).ok());
-            number.filter(|n| VALID_LENGTHS.contains(n))
+                .and_then(|n| usize::try_from(n).ok())
+                .filter(|n| VALID_LENGTHS.contains(n))
         };
-        let max_tokens = number(config, "/text_config/max_position_embeddings")
-            .or_else(|| number(config, "/text_encoder/max_position_embeddings"))
-            .or_else(|| number(config, "/text_cfg/context_length"))
+        let max_tokens = read_length(config, "/text_config/max_position_embeddings")
+            .or_else(|| read_length(config, "/text_encoder/max_position_embeddings"))
+            .or_else(|| read_length(config, "/text_cfg/context_length"))
             // SigLIP and open_clip omit the length from their files if it has the default value.
-            .or(siglip.then_some(64))
-            .or(open_clip.then_some(77))
-            .or_else(|| number(tokenizer, "/model_max_length"))
-            .or_else(|| number(config, "/max_position_embeddings"));
+            .or(siglip.then_some(SIGLIP_DEFAULT_MAX_TOKENS))
+            .or(open_clip.then_some(OPEN_CLIP_DEFAULT_MAX_TOKENS))
+            .or_else(|| read_length(tokenizer, "/model_max_length"))
+            .or_else(|| read_length(config, "/max_position_embeddings"));
 
         let text = |value: &Value, pointer: &str| value.pointer(pointer).and_then(Value::as_str).map(str::to_owned);
+        // UForm models declare the ID of their padding token here, and need texts of a fixed length.
         let padding_id = config.pointer("/text_encoder/padding_idx").and_then(Value::as_u64);
         let padding_token = text(tokenizer, "/pad_token").or_else(|| text(tokenizer, "/pad_token/content"));
         let uses_mean_pooling = files.pooling.get("pooling_mode_mean_tokens").and_then(Value::as_bool) == Some(true);
         Self {
-            max_tokens: max_tokens.unwrap_or(DEFAULT_LENGTH),
+            max_tokens: max_tokens.unwrap_or(DEFAULT_MAX_TOKENS),
             is_fixed_length: siglip || open_clip || padding_id.is_some(),
             padding: padding_id
                 .and_then(|id| u32::try_from(id).ok())
@@ -155,37 +160,40 @@ impl From<&ConfigFiles> for TextSettings {
 /// Whether the model belongs to the SigLIP family. These models need lowercase texts of exactly 64 tokens, but neither
 /// their graph nor their tokenizer says so.
 fn is_siglip(files: &ConfigFiles) -> bool {
-    let names_siglip = |value: &Value, pointer: &str| {
-        let kind = value.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
-        kind.get(..6).is_some_and(|kind| kind.eq_ignore_ascii_case("siglip"))
+    let starts_with_siglip = |value: &Value, pointer: &str| {
+        let type_name = value.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
+        type_name
+            .get(..6)
+            .is_some_and(|type_name| type_name.eq_ignore_ascii_case("siglip"))
     };
     ["/model_type", "/text_config/model_type"]
         .iter()
-        .any(|pointer| names_siglip(&files.config, pointer))
+        .any(|pointer| starts_with_siglip(&files.config, pointer))
         || ["/tokenizer_class", "/processor_class"]
             .iter()
-            .any(|pointer| names_siglip(&files.tokenizer, pointer))
+            .any(|pointer| starts_with_siglip(&files.tokenizer, pointer))
         || ["/image_processor_type", "/processor_class"]
             .iter()
-            .any(|pointer| names_siglip(&files.preprocessor, pointer))
+            .any(|pointer| starts_with_siglip(&files.preprocessor, pointer))
 }
 
 fn normalization(files: &ConfigFiles, siglip: bool) -> Normalization {
-    let clean = files
+    let open_clip_cleaning_mode = files
         .config
         .pointer("/text_cfg/tokenizer_kwargs/clean")
         .and_then(Value::as_str);
-    let kind = files
+    let type_name = files
         .config
         .get("model_type")
         .and_then(Value::as_str)
         .unwrap_or_default();
-    match clean {
+    match open_clip_cleaning_mode {
         Some("canonicalize") => Normalization::Canonical,
         Some("lower") => Normalization::Lower,
-        _ if kind == "clip" || files.config.get("text_cfg").is_some() => Normalization::StraightQuotes,
+        _ if type_name == "clip" || files.config.get("text_cfg").is_some() => Normalization::StraightQuotes,
         _ if siglip => Normalization::Lower,
-        // Otherwise `tokenizer.json` alone decides: `do_lower_case` may be left over from another tokenizer.
+        // Otherwise, leave normalization to `tokenizer.json`. The setting `do_lower_case` in `tokenizer_config.json` is
+        // deliberately ignored, because it may be left over from another tokenizer.
         _ => Normalization::None,
     }
 }
@@ -270,7 +278,7 @@ mod tests {
             (bert.max_tokens, bert.is_fixed_length, bert.normalization),
             (8192, false, Normalization::None)
         );
-        assert_eq!(settings(Value::Null, Value::Null).max_tokens, DEFAULT_LENGTH);
+        assert_eq!(settings(Value::Null, Value::Null).max_tokens, DEFAULT_MAX_TOKENS);
     }
 
     #[test]

@@ -215,10 +215,10 @@ async fn equal_texts_are_cached_and_expired_requests_fail() {
     let same = same.unwrap();
     let other = other.unwrap();
     assert!(first == same && first != other);
-    let TextEmbedder::Encoder(text_encoder) = &encoder.default_model().0.text_embedder else {
+    let TextEmbedder::Encoder(text_encoder) = &encoder.default_model().inner.text_embedder else {
         panic!("no text encoder")
     };
-    assert_eq!(text_encoder.queue.embeddings.len(), 2);
+    assert_eq!(text_encoder.queue.embedding_cache.len(), 2);
     assert_eq!(embed(" \n").await.unwrap_err().reason, Reason::InvalidArgument);
     let expired = encoder
         .default_model()

@@ -34,49 +34,50 @@ pub(super) fn invalid_tokenizer_error(error: BoxError) -> BoxError {
 pub(super) fn parse(json: &[u8]) -> Result<Tokenizer, BoxError> {
     type BpeTokenizer =
         TokenizerImpl<BPE, NormalizerWrapper, PreTokenizerWrapper, PostProcessorWrapper, DecoderWrapper>;
-    // The fallback uses `parse` to save compile time: the generic `from_bytes` would instantiate every deserializer.
+    // For other tokenizer types, fall back to `str::parse`. `Tokenizer::from_bytes` would work too, but it is generic,
+    // so calling it would compile all of the library's deserializers again in this crate.
     BpeTokenizer::from_bytes(json)
         .map(Tokenizer::from)
         .or_else(|_| str::from_utf8(json)?.parse())
 }
 
 impl TextTokenizer {
-    /// Configures a parsed `tokenizer.json`. `length` is the number of tokens that the graph needs, if it is fixed.
+    /// Configures a parsed `tokenizer.json`. `fixed_length` is the number of tokens that the graph requires, if any.
     ///
     /// # Errors
     /// Fails if the tokenizer adds no end token, the length limit is too low, or a required padding token is unknown.
     pub(super) fn new(
         mut tokenizer: Tokenizer,
         mut settings: TextSettings,
-        length: Option<usize>,
+        fixed_length: Option<usize>,
     ) -> Result<Self, BoxError> {
         // Treat special tokens in a query as plain text. Otherwise, a query could inject the end token.
         tokenizer.set_encode_special_tokens(true);
 
         let declared_padding = tokenizer.get_padding().cloned();
         if let Some(PaddingParams {
-            strategy: PaddingStrategy::Fixed(length),
+            strategy: PaddingStrategy::Fixed(fixed_length),
             ..
         }) = &declared_padding
         {
-            settings.max_tokens = *length;
+            settings.max_tokens = *fixed_length;
             settings.is_fixed_length = true;
         }
-        if let Some(length) = length {
-            settings.max_tokens = length;
+        if let Some(fixed_length) = fixed_length {
+            settings.max_tokens = fixed_length;
             settings.is_fixed_length = true;
         }
         let max_tokens = settings.max_tokens;
         let is_pair = false;
-        let special_tokens = tokenizer
+        let special_token_count = tokenizer
             .get_post_processor()
             .map_or(0, |processor| processor.added_tokens(is_pair));
-        if special_tokens == 0 {
+        if special_token_count == 0 {
             return Err(invalid_tokenizer_error(
                 "it does not mark the end of a text with a special token".into(),
             ));
         }
-        if max_tokens <= special_tokens {
+        if max_tokens <= special_token_count {
             return Err(format!("its limit of {max_tokens} tokens leaves none for the text").into());
         }
 
@@ -124,10 +125,10 @@ impl TextTokenizer {
             .tokenizer
             .encode_fast(prefixed, add_special_tokens)
             .map_err(|error| format!("the text has no tokens: {error}"))?;
-        let widen = |values: &[u32]| values.iter().map(|&value| i64::from(value)).collect();
+        let to_i64 = |values: &[u32]| values.iter().map(|&value| i64::from(value)).collect();
         Ok(Tokens {
-            ids: widen(encoding.get_ids()),
-            mask: widen(encoding.get_attention_mask()),
+            ids: to_i64(encoding.get_ids()),
+            mask: to_i64(encoding.get_attention_mask()),
         })
     }
 

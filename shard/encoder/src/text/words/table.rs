@@ -1,17 +1,20 @@
 //! The word table of the built-in model, which represents each word as a weighted sum of directions in the embedding
-//! space.
+//! space. The *directions* are a shared set of vectors, derived from the weights of the model's classification layer. A
+//! *component* is one term of a word's sum. A word's *confidence* is its weight relative to the other words of a text.
 //!
 //! The file is little-endian, and consists of:
 //!
 //! 1. The magic bytes `OMMAWORD`.
 //! 2. The dimension, the number of directions and the number of words (u32 each).
-//! 3. The directions, with 4 bits per value, offset by 8, low nibble first.
+//! 3. The directions, with two values per byte, low nibble first. Each value is from -8 to 7, and stored plus 8.
 //! 4. For each word: its length in bytes (u8), its text, its confidence (u8, out of 255), its number of components
 //!    (u8), and for each component the index of a direction (u16) and its weight (u8).
 
 use std::collections::HashMap;
 
 const MAGIC: &[u8] = b"OMMAWORD";
+/// The stored 4-bit value that represents zero.
+const NIBBLE_ZERO_POINT: f32 = 8.0;
 
 /// An index over the table file. The data is borrowed, not copied.
 pub(super) struct Table {
@@ -19,6 +22,7 @@ pub(super) struct Table {
     pub dimension: usize,
     /// Number of words in the longest phrase.
     pub max_phrase_words: usize,
+    /// The direction vectors, packed as in the file.
     directions: &'static [u8],
     /// The vector of each phrase. Keys are in lower case, with single spaces.
     pub vectors: HashMap<&'static str, WordVector>,
@@ -74,9 +78,10 @@ impl Table {
                 .chunks_exact(self.dimension / 2)
                 .nth(direction_index(component))
                 .unwrap_or_default();
+            let weight = f32::from(component[2]);
             for (pair, byte) in vector.as_chunks_mut::<2>().0.iter_mut().zip(packed) {
-                pair[0] += f32::from(component[2]) * (f32::from(byte & 15) - 8.0);
-                pair[1] += f32::from(component[2]) * (f32::from(byte >> 4) - 8.0);
+                pair[0] += weight * (f32::from(byte & 0x0f) - NIBBLE_ZERO_POINT);
+                pair[1] += weight * (f32::from(byte >> 4) - NIBBLE_ZERO_POINT);
             }
         }
 

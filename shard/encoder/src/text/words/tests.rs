@@ -40,7 +40,10 @@ fn read(file: Vec<u8>) -> Option<BagOfWordsEmbedder> {
 
 #[test]
 fn the_table_is_the_one_that_the_readme_describes() {
-    let digest: String = Sha256::digest(BUILT_IN).iter().map(|b| format!("{b:02x}")).collect();
+    let digest: String = Sha256::digest(BUILT_IN_TABLE)
+        .iter()
+        .map(|b| format!("{b:02x}"))
+        .collect();
     let readme = include_str!("../../../models/efficientnet-lite0/README.md");
     assert!(readme.contains(&digest), "{digest} is not in the README");
 }

@@ -1,4 +1,12 @@
 //! Decodes one frame of a DICOM file with a viewer's default presentation (DICOM PS3.3, sections C.7.6.3 and C.11).
+//!
+//! DICOM is the format of medical images. This module uses the following terms from the standard:
+//!
+//! - A file is a list of *elements*. Each has a *tag*, which is a group number and an element number, and a *value
+//!   representation* (VR), which is a two-letter type code.
+//! - The *transfer syntax* specifies the byte order, the compression, and whether VRs are written out ("explicit").
+//! - A *window* is the range of sample values that is displayed from black to white. A *VOI* (values of interest)
+//!   lookup table is an alternative to a window.
 
 use std::borrow::Cow;
 
@@ -92,11 +100,12 @@ fn with_file_meta(file: &[u8]) -> Cow<'_, [u8]> {
     if has_dicom_preamble(file) {
         return Cow::Borrowed(&file[PREAMBLE_BYTES..]);
     }
-    // The file meta information is group 2.
+    // The file meta information has the tags of group 2. If the file begins with it, only the magic number is missing.
     if file.starts_with(&[2, 0]) {
         return Cow::Owned([b"DICM", file].concat());
     }
 
+    // Guess the transfer syntax: an explicit VR would be two capital letters after the first element's four-byte tag.
     let has_explicit_vr = file.get(4..6).is_some_and(|vr| vr.iter().all(u8::is_ascii_uppercase));
     let transfer_syntax = if has_explicit_vr {
         EXPLICIT_VR_LITTLE_ENDIAN
@@ -104,10 +113,12 @@ fn with_file_meta(file: &[u8]) -> Cow<'_, [u8]> {
         IMPLICIT_VR_LITTLE_ENDIAN
     };
 
-    // The SOP class and SOP instance UIDs are placeholders.
+    // Build three elements of group 2, each with the VR "UI" (unique identifier). Elements 2 and 3 identify the class
+    // and the instance of the stored object, and get placeholders. Element 0x10 is the transfer syntax.
     let element = |number: u8, uid: &str| [&[2, 0, number, 0, b'U', b'I', uid.len() as u8, 0], uid.as_bytes()].concat();
     let meta = [element(2, "1.2\0"), element(3, "1.2\0"), element(0x10, transfer_syntax)].concat();
     let group_length = (meta.len() as u32).to_le_bytes();
+    // The magic number is followed by element 0 of group 2, a four-byte integer ("UL") with the length of the group.
     Cow::Owned([b"DICM\x02\0\0\0UL\x04\0", &group_length[..], &meta, file].concat())
 }
 
@@ -190,8 +201,12 @@ fn render_color(object: &DefaultDicomObject, frame: &DecodedPixelData<'_>, sampl
         }
     };
     let to_rgb = |pixel: usize| {
-        let stored = [0, 1, 2].map(|channel| (samples[sample_index(pixel, channel)] >> shift) as u8);
-        if is_ycbcr { ycbcr_to_rgb(stored) } else { stored }
+        let stored_color = [0, 1, 2].map(|channel| (samples[sample_index(pixel, channel)] >> shift) as u8);
+        if is_ycbcr {
+            ycbcr_to_rgb(stored_color)
+        } else {
+            stored_color
+        }
     };
     Some((0..pixel_count).flat_map(to_rgb).collect())
 }
@@ -262,7 +277,8 @@ fn gray_transform<'a>(
         return Box::new(move |sample| f64::from(*look_up(&table.data, rescaled(sample) as i64 - first_index)) / white);
     }
 
-    // A negative rescale slope swaps the two ends of the range.
+    // Map the range of the rescaled samples to 0..=1. If the rescale slope is negative, the smallest sample has the
+    // greatest rescaled value, so either end of the range may be black.
     let image_samples = || samples.iter().filter(|sample| !is_padding(**sample));
     let [start, end] =
         [image_samples().min(), image_samples().max()].map(|sample| rescaled(sample.copied().unwrap_or(0)));
@@ -297,9 +313,12 @@ fn read_palette(object: &DefaultDicomObject, channel: u16) -> Option<(i64, Vec<u
     let table: Vec<u8> = if data.len() as i64 == entry_count {
         data.to_vec()
     } else {
-        // Entries are 16-bit words. Keep the high byte, unless only the low one is used.
+        // Entries are little-endian 16-bit words. Keep the high byte, unless the entries use only 8 bits.
         let words = data.as_chunks::<2>().0;
-        words.iter().map(|word| word[usize::from(bits > 8)]).collect()
+        words
+            .iter()
+            .map(|&[low, high]| if bits > 8 { high } else { low })
+            .collect()
     };
     (!table.is_empty()).then_some((first_index, table))
 }
@@ -347,18 +366,21 @@ mod tests {
                 &meta,
             ]
             .concat(),
+            // Study date, modality and patient name.
             [
                 text(8, 0x20, "DA", "20240501"),
                 text(8, 0x60, "CS", "CT"),
                 text(0x10, 0x10, "PN", "Doe^Jane"),
             ]
             .concat(),
+            // Patient ID, body part and series.
             [
                 text(0x10, 0x20, "LO", "4711"),
                 text(0x18, 0x15, "CS", "HEAD"),
                 text(0x20, 0xE, "UI", "1.4\0"),
             ]
             .concat(),
+            // Samples per pixel, photometric interpretation, and the numbers of frames, rows and columns.
             [
                 number(2, 1),
                 text(0x28, 4, "CS", photometric),
@@ -367,6 +389,7 @@ mod tests {
                 number(0x11, 4),
             ]
             .concat(),
+            // Bits allocated, bits stored, high bit, and pixel representation (signed).
             [
                 number(0x100, 16),
                 number(0x101, 12),
@@ -374,6 +397,7 @@ mod tests {
                 number(0x103, 1),
             ]
             .concat(),
+            // Window center, window width, rescale intercept and rescale slope.
             [(0x1050, "50.5"), (0x1051, "101 "), (0x1052, "-1000 "), (0x1053, "1 ")]
                 .map(|(n, x)| text(0x28, n, "DS", x))
                 .concat(),
@@ -423,7 +447,10 @@ mod tests {
             .pixels
         };
         assert_eq!(
-            [pixels(&file[132..]), pixels(&file[data_set..])],
+            [
+                pixels(&file[PREAMBLE_BYTES + b"DICM".len()..]),
+                pixels(&file[data_set..])
+            ],
             [pixels(&file), pixels(&file)]
         );
     }

@@ -17,6 +17,7 @@ use crate::decode::DecoderOutput;
 /// The memory per sensor pixel, rounded up: two copies of an RGB image with a quarter as many pixels.
 pub(crate) const BYTES_PER_PIXEL: u64 = 2;
 
+// TIFF and DNG tags. In their names, "length" means height, and CFA means color filter array.
 const IMAGE_WIDTH: u16 = 256;
 const IMAGE_LENGTH: u16 = 257;
 const ROWS_PER_STRIP: u16 = 278;
@@ -37,6 +38,7 @@ const MAX_GAMMA_INDEX: u16 = 4095;
 pub(crate) struct SensorData<'a> {
     file: &'a [u8],
     is_big_endian: bool,
+    /// The first TIFF directory (a table of tags), which has the orientation and the white balance.
     root: Directory<'a>,
     /// The directory that describes the sensor data.
     directory: Directory<'a>,
@@ -75,7 +77,7 @@ impl<'a> SensorData<'a> {
             && size.0.min(size.1) >= 2;
         is_supported.then_some(Self {
             file,
-            is_big_endian: tiff.big_endian,
+            is_big_endian: tiff.is_big_endian,
             root,
             directory,
             size,
@@ -111,10 +113,10 @@ impl<'a> SensorData<'a> {
 
         let neutral = self.as_shot_neutral();
         let max_index = f32::from(MAX_GAMMA_INDEX);
-        let gamma: Vec<u8> = (0..=MAX_GAMMA_INDEX)
+        let gamma_table: Vec<u8> = (0..=MAX_GAMMA_INDEX)
             .map(|index| ((f32::from(index) / max_index).powf(1.0 / 2.2) * 255.0) as u8)
             .collect();
-        let encode = |light: f32| gamma[((light * max_index) as usize).min(usize::from(MAX_GAMMA_INDEX))];
+        let gamma_encode = |light: f32| gamma_table[((light * max_index) as usize).min(usize::from(MAX_GAMMA_INDEX))];
 
         let mut pixels = RgbImage::new(width / 2, height / 2);
         for (x, y, pixel) in pixels.enumerate_pixels_mut() {
@@ -126,11 +128,12 @@ impl<'a> SensorData<'a> {
                     color[usize::from(channel)] = level_at(left + cell % 2, top + cell / 2, 0)?;
                 }
             } else {
+                // Use the block's top left pixel. If it has only one sample, that sample fills all three channels.
                 for (channel, level) in color.iter_mut().enumerate() {
                     *level = level_at(left, top, channel % self.samples_per_pixel)?;
                 }
             }
-            *pixel = Rgb([0, 1, 2].map(|channel| encode(color[channel] / neutral[channel])));
+            *pixel = Rgb([0, 1, 2].map(|channel| gamma_encode(color[channel] / neutral[channel])));
         }
 
         Some(DecoderOutput {
@@ -142,8 +145,9 @@ impl<'a> SensorData<'a> {
     /// Returns the white balance: the relative level of each channel for a neutral gray.
     fn as_shot_neutral(&self) -> [f32; 3] {
         let mut neutral = [1.0; 3];
-        for (level, stored) in neutral.iter_mut().zip(self.root.rationals(AS_SHOT_NEUTRAL)) {
-            *level = stored.clamp(0.05, 20.0) as f32;
+        for (level, raw_value) in neutral.iter_mut().zip(self.root.rationals(AS_SHOT_NEUTRAL)) {
+            // Pixel values are divided by this level, so keep it in a plausible range, and away from zero.
+            *level = raw_value.clamp(0.05, 20.0) as f32;
         }
         neutral
     }
@@ -158,9 +162,11 @@ impl<'a> SensorData<'a> {
         let white = level(WHITE_LEVEL).unwrap_or(f64::from((1 << self.bits_per_sample) - 1));
 
         let table: Vec<u32> = self.directory.integers(LINEARIZATION_TABLE).take(1 << 16).collect();
-        let linearize = |stored: u32| f64::from(*table.get(stored as usize).or(table.last()).unwrap_or(&stored));
+        // A sample beyond the end of the table gets the last entry. Without a table, samples are already linear.
+        let linearize =
+            |raw_value: u32| f64::from(*table.get(raw_value as usize).or(table.last()).unwrap_or(&raw_value));
         (0..1 << self.bits_per_sample)
-            .map(|stored| ((linearize(stored) - black) / (white - black).max(1.0)) as f32)
+            .map(|raw_value| ((linearize(raw_value) - black) / (white - black).max(1.0)) as f32)
             .collect()
     }
 
@@ -199,20 +205,20 @@ mod tests {
             let format_tags = [
                 (DNG_VERSION, 1),
                 (PHOTOMETRIC, COLOR_FILTER_ARRAY),
-                (COMPRESSION, 1),
+                (COMPRESSION, UNCOMPRESSED),
                 (CFA_PATTERN, pattern),
             ];
-            let file = |start| {
+            let file = |strip_offset| {
                 tiff(
                     data,
                     &[&[
                         &format_tags[..],
                         &[
-                            (256, 2),
-                            (257, 2),
+                            (IMAGE_WIDTH, 2),
+                            (IMAGE_LENGTH, 2),
                             (BITS_PER_SAMPLE, bits),
                             (WHITE_LEVEL, 4095),
-                            (STRIP_OFFSETS, start),
+                            (STRIP_OFFSETS, strip_offset),
                         ],
                     ]
                     .concat()],
@@ -224,6 +230,7 @@ mod tests {
                     .develop()
                     .map(|decoded| decoded.pixels.into_raw())
             };
+            // The sensor data follows the 8-byte TIFF header. An offset beyond the end of the file must fail.
             assert_eq!(
                 (develop(file(8)).unwrap(), develop(file(1 << 20))),
                 (vec![255, 135, 0], None)

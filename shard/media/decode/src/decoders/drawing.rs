@@ -6,16 +6,16 @@ use crate::decode::{DecodeRequest, DecoderOutput, area};
 use crate::error::{DecodeError, damaged};
 use crate::format::Format;
 
-/// The usual length of the shorter side, in pixels. Callers that need fewer pixels all get this size, so embeddings do
-/// not depend on the caller.
+/// The default length of the canvas's shorter side, in pixels. A request for fewer pixels is also rendered at this
+/// size, so that a page has the same pixels, and thus the same embedding, for all such requests.
 const DEFAULT_SHORT_SIDE: u32 = 1024;
 /// The maximum length of the shorter side, for callers that need more pixels.
 const MAX_SHORT_SIDE: u32 = 1600;
 const MAX_LONG_SIDE: f32 = 8192.0;
 /// The memory per pixel for the canvas, a few layers, and the output.
 const BYTES_PER_PIXEL: u64 = 32;
-/// The memory reserved for embedded images. The sandbox adds another 256 MiB of headroom, which together is enough for
-/// an A4 scan at 600 dpi.
+/// The memory reserved for raster images inside the document. The sandbox process in which decoding runs may use 256
+/// MiB more than it reserves. The two amounts together are enough for an A4 scan at 600 dpi.
 const EMBEDDED_IMAGE_BYTES: u64 = 256 << 20;
 /// The maximum length of the text extracted from a page. Equal to `omma_common::limits::MAX_EXTRACTED_TEXT_BYTES`.
 pub(super) const MAX_TEXT_BYTES: usize = 8 << 10;
@@ -57,6 +57,7 @@ pub(crate) fn estimate_parser_memory(file: &[u8]) -> u64 {
 /// Combines a rendered page with its text and title. The text is not necessarily visible in the pixels.
 pub(super) fn document_output(pixels: RgbImage, text: &str, title: &str) -> DecoderOutput {
     let mut output = DecoderOutput::from_pixels(pixels);
+    // `traits` is a list of labels in the file's metadata, for properties that the pixels alone do not show.
     output.traits.push("document");
     for (name, value, max_bytes) in [("page_text", text, MAX_TEXT_BYTES), ("title", title, MAX_TITLE_BYTES)] {
         let value = normalize_whitespace(value);

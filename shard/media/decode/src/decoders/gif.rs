@@ -14,6 +14,7 @@ pub(crate) fn first_frame(gif: &[u8]) -> Option<((u32, u32), &[u8])> {
     let screen_flags = header[10];
     let frame = next_frame(rest.get(color_table_bytes(screen_flags)..)?)?;
 
+    // The image descriptor starts with the left, top, width and height of the frame, in two bytes each.
     let &[width_low, width_high, height_low, height_high] = frame.get(4..8)? else {
         return None;
     };
@@ -24,17 +25,19 @@ pub(crate) fn first_frame(gif: &[u8]) -> Option<((u32, u32), &[u8])> {
 
 /// Whether another frame follows `frame`, which starts just after its image separator.
 pub(crate) fn has_next_frame(frame: &[u8]) -> bool {
-    let next = || {
+    let find_next_frame = || {
         // Skip the position and size (8 bytes), the flags, the optional local color table, and the LZW code size.
         let data = frame.get(10 + color_table_bytes(*frame.get(8)?)..)?;
         next_frame(skip_sub_blocks(data)?)
     };
-    next().is_some()
+    find_next_frame().is_some()
 }
 
 /// Returns the length of the color table that `flags` declares. Each color takes three bytes.
 fn color_table_bytes(flags: u8) -> usize {
-    if flags & 0x80 != 0 { 3 << ((flags & 7) + 1) } else { 0 }
+    let has_color_table = flags & 0x80 != 0;
+    let color_count: usize = 1 << ((flags & 0b111) + 1);
+    if has_color_table { 3 * color_count } else { 0 }
 }
 
 /// Skips extensions, and returns the bytes after the next image separator.
@@ -106,6 +109,7 @@ pub(crate) mod tests {
                 assert_eq!(first_frame(&gif[..end]).is_some(), end >= descriptor_end, "{end}");
             }
         }
+        // A complete frame of 1 x 1 pixels, with a local color table of two colors.
         let frame = [
             IMAGE_SEPARATOR,
             0,
@@ -129,6 +133,7 @@ pub(crate) mod tests {
             0,
         ];
         let two_frames = gif((1, 1), (300, 200), &[&frame]);
+        // The second frame begins at byte 39, so cutting the file there leaves a still image.
         let is_animated = |gif: &[u8]| has_next_frame(first_frame(gif).unwrap().1);
         assert!(
             is_animated(&two_frames) && !is_animated(&two_frames[..39]) && !is_animated(&gif((1, 1), (300, 200), &[]))

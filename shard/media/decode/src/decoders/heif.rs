@@ -26,7 +26,7 @@ const FULL_BOX_HEADER_BYTES: usize = 12;
 impl DecodeRequest<'_> {
     pub(crate) fn decode_heif(&mut self, format: Format, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
         let map_error = |error| map_libheif_error(format.name(), error);
-        let file = hide_multi_item_references(file);
+        let file = disable_multi_item_references(file);
         let primary = PrimaryImage::open(&file).map_err(map_error)?;
         self.check_size(format, primary.size())?;
         (self.reserve_memory)(area(primary.size()) * BYTES_PER_PIXEL)?;
@@ -35,8 +35,9 @@ impl DecodeRequest<'_> {
         let ((width, height), mut bytes) = primary.decode().map_err(map_error)?;
         self.check_size(format, (width, height))?;
 
-        // libheif does not expand limited-range monochrome images. The cheap test comes first, because
-        // `is_limited_range_gray` decodes the image again.
+        // A monochrome image may use the limited range of video, with black at 16 and white at 235. libheif does not
+        // expand that range to 0 to 255, so it is done here. The pixels are checked first, because the definitive test,
+        // `is_limited_range_gray`, decodes the image a second time.
         let channels = if primary.has_alpha() { 4 } else { 3 };
         if looks_like_limited_range_gray(&bytes, channels) && primary.is_limited_range_gray() {
             bytes.chunks_exact_mut(channels).for_each(expand_to_full_range);
@@ -60,6 +61,7 @@ impl DecodeRequest<'_> {
             exif: primary.exif(),
             ..DecoderOutput::from_pixels(pixels)
         };
+        // Record in the file's metadata which properties ("traits") were lost in the conversion to 8-bit RGB.
         Ok(output
             .with_trait_if("high_depth", is_hdr)
             .with_trait_if("transparency", primary.has_alpha()))
@@ -119,13 +121,14 @@ fn map_libheif_error(format: &str, error: Error) -> DecodeError {
     }
 }
 
-/// Disables the `auxl` and `cdsc` references that point to more than one item (ISO/IEC 14496-12, section 8.11.12).
+/// Disables the `auxl` (auxiliary image) and `cdsc` (metadata) references that point to more than one item, by
+/// overwriting their box type with `skip` (ISO/IEC 14496-12, section 8.11.12).
 ///
 /// Since iOS 18, iPhones attach the gain map and the Exif data to both the photo and its HDR version. libheif before
 /// 1.18 rejects the whole file because of that.
-fn hide_multi_item_references(file: &[u8]) -> Cow<'_, [u8]> {
+fn disable_multi_item_references(file: &[u8]) -> Cow<'_, [u8]> {
     let mut patched = Cow::Borrowed(file);
-    let find_box = |start: usize, end: usize, kind: &[u8]| boxes(file, start, end).find(|found| found.kind == kind);
+    let find_box = |start: usize, end: usize, kind: &[u8]| boxes(file, start, end).find(|iso_box| iso_box.kind == kind);
     let Some(meta) = find_box(0, file.len(), b"meta") else {
         return patched;
     };
@@ -139,7 +142,7 @@ fn hide_multi_item_references(file: &[u8]) -> Cow<'_, [u8]> {
         // The ID of the source item is followed by the number of targets, a big-endian `u16`.
         let count_offset = reference.start + BOX_HEADER_BYTES + item_id_bytes;
         let target_count = file.get(count_offset..count_offset + 2);
-        let has_several_targets = target_count.is_some_and(|count| count > &[0, 1][..]);
+        let has_several_targets = matches!(target_count, Some(&[high, low]) if u16::from_be_bytes([high, low]) > 1);
         if matches!(reference.kind, b"auxl" | b"cdsc") && has_several_targets {
             patched.to_mut()[reference.start + 4..reference.start + BOX_HEADER_BYTES].copy_from_slice(b"skip");
         }
@@ -162,12 +165,12 @@ fn boxes(file: &[u8], mut position: usize, end: usize) -> impl Iterator<Item = I
         let start = position;
         position = position.checked_add(size)?;
 
-        let found = IsoBox {
+        let iso_box = IsoBox {
             kind: &header[4..],
             start,
             end: position,
         };
-        (size >= BOX_HEADER_BYTES && position <= end).then_some(found)
+        (size >= BOX_HEADER_BYTES && position <= end).then_some(iso_box)
     })
 }
 
@@ -180,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn only_references_to_several_items_are_hidden() {
+    fn only_references_to_several_items_are_disabled() {
         let file = |reference_type: &[u8]| {
             let one_target = [0, 7, 0, 1, 0, 1];
             let two_targets = [0, 8, 0, 2, 0, 1, 0, 9];
@@ -198,11 +201,11 @@ mod tests {
             .concat()
         };
         for kind in [b"auxl", b"cdsc"] {
-            assert_eq!(hide_multi_item_references(&file(kind)), file(b"skip"));
+            assert_eq!(disable_multi_item_references(&file(kind)), file(b"skip"));
         }
         let whole = file(b"auxl");
         for end in 0..whole.len() {
-            assert_eq!(hide_multi_item_references(&whole[..end]), &whole[..end]);
+            assert_eq!(disable_multi_item_references(&whole[..end]), &whole[..end]);
         }
     }
 }

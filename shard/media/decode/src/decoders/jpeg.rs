@@ -1,9 +1,10 @@
 //! Parses the markers of a JPEG to find out how much memory decoding needs, and whether the file is complete
 //! (ITU-T T.81, section B.1.1).
 //!
-//! Up to the first scan, this parser copies the decoder's behavior exactly, including its quirk of treating standalone
-//! markers such as restarts as segments with a length. Otherwise, a crafted file could show the decoder a frame header
-//! that this check never sees.
+//! "The decoder" in this file is zune-jpeg, which decodes the pixels afterward. Up to the first scan, this parser must
+//! split the file into the same segments as the decoder. Otherwise, a crafted file could bypass the memory estimate
+//! with a frame header that only the decoder sees. The parser therefore copies the decoder's quirks, such as treating
+//! restart markers and other standalone markers as segments with a length.
 
 mod decoder;
 mod end_marker;
@@ -70,14 +71,16 @@ pub(crate) struct Markers {
     pub end: DataEnd,
     /// The width and height from the frame header.
     pub size: (u32, u32),
-    /// Whether the decoder keeps all coefficients: the JPEG is progressive, or its first scan lacks some components.
+    /// Whether the decoder must hold the DCT coefficients of the whole image in memory. That is the case if the image
+    /// is spread over several scans: the JPEG is progressive, or its first scan lacks some components.
     keeps_coefficients: bool,
 }
 
 impl Markers {
     pub(crate) fn parse(jpeg: &[u8]) -> Self {
         let Some(header) = Header::parse(jpeg) else {
-            // The decoder will report what is wrong with the header.
+            // Return placeholder values instead of an error, so that the file reaches the decoder, which reports what
+            // exactly is wrong with the header.
             return Self {
                 end: DataEnd::Marked,
                 size: (0, 0),
@@ -85,7 +88,7 @@ impl Markers {
             };
         };
 
-        let mut scans = ScanCoverage::new(header.progressive, header.components);
+        let mut scans = ScanCoverage::new(header.is_progressive, header.component_count);
         let end = match scans.add(header.scan_header) {
             Some(()) => end_marker::find_end(jpeg, header.scan_data, scans),
             None => DataEnd::Truncated,
@@ -138,15 +141,16 @@ pub(crate) fn with_height(jpeg: &[u8], height: u32) -> Option<Vec<u8>> {
 /// Everything that precedes the data of the first scan.
 #[derive(Default)]
 struct Header<'a> {
-    progressive: bool,
+    is_progressive: bool,
     /// The number of components in the frame.
-    components: u8,
+    component_count: u8,
     /// The number of components in the first scan.
-    scan_components: u8,
+    scan_component_count: u8,
     /// The largest width and the largest height in any frame header.
     size: (u32, u32),
     /// The file offset of the height in the last frame header.
     height_offset: Option<usize>,
+    /// The first entries of the luma quantization table, from which the JPEG quality is estimated.
     luma_steps: Option<LumaSteps>,
     /// The header of the first scan, starting at its length.
     scan_header: &'a [u8],
@@ -162,30 +166,36 @@ impl<'a> Header<'a> {
         loop {
             let (code, after_marker) = next_marker(rest)?;
             let mut length = usize::from(u16::from_be_bytes(*after_marker.first_chunk()?));
-            let segment = after_marker.get(..length).filter(|_| length >= 2)?;
+            // The length includes its own two bytes.
+            if length < 2 {
+                return None;
+            }
+            let segment = after_marker.get(..length)?;
 
             match code {
                 // The decoder stops at these markers.
                 marker::EOI | marker::DAC | marker::DNL => return None,
                 marker::SOF0..=marker::SOF2 => {
-                    let &[height_high, height_low, width_high, width_low, components] = segment.get(3..8)? else {
+                    // The height is at offset 3, after the length and the sample precision.
+                    let &[height_high, height_low, width_high, width_low, component_count] = segment.get(3..8)? else {
                         return None;
                     };
                     let width = u32::from(u16::from_be_bytes([width_high, width_low]));
                     let height = u32::from(u16::from_be_bytes([height_high, height_low]));
-                    header.progressive |= code == marker::SOF2;
+                    header.is_progressive |= code == marker::SOF2;
                     header.size = (header.size.0.max(width), header.size.1.max(height));
-                    header.components = components;
+                    header.component_count = component_count;
                     header.height_offset = Some(jpeg.len() - after_marker.len() + 3);
                 }
                 marker::DQT => header.luma_steps = luma_steps(&segment[2..]).or(header.luma_steps),
                 marker::SOS => {
-                    header.scan_components = *segment.get(2)?;
+                    header.scan_component_count = *segment.get(2)?;
                     header.scan_header = segment;
                     header.scan_data = after_marker.get(length..)?;
                     return Some(header);
                 }
-                // The decoder reads five bytes of this segment's content, even if it has only four.
+                // The decoder reads five bytes of an APP0 segment's content even if there are only four (a length of
+                // 6). Skip the same extra byte here.
                 marker::APP0 if length == 6 => length = 7,
                 _ => {}
             }
@@ -194,7 +204,7 @@ impl<'a> Header<'a> {
     }
 
     fn has_several_scans(&self) -> bool {
-        self.progressive || self.scan_components != self.components
+        self.is_progressive || self.scan_component_count != self.component_count
     }
 }
 
@@ -202,10 +212,11 @@ impl<'a> Header<'a> {
 fn luma_steps(mut tables: &[u8]) -> Option<LumaSteps> {
     loop {
         let (precision_and_id, rest) = tables.split_first()?;
-        let step_bytes = 1 + usize::from(precision_and_id >> 4 != 0);
+        let step_bytes: usize = if precision_and_id >> 4 == 0 { 1 } else { 2 };
+        let table_id = precision_and_id & 0x0F;
         let (table, rest) = rest.split_at_checked(64 * step_bytes)?;
 
-        if precision_and_id & 15 == 0 {
+        if table_id == 0 {
             let read_step = |index: usize| {
                 let bytes = &table[index * step_bytes..][..step_bytes];
                 bytes.iter().fold(0, |step, byte| step << 8 | u16::from(*byte))
@@ -223,7 +234,7 @@ fn next_marker(bytes: &[u8]) -> Option<(u8, &[u8])> {
     let mut previous = 0;
     loop {
         let mut byte = *bytes.get(position)?;
-        // Skip fill bytes. A byte that follows a zero is not a marker.
+        // After 0xFF, skip any run of 0xFF and 0x00. The next byte is a marker code only if the run ends in 0xFF.
         if previous == 0xFF {
             while is_fill(byte) {
                 previous = byte;
@@ -246,19 +257,19 @@ pub(crate) mod tests {
 
     const TABLES: &[u8] = &[0xFF, 0xDB, 0, 3, 0];
 
-    fn frame(kind: u8, components: u8) -> Vec<u8> {
-        let length = 8 + 3 * components;
+    fn frame(kind: u8, component_count: u8) -> Vec<u8> {
+        let length = 8 + 3 * component_count;
         [
-            vec![0xFF, kind, 0, length, 8, 0, 30, 0, 40, components],
-            vec![1; 3 * usize::from(components)],
+            vec![0xFF, kind, 0, length, 8, 0, 30, 0, 40, component_count],
+            vec![1; 3 * usize::from(component_count)],
         ]
         .concat()
     }
 
-    fn scan(components: u8) -> Vec<u8> {
+    fn scan(component_count: u8) -> Vec<u8> {
         [
-            vec![0xFF, 0xDA, 0, 6 + 2 * components, components],
-            vec![1; 2 * usize::from(components)],
+            vec![0xFF, 0xDA, 0, 6 + 2 * component_count, component_count],
+            vec![1; 2 * usize::from(component_count)],
             vec![0, 63, 0],
         ]
         .concat()
@@ -289,7 +300,8 @@ pub(crate) mod tests {
         );
     }
 
-    /// Before the frame, the decoder treats these markers as segments, even if they contain an end marker or a frame.
+    /// Before the frame header, the decoder reads a length after each of the markers below, and skips that many bytes.
+    /// The parser must skip them too, even if they look like an end marker or a frame header.
     #[test]
     fn no_marker_hides_the_frame() {
         let decoy = [&frame(0xC0, 3)[..], &scan(3)].concat();
@@ -310,7 +322,7 @@ pub(crate) mod tests {
         // The decoder reads one byte beyond the end of this segment.
         let short = &[0xFF, 0xE0, 0, 6, 1, 2, 3, 4, 0xFF];
         assert!(keeps_coefficients(&[short, &[0xC2], &decoy]) == keeps_coefficients(&[&decoy]));
-        // Fill bytes start a marker, a zero after them does not.
+        // A marker is still recognized after extra 0xFF bytes, but a code that follows 0xFF 0x00 is not a marker.
         assert!(keeps_coefficients(&[&[0xFF, 0xFF, 0xFF], &frame(0xC2, 3), &scan(3)]));
         assert!(!keeps_coefficients(&[&[0xFF, 0, 0xC2], &decoy]));
     }

@@ -51,7 +51,8 @@ impl DecodeRequest<'_> {
                 .map(<[u8]>::to_vec),
             _ => None,
         };
-        // The XMP box may be compressed, in which case a byte search of the file misses it.
+        // The format-independent metadata reader searches the file's raw bytes for XMP. It would miss a compressed XMP
+        // box, so the box is parsed here.
         let mut metadata = parse_xmp(image.aux_boxes().first_xml().unwrap_or(&[]));
         if exif.is_some() {
             // Keep only the descriptive XMP values. Metadata returned from here overrides Exif later, but Exif is the
@@ -65,6 +66,7 @@ impl DecodeRequest<'_> {
             metadata,
             ..DecoderOutput::from_pixels(pixels)
         };
+        // Record in the file's metadata which properties ("traits") were lost in the conversion to one RGB frame.
         Ok(output
             .with_trait_if("animation", image.num_loaded_keyframes() > 1)
             .with_trait_if("transparency", format.has_alpha()))

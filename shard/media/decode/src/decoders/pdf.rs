@@ -30,7 +30,8 @@ const WORD_GAP: f64 = 0.15;
 const LINE_GAP: f64 = 0.5;
 /// Kerning moves a glyph back a little. Moving back by more than this many ems separates words.
 const MAX_KERNING: f64 = 1.0;
-/// Joins the parts of a word that is hyphenated across lines. Keyword search finds both the parts and the whole word.
+/// The Unicode hyphen, which replaces the hyphen and line break in a word that is split across lines. For a word with
+/// this character, keyword search finds both the parts and the whole word.
 const HYPHEN: char = '\u{2010}';
 
 fn open(file: &[u8]) -> Result<Pdf, DecodeError> {
@@ -146,7 +147,8 @@ struct TextExtractor {
 }
 
 impl TextExtractor {
-    /// Adds the letters of one glyph. `gap` points from the glyph back to the end of the previous one, in ems.
+    /// Adds the letters of one glyph. `gap` is the vector from this glyph to the end of the previous glyph, in ems. Its
+    /// `x` is therefore negative if there is space between the glyphs, and positive if they overlap.
     fn add(&mut self, letters: &str, gap: Vec2) {
         if !self.text.is_empty() {
             self.add_separator(gap);
@@ -183,7 +185,8 @@ impl TextExtractor {
     }
 }
 
-/// Whether `c` belongs to a right-to-left script such as Hebrew or Arabic. Their digits are written left to right.
+/// Whether `c` belongs to a right-to-left script such as Hebrew or Arabic. Digits are excluded, because even these
+/// scripts write numbers from left to right.
 fn is_rtl_letter(c: char) -> bool {
     matches!(c, '\u{590}'..='\u{7bf}' | '\u{fb1d}'..='\u{fdff}' | '\u{fe70}'..='\u{fefc}') && !c.is_numeric()
 }
@@ -191,7 +194,10 @@ fn is_rtl_letter(c: char) -> bool {
 impl<'a> Device<'a> for TextExtractor {
     fn draw_glyph_run(&mut self, run: &GlyphRun<'_, 'a>, props: DrawProps<'a>, _: &DrawMode) {
         for glyph in run.glyphs() {
-            let Some(unicode) = glyph.as_unicode().filter(|_| self.text.len() < MAX_TEXT_BYTES) else {
+            if self.text.len() >= MAX_TEXT_BYTES {
+                return;
+            }
+            let Some(unicode) = glyph.as_unicode() else {
                 continue;
             };
             let transform = props.transform * glyph.transform();

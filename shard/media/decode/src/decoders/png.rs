@@ -21,12 +21,18 @@ fn peek_chunk(bytes: &[u8]) -> Option<(&[u8], usize)> {
     (size <= bytes.len()).then_some((bytes.get(4..8)?, size))
 }
 
+/// Returns the data of a complete chunk, which lies between its length and type (8 bytes) and its checksum (4 bytes).
+fn chunk_data(chunk: &[u8]) -> &[u8] {
+    &chunk[8..chunk.len() - 4]
+}
+
 /// Iterates over the type and the data of each complete chunk.
 pub(crate) fn chunks(png: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     let mut rest = png.get(SIGNATURE_BYTES..).unwrap_or_default();
     std::iter::from_fn(move || {
         let (kind, size) = peek_chunk(rest)?;
-        Some((kind, &rest.split_off(..size)?[8..size - 4]))
+        let chunk = rest.split_off(..size)?;
+        Some((kind, chunk_data(chunk)))
     })
 }
 
@@ -42,7 +48,7 @@ pub(crate) fn inflate_profile(chunk: &[u8]) -> Option<Vec<u8>> {
     (profile.len() <= MAX_PROFILE_BYTES).then_some(profile)
 }
 
-/// Whether `rest` consists of complete chunks without a final one.
+/// Whether `rest` consists only of complete chunks, none of which is the final `IEND` chunk.
 fn lacks_final_chunk(mut rest: &[u8]) -> bool {
     while let Some((kind, size)) = peek_chunk(rest) {
         if kind == b"IEND" {
@@ -60,7 +66,7 @@ fn lacks_final_chunk(mut rest: &[u8]) -> bool {
 pub(crate) fn without_metadata(png: &[u8]) -> (Cow<'_, [u8]>, Option<&[u8]>) {
     let mut rest = png.get(SIGNATURE_BYTES..).unwrap_or_default();
     // A copy of the chunks that are kept. It is only made once a chunk has to be removed.
-    let mut kept: Option<Vec<u8>> = None;
+    let mut retained_bytes: Option<Vec<u8>> = None;
     let mut profile = None;
 
     while let Some((kind, size)) = peek_chunk(rest)
@@ -68,22 +74,22 @@ pub(crate) fn without_metadata(png: &[u8]) -> (Cow<'_, [u8]>, Option<&[u8]>) {
     {
         let (chunk, next) = rest.split_at(size);
         if STRIPPED_CHUNKS.contains(&kind) {
-            kept.get_or_insert_with(|| png[..png.len() - rest.len()].to_vec());
-        } else if let Some(kept) = &mut kept {
-            kept.extend_from_slice(chunk);
+            retained_bytes.get_or_insert_with(|| png[..png.len() - rest.len()].to_vec());
+        } else if let Some(retained_bytes) = &mut retained_bytes {
+            retained_bytes.extend_from_slice(chunk);
         }
         if kind == b"iCCP" && profile.is_none() {
-            profile = Some(&chunk[8..size - 4]);
+            profile = Some(chunk_data(chunk));
         }
         rest = next;
     }
 
     let needs_final_chunk = !rest.is_empty() && lacks_final_chunk(rest);
-    if kept.is_none() && !needs_final_chunk {
+    if retained_bytes.is_none() && !needs_final_chunk {
         return (Cow::Borrowed(png), profile);
     }
 
-    let start = kept.as_deref().unwrap_or(&png[..png.len() - rest.len()]);
+    let start = retained_bytes.as_deref().unwrap_or(&png[..png.len() - rest.len()]);
     let end: &[u8] = if needs_final_chunk { FINAL_CHUNK } else { b"" };
     (Cow::Owned([start, rest, end].concat()), profile)
 }

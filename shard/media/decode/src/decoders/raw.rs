@@ -18,7 +18,7 @@ const RAW_COMPRESSIONS: [u32; 4] = [34713, 32767, 32770, 65535];
 /// A tag that every DNG file has.
 pub(super) const DNG_VERSION: u16 = 50706;
 
-/// The minimum shorter side of a fully usable preview, in pixels. This is the input size of the model.
+/// The minimum shorter side of a preview that needs no upscaling for the embedding model, in pixels.
 pub(crate) const MIN_LARGE_PREVIEW_SIDE: u32 = 224;
 /// The minimum shorter side of a preview that is used as a last resort, in pixels.
 pub(crate) const MIN_SMALL_PREVIEW_SIDE: u32 = 96;
@@ -63,6 +63,8 @@ pub(crate) fn largest_preview(file: &[u8], min_side: u32, max_pixels: u64) -> Op
         .iter()
         .any(|directory| directory.integer(PHOTOMETRIC) == Some(LINEAR_RAW));
 
+    // If the directories list no usable preview, search the whole file for JPEG signatures. That search cannot tell a
+    // preview from a tile of sensor data, so it is skipped if the file may have such tiles.
     let mut preview = largest_jpeg(listed_jpegs, min_side, max_pixels);
     if preview.is_none() && !may_have_raw_tiles {
         preview = largest_jpeg(scan_for_jpegs(file), min_side, max_pixels);
@@ -109,6 +111,12 @@ mod tests {
     use super::*;
 
     const NO_PIXEL_LIMIT: u64 = 1 << 30;
+    // TIFF tags.
+    const STRIP_OFFSETS: u16 = 273;
+    const STRIP_BYTE_COUNTS: u16 = 279;
+    const SUB_DIRECTORIES: u16 = 330;
+    const JPEG_OFFSET: u16 = 513;
+    const JPEG_LENGTH: u16 = 514;
 
     fn jpeg(width: u32, height: u32) -> Vec<u8> {
         let pixels = RgbImage::from_fn(width, height, |x, y| Rgb([x as u8, y as u8, 90]));
@@ -124,7 +132,10 @@ mod tests {
         let plain = tiff(&[], &[&[(PHOTOMETRIC, 2)]]);
         let nested = tiff(
             &[],
-            &[&[(PHOTOMETRIC, 2), (330, 0)], &[(PHOTOMETRIC, COLOR_FILTER_ARRAY)]],
+            &[
+                &[(PHOTOMETRIC, 2), (SUB_DIRECTORIES, 0)],
+                &[(PHOTOMETRIC, COLOR_FILTER_ARRAY)],
+            ],
         );
         let compressed = tiff(&[], &[&[(COMPRESSION, 34713)]]);
         let canon = tiff(b"CR\x02\0", &[&[(COMPRESSION, 6)]]);
@@ -147,9 +158,13 @@ mod tests {
         let listed = tiff(
             &data,
             &[
-                &[(PHOTOMETRIC, 2), (ORIENTATION, 8), (330, 0)],
-                &[(513, 8), (514, small_length)],
-                &[(COMPRESSION, 6), (273, 8 + small_length), (279, large_length)],
+                &[(PHOTOMETRIC, 2), (ORIENTATION, 8), (SUB_DIRECTORIES, 0)],
+                &[(JPEG_OFFSET, 8), (JPEG_LENGTH, small_length)],
+                &[
+                    (COMPRESSION, 6),
+                    (STRIP_OFFSETS, 8 + small_length),
+                    (STRIP_BYTE_COUNTS, large_length),
+                ],
             ],
         );
         assert_eq!(
@@ -173,8 +188,8 @@ mod tests {
             &[&[
                 (PHOTOMETRIC, LINEAR_RAW),
                 (COMPRESSION, 7),
-                (273, 8 + small_length),
-                (279, large_length),
+                (STRIP_OFFSETS, 8 + small_length),
+                (STRIP_BYTE_COUNTS, large_length),
             ]],
         );
         assert_eq!(largest_preview(&tiles, MIN_LARGE_PREVIEW_SIDE, NO_PIXEL_LIMIT), None);
@@ -184,7 +199,9 @@ mod tests {
         #[test]
         fn damaged_files_cause_no_panic(changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..20)) {
             let data = jpeg(230, 230);
-            let mut file = tiff(&data, &[&[(PHOTOMETRIC, COLOR_FILTER_ARRAY), (330, 0)], &[(513, 8), (514, data.len() as u32)]]);
+            let root_tags = [(PHOTOMETRIC, COLOR_FILTER_ARRAY), (SUB_DIRECTORIES, 0)];
+            let preview_tags = [(JPEG_OFFSET, 8), (JPEG_LENGTH, data.len() as u32)];
+            let mut file = tiff(&data, &[&root_tags, &preview_tags]);
             for (offset, value) in changes {
                 let offset = offset.index(file.len());
                 file[offset] = value;

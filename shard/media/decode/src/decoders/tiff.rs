@@ -2,6 +2,9 @@
 //!
 //! A TIFF can decompress to far more data than its pixels need, and the decoder does not limit that. This module
 //! therefore checks the amount beforehand, from the directory.
+//!
+//! A TIFF's *directory* (IFD) is the list of tags that describes the image. The pixels are stored in separately
+//! compressed *chunks*, which are either strips of rows or rectangular tiles.
 
 use std::borrow::Cow;
 use std::io::Cursor;
@@ -34,7 +37,7 @@ const MAX_TABLE_BYTES: usize = 16 << 20;
 ///
 /// Returns the bytes needed to decode the largest embedded JPEG, or 0 if there is none.
 pub(crate) fn check_decompressed_size(file: &[u8], max_pixels: u64) -> Result<u64, DecodeError> {
-    // The real decoder parses the directory in the same way, and will report what is wrong with it.
+    // An unreadable directory is not rejected here. Decoding the pixels will fail on it too, and report the reason.
     let Ok(mut decoder) = Decoder::new(Cursor::new(file)) else {
         return Ok(0);
     };
@@ -82,15 +85,15 @@ fn check_jpegs(
         ChunkType::Strip => (Tag::StripOffsets, Tag::StripByteCounts),
         ChunkType::Tile => (Tag::TileOffsets, Tag::TileByteCounts),
     };
-    let mut numbers = |tag| {
+    let mut read_tag_values = |tag| {
         decoder
             .find_tag_unsigned_vec::<u64>(tag)
             .ok()
             .flatten()
             .unwrap_or_default()
     };
-    let offsets = numbers(offsets_tag);
-    let lengths = numbers(lengths_tag);
+    let offsets = read_tag_values(offsets_tag);
+    let lengths = read_tag_values(lengths_tag);
     let tables = decoder
         .find_tag(Tag::JPEGTables)
         .ok()
@@ -123,6 +126,7 @@ fn check_jpegs(
         if markers.end != DataEnd::Marked {
             return Err(damaged("TIFF", "an embedded JPEG ends before its last pixels"));
         }
+        // Decoding a JPEG needs up to 4 bytes per pixel, its DCT coefficients, and a copy of its compressed data.
         peak_memory = peak_memory.max(area * 4 + markers.coefficient_bytes(markers.size) + jpeg.len() as u64);
     }
     Ok(peak_memory)
@@ -156,8 +160,8 @@ pub(crate) fn normalize_fill_order(file: &[u8]) -> Cow<'_, [u8]> {
             .zip(file)
             .skip(start as usize)
             .take(length as usize);
-        for (byte, stored) in strip {
-            *byte = stored.reverse_bits();
+        for (byte, original_byte) in strip {
+            *byte = original_byte.reverse_bits();
         }
     }
     Cow::Owned(normalized)
@@ -179,19 +183,38 @@ mod tests {
     const SHORT: u16 = 3;
     const LONG: u16 = 4;
 
+    // TIFF tags.
+    const IMAGE_WIDTH: u16 = 256;
+    const IMAGE_HEIGHT: u16 = 257;
+    const BITS_PER_SAMPLE: u16 = 258;
+    const PHOTOMETRIC: u16 = 262;
+    const SAMPLES_PER_PIXEL: u16 = 277;
+    const ROWS_PER_STRIP: u16 = 278;
+    const COLOR_MAP: u16 = 320;
+    const TILE_WIDTH: u16 = 322;
+    const TILE_HEIGHT: u16 = 323;
+    const TILE_OFFSETS: u16 = 324;
+    const TILE_BYTE_COUNTS: u16 = 325;
+    const JPEG_OFFSET: u16 = 513;
+    const JPEG_LENGTH: u16 = 514;
+
     /// Builds a TIFF of 8 x 8 gray pixels. `overrides` adds or replaces entries, given as tag, type and value.
     fn tiff(overrides: &[(u16, u16, u32)]) -> Vec<u8> {
         let mut tags = vec![
-            (256, LONG, 8),
-            (257, LONG, 8),
-            (258, SHORT, 8),
-            (259, SHORT, 1),
-            (262, SHORT, 1),
+            (IMAGE_WIDTH, LONG, 8),
+            (IMAGE_HEIGHT, LONG, 8),
+            (BITS_PER_SAMPLE, SHORT, 8),
+            (COMPRESSION, SHORT, 1),
+            (PHOTOMETRIC, SHORT, 1),
         ];
         tags.retain(|(tag, ..)| overrides.iter().all(|(other, ..)| other != tag));
         tags.extend(overrides);
-        let strips = [(273, LONG, 8), (278, LONG, 8), (279, LONG, 64)];
-        if overrides.iter().all(|(tag, ..)| *tag != 322) {
+        let strips = [
+            (STRIP_OFFSETS, LONG, 8),
+            (ROWS_PER_STRIP, LONG, 8),
+            (STRIP_BYTE_COUNTS, LONG, 64),
+        ];
+        if overrides.iter().all(|(tag, ..)| *tag != TILE_WIDTH) {
             tags.extend(strips);
         }
         tags.sort_unstable();
@@ -219,20 +242,31 @@ mod tests {
             check_decompressed_size(&tiff(&[]), 31).is_err(),
             "the check parsed the directory"
         );
-        assert!(rejection(&[(259, SHORT, 7)]).unwrap().contains("embedded JPEGs"));
-        assert!(rejection(&[(277, SHORT, 9)]).unwrap().contains("samples"));
-        let tiled = |side| rejection(&[(322, LONG, side), (323, LONG, side), (324, LONG, 8), (325, LONG, 64)]);
+        assert!(
+            rejection(&[(COMPRESSION, SHORT, 7)])
+                .unwrap()
+                .contains("embedded JPEGs")
+        );
+        assert!(rejection(&[(SAMPLES_PER_PIXEL, SHORT, 9)]).unwrap().contains("samples"));
+        let tiled = |side| {
+            rejection(&[
+                (TILE_WIDTH, LONG, side),
+                (TILE_HEIGHT, LONG, side),
+                (TILE_OFFSETS, LONG, 8),
+                (TILE_BYTE_COUNTS, LONG, 64),
+            ])
+        };
         assert_eq!(tiled(256), None);
         assert!(tiled(1 << 16).unwrap().contains("tiles"));
     }
 
     /// A TIFF of 16 x 16 pixels with a palette and indices of `bits`.
-    fn palette(bits: u32) -> Vec<u8> {
+    fn tiff_with_palette(bits: u32) -> Vec<u8> {
         let count = 1 << bits;
         let row: Vec<u8> = (0..16 * bits as usize / 8)
             .map(|index| if index == 0 { 0x80 } else { 0 })
             .collect();
-        let numbers = row.repeat(16);
+        let indices = row.repeat(16);
         // The palette: all reds, then greens, then blues. The first pixel has the index `count / 2`.
         let color = |n: u32, channel: u32| {
             if n == count / 2 {
@@ -245,18 +279,18 @@ mod tests {
             .flat_map(|c| (0..count).flat_map(move |n| color(n, c).to_le_bytes()))
             .collect();
         let tags = [
-            (256, 16),
-            (257, 16),
-            (258, bits),
-            (262, 3),
-            (273, 8),
-            (278, 16),
-            (279, numbers.len() as u32),
+            (IMAGE_WIDTH, 16),
+            (IMAGE_HEIGHT, 16),
+            (BITS_PER_SAMPLE, bits),
+            (PHOTOMETRIC, 3),
+            (STRIP_OFFSETS, 8),
+            (ROWS_PER_STRIP, 16),
+            (STRIP_BYTE_COUNTS, indices.len() as u32),
         ];
-        let data = [&numbers[..], &map].concat();
+        let data = [&indices[..], &map].concat();
         let mut file = crate::decoders::tiff_directory::tests::tiff(
             &data,
-            &[&[&tags[..], &[(320, 8 + numbers.len() as u32)]].concat()],
+            &[&[&tags[..], &[(COLOR_MAP, 8 + indices.len() as u32)]].concat()],
         );
         // The last entry is the palette, an array of 16-bit numbers.
         let entry = file.len() - 4 - 12;
@@ -272,7 +306,7 @@ mod tests {
     #[test]
     fn palettes_of_every_bit_depth_are_decoded() {
         for bits in [1, 2, 4, 8] {
-            let pixels = decode(&palette(bits)).unwrap();
+            let pixels = decode(&tiff_with_palette(bits)).unwrap();
             assert_eq!(
                 (pixels.get_pixel(0, 3).0, pixels.get_pixel(5, 3).0),
                 ([255, 15, 0], [1, 1, 1]),
@@ -283,7 +317,15 @@ mod tests {
 
     #[test]
     fn four_bit_gray_is_expanded_to_eight_bits() {
-        let tags = [(256, 4), (257, 2), (258, 4), (262, 1), (273, 8), (278, 2), (279, 4)];
+        let tags = [
+            (IMAGE_WIDTH, 4),
+            (IMAGE_HEIGHT, 2),
+            (BITS_PER_SAMPLE, 4),
+            (PHOTOMETRIC, 1),
+            (STRIP_OFFSETS, 8),
+            (ROWS_PER_STRIP, 2),
+            (STRIP_BYTE_COUNTS, 4),
+        ];
         let pixels = decode(&crate::decoders::tiff_directory::tests::tiff(
             &[0x0F, 0x80, 0xF0, 0x12],
             &[&tags],
@@ -294,7 +336,7 @@ mod tests {
     }
 
     /// A TIFF of 32 x 32 pixels, red on the left, in two strips, each a JPEG.
-    fn with_jpegs(rows: u32) -> Vec<u8> {
+    fn tiff_with_jpeg_strips(rows: u32) -> Vec<u8> {
         let mut jpeg = Vec::new();
         let half = image::RgbImage::from_fn(32, 16, |x, _| {
             image::Rgb(if x < 16 { [200, 10, 10] } else { [10, 10, 200] })
@@ -306,27 +348,28 @@ mod tests {
         let lists = [8, 8, length, length].map(u32::to_le_bytes).concat();
         let lists_offset = 8 + length;
         let tags = [
-            (256, 32),
-            (257, 32),
-            (258, 8),
-            (259, 7),
-            (262, 6),
-            (273, lists_offset),
-            (277, 3),
-            (278, rows),
-            (279, lists_offset + 8),
+            (IMAGE_WIDTH, 32),
+            (IMAGE_HEIGHT, 32),
+            (BITS_PER_SAMPLE, 8),
+            (COMPRESSION, 7),
+            (PHOTOMETRIC, 6),
+            (STRIP_OFFSETS, lists_offset),
+            (SAMPLES_PER_PIXEL, 3),
+            (ROWS_PER_STRIP, rows),
+            (STRIP_BYTE_COUNTS, lists_offset + 8),
         ];
         let mut file = crate::decoders::tiff_directory::tests::tiff(&[&jpeg[..], &lists].concat(), &[&tags]);
-        let first = file.len() - 4 - 12 * tags.len();
+        // Set the value count of `STRIP_OFFSETS` and `STRIP_BYTE_COUNTS` to 2. Each directory entry has 12 bytes.
+        let first_entry = file.len() - 4 - 12 * tags.len();
         for entry in [5, 8] {
-            file[first + 12 * entry + 4] = 2;
+            file[first_entry + 12 * entry + 4] = 2;
         }
         file
     }
 
     #[test]
     fn embedded_jpegs_are_decoded_only_if_they_have_the_declared_size() {
-        let pixels = decode(&with_jpegs(16)).unwrap();
+        let pixels = decode(&tiff_with_jpeg_strips(16)).unwrap();
         for y in [3, 20] {
             let left = pixels.get_pixel(4, y);
             let right = pixels.get_pixel(28, y);
@@ -335,8 +378,9 @@ mod tests {
                 "{left:?} {right:?}"
             );
         }
-        let mut larger = with_jpegs(16);
+        let mut larger = tiff_with_jpeg_strips(16);
         let frame = larger.windows(2).position(|marker| marker == [0xFF, 0xC0]).unwrap();
+        // Raise the high byte of the height in the JPEG's frame header.
         larger[frame + 5] = 0x40;
         assert!(decode(&larger).unwrap_err().to_string().contains("embedded JPEGs"));
     }
@@ -348,12 +392,12 @@ mod tests {
             .write_with_encoder(image::codecs::jpeg::JpegEncoder::new(&mut jpeg))
             .unwrap();
         let tags = [
-            (256, 8),
-            (257, 8),
-            (259, 6),
-            (262, 6),
-            (513, 8),
-            (514, jpeg.len() as u32),
+            (IMAGE_WIDTH, 8),
+            (IMAGE_HEIGHT, 8),
+            (COMPRESSION, 6),
+            (PHOTOMETRIC, 6),
+            (JPEG_OFFSET, 8),
+            (JPEG_LENGTH, jpeg.len() as u32),
         ];
         assert_eq!(
             decode(&crate::decoders::tiff_directory::tests::tiff(&jpeg, &[&tags]))

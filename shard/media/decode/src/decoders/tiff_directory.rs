@@ -2,6 +2,10 @@
 //! unusual TIFFs.
 //!
 //! A value whose offset is outside the file is treated as missing.
+//!
+//! A directory consists of a 2-byte entry count, the entries, and the offset of the next directory (its successor). An
+//! entry has the tag at byte 0, the field type at byte 2, and the number of values at byte 4. Bytes 8 to 11 hold the
+//! values if they fit, and otherwise their file offset.
 
 use std::collections::VecDeque;
 
@@ -41,14 +45,14 @@ pub(crate) const STRIP_BYTE_COUNTS: u16 = 279;
 const SUB_DIRECTORIES: u16 = 330;
 const JPEG_OFFSET: u16 = 513;
 const JPEG_LENGTH: u16 = 514;
-/// The tag in which Panasonic stores the photo.
+/// The tag in which Panasonic raw files store their JPEG preview.
 const PANASONIC_JPEG: u16 = 0x2E;
 
 /// A TIFF and its byte order. The version number is not checked, because raw files use nonstandard ones.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Tiff<'a> {
     bytes: &'a [u8],
-    pub(super) big_endian: bool,
+    pub(super) is_big_endian: bool,
 }
 
 /// An image file directory (IFD): a list of tags and their values.
@@ -61,17 +65,17 @@ pub(crate) struct Directory<'a> {
 
 impl<'a> Tiff<'a> {
     pub(crate) fn new(bytes: &'a [u8]) -> Option<Self> {
-        let big_endian = match bytes.get(..2)? {
+        let is_big_endian = match bytes.get(..2)? {
             b"II" => false,
             b"MM" => true,
             _ => return None,
         };
-        Some(Self { bytes, big_endian })
+        Some(Self { bytes, is_big_endian })
     }
 
     fn read_u16(&self, position: usize) -> Option<u16> {
         let bytes = *self.bytes.get(position..)?.first_chunk()?;
-        Some(if self.big_endian {
+        Some(if self.is_big_endian {
             u16::from_be_bytes(bytes)
         } else {
             u16::from_le_bytes(bytes)
@@ -80,7 +84,7 @@ impl<'a> Tiff<'a> {
 
     fn read_u32(&self, position: usize) -> Option<u32> {
         let bytes = *self.bytes.get(position..)?.first_chunk()?;
-        Some(if self.big_endian {
+        Some(if self.is_big_endian {
             u32::from_be_bytes(bytes)
         } else {
             u32::from_le_bytes(bytes)
@@ -106,7 +110,7 @@ impl<'a> Tiff<'a> {
             let Some(entry_count) = self.read_u16(position) else {
                 continue;
             };
-            if directories.iter().any(|known| known.position == position) {
+            if directories.iter().any(|directory| directory.position == position) {
                 continue;
             }
             let directory = Directory {
@@ -130,7 +134,7 @@ impl<'a> Tiff<'a> {
 
 impl<'a> Directory<'a> {
     /// Returns the file offset of the entry for `tag`.
-    fn entry(&self, tag: u16) -> Option<usize> {
+    fn entry_offset(&self, tag: u16) -> Option<usize> {
         (0..self.entry_count)
             .map(|index| self.position + 2 + index * ENTRY_BYTES)
             .find(|&position| self.file.read_u16(position) == Some(tag))
@@ -142,12 +146,12 @@ impl<'a> Directory<'a> {
 
     /// Returns the file offset of the value field of `tag`, which holds the value itself if it has at most four bytes.
     pub(crate) fn value_offset(&self, tag: u16) -> Option<usize> {
-        self.entry(tag).map(|position| position + 8)
+        self.entry_offset(tag).map(|position| position + 8)
     }
 
     /// Returns the raw values of `tag`, and the size of one value in bytes.
     fn values(&self, tag: u16) -> Option<(&'a [u8], usize)> {
-        let position = self.entry(tag)?;
+        let position = self.entry_offset(tag)?;
         let size = match self.file.read_u16(position + 2)? {
             BYTE | ASCII | SBYTE | UNDEFINED => 1,
             SHORT | SSHORT => 2,
@@ -198,7 +202,9 @@ impl<'a> Directory<'a> {
 
     /// Iterates over the rational values of `tag`. It is empty if the tag is missing or has another type.
     pub(crate) fn rationals(&self, tag: u16) -> impl Iterator<Item = f64> + use<'a> {
-        let field_type = self.entry(tag).and_then(|position| self.file.read_u16(position + 2));
+        let field_type = self
+            .entry_offset(tag)
+            .and_then(|position| self.file.read_u16(position + 2));
         let values: &'a [u8] = match self.values(tag) {
             Some((values, 8)) if field_type != Some(DOUBLE) => values,
             _ => &[],
@@ -208,8 +214,9 @@ impl<'a> Directory<'a> {
             ..self.file
         };
 
+        // A rational consists of two 32-bit integers: the numerator and the denominator.
         let is_signed = field_type == Some(SRATIONAL);
-        let read_term = move |position: usize| {
+        let read_integer = move |position: usize| {
             let term = file.read_u32(position)?;
             Some(if is_signed {
                 f64::from(term as i32)
@@ -217,7 +224,7 @@ impl<'a> Directory<'a> {
                 f64::from(term)
             })
         };
-        (0..values.len() / 8).filter_map(move |index| Some(read_term(8 * index)? / read_term(8 * index + 4)?))
+        (0..values.len() / 8).filter_map(move |index| Some(read_integer(8 * index)? / read_integer(8 * index + 4)?))
     }
 
     /// Returns the directory whose offset is the value of `tag`.
@@ -276,8 +283,8 @@ pub(crate) mod tests {
                 bytes.extend([&tag.to_le_bytes()[..], &[4, 0, 1, 0, 0, 0]].concat());
                 bytes.extend(if tag == SUB_DIRECTORIES { end } else { value }.to_le_bytes());
             }
-            let chained = index + 1 < directories.len() && tags.iter().all(|(tag, _)| *tag != SUB_DIRECTORIES);
-            bytes.extend(if chained { end } else { 0 }.to_le_bytes());
+            let has_successor = index + 1 < directories.len() && tags.iter().all(|(tag, _)| *tag != SUB_DIRECTORIES);
+            bytes.extend(if has_successor { end } else { 0 }.to_le_bytes());
         }
         bytes
     }

@@ -17,6 +17,7 @@ fn chunks(mut rest: &[u8]) -> impl Iterator<Item = RiffChunk<'_>> {
         let (kind, after_kind) = rest.split_first_chunk::<4>()?;
         let (size, content) = after_kind.split_first_chunk::<4>()?;
         let size = usize::try_from(u32::from_le_bytes(*size)).ok()?;
+        // Chunks are padded to an even size.
         rest = content.get(size.saturating_add(size % 2)..).unwrap_or_default();
         Some((*kind, content))
     })
@@ -105,7 +106,7 @@ pub(crate) mod tests {
         [b"RIFF".to_vec(), (body.len() as u32).to_le_bytes().to_vec(), body].concat()
     }
 
-    /// Files with a canvas of one pixel and a frame of 16,383 x 16,383.
+    /// Returns decompression bombs: files with a canvas of one pixel and a frame of 16,383 x 16,383.
     pub(crate) fn bombs() -> Vec<Vec<u8>> {
         let large = chunk(b"VP8 ", &vp8(16383, 16383));
         let anim = chunk(b"ANIM", &[0; 6]);

@@ -11,7 +11,7 @@ mod tests;
 pub(super) mod xmp;
 
 use super::FileMetadata;
-use super::named_digests::{self, MetadataDigests, OTHER};
+use super::named_digests::{self, MetadataDigests, OTHER_DIGEST};
 use crate::decoders::png;
 use crate::format::Format;
 
@@ -56,7 +56,8 @@ struct FileDigests {
     other: MetadataDigests,
 }
 
-/// Returns the attribute [`super::DIGESTS_ATTRIBUTE`] of a file, or nothing if the file has no metadata.
+/// Returns a map whose only key, [`super::DIGESTS_ATTRIBUTE`], lists the digests of the file's metadata. The map is
+/// empty if the file has no metadata.
 pub(super) fn digest_file(file: &[u8], format: Format) -> FileMetadata {
     let mut digests = FileDigests::default();
     match format {
@@ -66,17 +67,18 @@ pub(super) fn digest_file(file: &[u8], format: Format) -> FileMetadata {
         Format::Tiff => digests.add_exif(file),
         Format::Bmp => {}
         // Other formats are not parsed here. Hash the whole file, so that only an identical file has the same digest.
-        _ => digests.other.add(OTHER, file),
+        _ => digests.other.add(OTHER_DIGEST, file),
     }
     named_digests::to_metadata([digests.exif, digests.xmp, digests.other])
 }
 
 impl FileDigests {
     fn add_jpeg(&mut self, file: &[u8]) {
+        // Skip the start-of-image marker.
         let mut rest = file.get(2..).unwrap_or_default();
         while let Some((marker, content)) = next_jpeg_segment(&mut rest) {
             let is_metadata = matches!(marker, APP0..=APP15 | COMMENT);
-            let is_encoding = |(known, prefix): &(u8, &[u8])| *known == marker && content.starts_with(prefix);
+            let is_encoding = |(code, prefix): &(u8, &[u8])| *code == marker && content.starts_with(prefix);
             if !is_metadata || JPEG_ENCODING_SEGMENTS.iter().any(is_encoding) {
                 continue;
             }
@@ -90,9 +92,10 @@ impl FileDigests {
                 (APP1, _, Some(packet)) => xmp::add_packet(&mut self.xmp, packet),
                 (APP13, ..) => self.other.add("IPTC", content),
                 (COMMENT, ..) => self.other.add("comment", content),
-                _ => self.other.add(OTHER, content),
+                _ => self.other.add(OTHER_DIGEST, content),
             }
         }
+        // The end-of-image marker does not count as appended data.
         self.add_trailer(rest.strip_prefix(b"\xFF\xD9").unwrap_or(rest));
     }
 
@@ -114,20 +117,21 @@ impl FileDigests {
                 let keyword = content.split(|byte| *byte == 0).next().unwrap_or_default();
                 self.other.add(&String::from_utf8_lossy(keyword), content);
             } else {
-                self.other.add_field(OTHER, kind, content);
+                self.other.add_field(OTHER_DIGEST, kind, content);
             }
         }
         self.add_trailer(file.get(end..).unwrap_or_default());
     }
 
     fn add_webp(&mut self, file: &[u8]) {
+        // Skip the file header: `RIFF`, the size, and `WEBP`.
         let mut rest = file.get(12..).unwrap_or_default();
         while let Some((kind, content)) = next_riff_chunk(&mut rest) {
             match kind {
                 b"EXIF" => self.add_exif(content.strip_prefix(EXIF_PREFIX).unwrap_or(content)),
                 b"XMP " => xmp::add_packet(&mut self.xmp, content),
                 _ if WEBP_ENCODING_CHUNKS.contains(&kind) => {}
-                _ => self.other.add_field(OTHER, kind, content),
+                _ => self.other.add_field(OTHER_DIGEST, kind, content),
             }
         }
         self.add_trailer(rest);
@@ -136,7 +140,7 @@ impl FileDigests {
     /// Adds an Exif block or a whole TIFF, which have the same structure.
     fn add_exif(&mut self, block: &[u8]) {
         if exif::add_tags(self, block).is_none() {
-            self.exif.add(OTHER, block);
+            self.exif.add(OTHER_DIGEST, block);
         }
     }
 
@@ -167,7 +171,7 @@ fn next_jpeg_segment<'a>(rest: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
     let length = usize::from(u16::from_be_bytes([high, low])).checked_sub(2)?;
     let (content, after) = after_header.split_at_checked(length)?;
 
-    // Scan data ends at the first marker that is neither a stuffed zero nor a restart.
+    // Scan data ends at the first 0xFF that starts neither an escaped data byte (0x00) nor a restart marker.
     let is_marker = |offset: &usize| !matches!(after.get(offset + 1), Some(0x00 | 0xD0..=0xD7));
     let scan_length = match marker {
         START_OF_SCAN => memchr::memchr_iter(0xFF, after).find(is_marker).unwrap_or(after.len()),

@@ -32,8 +32,9 @@ pub(crate) fn collect(file: &[u8], format: Format, decoded: &DecoderOutput, meta
     let is_rotated = decoded.orientation != Orientation::NoTransforms;
 
     let spectrum = match decoded.reduction {
-        None => spectrum(as_pixels(&decoded.pixels), center(decoded.pixels.dimensions())),
-        // The spectrum serves to detect upscaling. Skip the extra decoding if the image has the camera's native size.
+        None => spectrum(as_pixels(&decoded.pixels), central_region(decoded.pixels.dimensions())),
+        // The image was decoded at a reduced size, so measuring its spectrum requires a second decoding. The spectrum
+        // serves to detect upscaling, so skip that work if the image still has the size that its camera recorded.
         Some(_) if metadata.get(IS_NATIVE_SIZE_ATTRIBUTE) == Some(&1.into()) => None,
         Some(reduction) => large_jpeg_spectrum(file, reduction.full_size),
     };
@@ -45,6 +46,7 @@ pub(crate) fn collect(file: &[u8], format: Format, decoded: &DecoderOutput, meta
         ("evidence.pixels", Some(pixel_hash(file, format, decoded).into())),
         ("evidence.spectrum", spectrum_hex.map(Into::into)),
         ("evidence.tint", Some(packed_mean_color(decoded).into())),
+        // This key is present if the image has an orientation tag that must be applied to display it upright.
         ("evidence.upright", is_rotated.then(|| 1.into())),
     ]);
     evidence.extend(digests::digest_file(file, format));
@@ -75,6 +77,7 @@ fn traits(file: &[u8], format: Format, decoded: &DecoderOutput) -> Vec<&'static 
     let header_length = if format == Format::Jpeg {
         Markers::header_len(file)
     } else {
+        // For HEIC and AVIF, this covers the leading `ftyp` box, which lists the file's brands (format codes).
         file.len().min(64)
     };
     let (header, body) = file.split_at(header_length);
@@ -82,6 +85,7 @@ fn traits(file: &[u8], format: Format, decoded: &DecoderOutput) -> Vec<&'static 
     let is_heif = matches!(format, Format::Heic | Format::Avif);
 
     let mut traits = decoded.traits.clone();
+    // The brands `avis` and `msf1` denote image sequences.
     if is_heif && (header_contains(b"avis") || header_contains(b"msf1")) {
         traits.push("animation");
     }
@@ -107,14 +111,16 @@ fn contains_video(bytes: &[u8]) -> bool {
     memmem::find_iter(bytes, b"ftyp").any(is_video)
 }
 
-/// Returns the four means of [`mean_color`] for a grid of sample pixels in sRGB, packed into one integer.
+/// Returns the mean red, green, blue and saturation of a grid of sample pixels in sRGB. The four values are packed into
+/// one integer, with 16 bits each and red in the highest bits.
 fn packed_mean_color(decoded: &DecoderOutput) -> i64 {
     const GRID_SIDE: u32 = 96;
     let image = &decoded.pixels;
-    let position = |cell: u32, side: u32| (u64::from(2 * cell + 1) * u64::from(side) / u64::from(2 * GRID_SIDE)) as u32;
+    let cell_center =
+        |cell: u32, side: u32| (u64::from(2 * cell + 1) * u64::from(side) / u64::from(2 * GRID_SIDE)) as u32;
 
     let mut grid = RgbImage::from_fn(GRID_SIDE, GRID_SIDE, |x, y| {
-        image[(position(x, image.width()), position(y, image.height()))]
+        image[(cell_center(x, image.width()), cell_center(y, image.height()))]
     });
     if let Some(conversion) = &decoded.color_conversion {
         conversion.apply(&mut grid);
@@ -127,14 +133,15 @@ fn packed_mean_color(decoded: &DecoderOutput) -> i64 {
 
 /// Returns the left, top, width and height of the central region, which shows the same content in rotated and scaled
 /// copies.
-fn center((width, height): (u32, u32)) -> [u32; 4] {
+fn central_region((width, height): (u32, u32)) -> [u32; 4] {
     [width / 4, height / 4, width / 2, height / 2]
 }
 
 /// Decodes the center of a JPEG at full size, and measures it. Returns `None` if that exceeds the decoder's working
 /// memory.
 fn large_jpeg_spectrum(file: &[u8], size: (u32, u32)) -> Option<[u8; 16]> {
-    let [left, top, width, height] = center(size);
+    let [left, top, width, height] = central_region(size);
+    // The decoder processes whole rows, from the top of the image to the bottom of the central region.
     let decoded_size = (size.0, top + height);
     if 4 * area(decoded_size) + Markers::parse(file).coefficient_bytes(decoded_size) > WORKING_MEMORY_BYTES {
         return None;

@@ -67,10 +67,10 @@ pub(super) fn read_camera_data(file: &[u8], size: (u32, u32)) -> FileMetadata {
 
     // An image has its native size if its dimensions match those that the camera recorded, in either orientation.
     let [width, height] = [PIXEL_X_DIMENSION, PIXEL_Y_DIMENSION].map(|tag| exif?.integer(tag).filter(|side| *side > 0));
-    let is_native = width
-        .zip(height)
-        .filter(|_| camera.is_some())
-        .map(|(width, height)| [(width, height), (height, width)].contains(&size));
+    let is_native = match (width, height) {
+        (Some(width), Some(height)) if camera.is_some() => Some(size == (width, height) || size == (height, width)),
+        _ => None,
+    };
 
     let mut metadata = from_entries([
         ("camera", camera),

@@ -2,7 +2,7 @@
 
 use super::{FileMetadata, decode_text, description_metadata, parse_time, time_metadata};
 
-/// The byte that starts each data set.
+/// The byte that starts each data set, which is IPTC's term for one tagged value.
 pub(super) const TAG_MARKER: u8 = 0x1C;
 const APPLICATION_RECORD: u8 = 2;
 const MAX_DATA_SETS: usize = 1024;
@@ -22,7 +22,7 @@ pub(super) fn find(bytes: &[u8]) -> Option<&[u8]> {
     let resource = &bytes[memchr::memmem::find(bytes, RESOURCE_ID)? + RESOURCE_ID.len()..];
 
     // The resource begins with a length-prefixed name that is padded to an even number of bytes.
-    let name_bytes = (usize::from(*resource.first()?) + 2) & !1;
+    let name_bytes = (1 + usize::from(*resource.first()?)).next_multiple_of(2);
     let (length, content) = resource.get(name_bytes..)?.split_first_chunk()?;
     Some(&content[..content.len().min(u32::from_be_bytes(*length) as usize)])
 }
@@ -40,10 +40,10 @@ pub(super) fn read(mut record: &[u8]) -> FileMetadata {
         record = rest;
     }
 
-    let values = |wanted: u8| {
+    let values = |requested_tag: u8| {
         data_sets
             .iter()
-            .filter(move |(tag, _)| *tag == wanted)
+            .filter(move |(tag, _)| *tag == requested_tag)
             .map(|(_, text)| text.as_str())
     };
     // Dates look like "20240501", and times like "123000+0200".

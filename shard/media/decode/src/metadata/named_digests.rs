@@ -10,11 +10,11 @@ use super::{FileMetadata, from_entries};
 /// The name of the attribute that lists the digests. Each item has the form `NAME=DIGEST`.
 pub const DIGESTS_ATTRIBUTE: &str = "evidence.notes";
 /// The digest name for all metadata without a more specific name.
-pub(super) const OTHER: &str = "other_metadata";
+pub(super) const OTHER_DIGEST: &str = "other_metadata";
 /// The digest name for GPS data. This digest is dropped in collections that are configured not to store locations.
-pub(super) const PLACE: &str = "place";
+pub(super) const LOCATION_DIGEST: &str = "place";
 
-/// The maximum number of names, so that the list fits into an attribute. Further values are added to [`OTHER`].
+/// The maximum number of names, so that the list fits into an attribute. Further values are added to [`OTHER_DIGEST`].
 const MAX_NAMES: usize = 16;
 const MAX_NAME_BYTES: usize = 32;
 
@@ -31,8 +31,8 @@ impl MetadataDigests {
     /// Adds the field `key` with this `value` to the digest called `name`.
     pub(super) fn add_field(&mut self, name: &str, key: &[u8], value: &[u8]) {
         let name = &name[..name.floor_char_boundary(MAX_NAME_BYTES)];
-        let has_room = self.0.len() < MAX_NAMES || self.0.contains_key(name) || name == PLACE;
-        let name = if has_room { name } else { OTHER };
+        let has_room = self.0.len() < MAX_NAMES || self.0.contains_key(name) || name == LOCATION_DIGEST;
+        let name = if has_room { name } else { OTHER_DIGEST };
 
         let digest = self.0.entry(name.to_owned()).or_default();
         *digest = digest.wrapping_add(xxh3_64_with_seed(value, xxh3_64(key)));

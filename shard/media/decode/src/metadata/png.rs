@@ -15,12 +15,13 @@ const MAX_CHUNK_BYTES: u64 = 1 << 20;
 /// The start of the keyword of an ImageMagick hex dump.
 const HEX_DUMP_PREFIX: &[u8] = b"Raw profile type ";
 
-/// Concatenates the metadata blocks that a byte search of the file would miss.
+/// Decompresses and concatenates the metadata blocks of a PNG.
 ///
-/// Each block has the form that it would have in a JPEG: prefixed Exif data, an XMP packet, or Photoshop resources.
+/// The Exif, XMP and IPTC parsers find their data by searching for the signatures that it has in a JPEG. Each block is
+/// therefore converted to that form: Exif data with its prefix, an XMP packet, or Photoshop resources.
 pub(super) fn extract_blocks(png: &[u8]) -> Vec<u8> {
     let is_metadata_text = |data: &[u8]| {
-        // Dumps of the types "icc" and "icm" are color profiles.
+        // Exclude hex dumps of the types "icc" and "icm", which are color profiles rather than metadata.
         let is_metadata_dump = data
             .strip_prefix(HEX_DUMP_PREFIX)
             .is_some_and(|name| !name.starts_with(b"ic"));

@@ -21,10 +21,11 @@ const HIERARCHICAL_KEYWORD_PROPERTIES: [(&str, char); 3] = [
     ("MicrosoftPhoto:LastKeywordXMP", '/'),
 ];
 const MAX_PACKETS: usize = 16;
+/// Further properties are ignored once this many keywords, or this many other values, have been collected.
 const MAX_ITEMS: usize = 1024;
 
-/// Reads an XMP sidecar file: its searchable values, and the digests of all its properties under
-/// [`super::DIGESTS_ATTRIBUTE`].
+/// Reads an XMP sidecar, the `.xmp` file that photo editors store next to an image. Returns its searchable values, and
+/// under [`super::DIGESTS_ATTRIBUTE`] the hashes of its properties, which duplicate detection compares.
 pub fn read_xmp_sidecar(sidecar: &[u8]) -> FileMetadata {
     let mut sidecar_digests = MetadataDigests::default();
     digests::xmp::add_packet(&mut sidecar_digests, sidecar);
@@ -159,6 +160,7 @@ fn for_each_property(packet: &str, mut visit: impl FnMut(&str, String)) {
                 for attribute in element.attributes().with_checks(false).flatten() {
                     emit(attribute.key.as_ref(), &attribute.value);
                 }
+                // `rdf:` elements only add structure, such as list items. Their text belongs to the enclosing property.
                 if !element.name().as_ref().starts_with(b"rdf:") {
                     current_property = element.name().as_ref().to_vec();
                 }

@@ -17,7 +17,7 @@ const ALLOWED_SYSCALLS: &[c_long] = &[
     SYS_read, SYS_write, SYS_recvfrom, SYS_sendto,
     // Memory management.
     SYS_brk, SYS_madvise, SYS_mremap, SYS_munmap,
-    // Threads, which video codecs require.
+    // Threads, which the video codecs behind HEIC and AVIF images require.
     SYS_exit, SYS_futex, SYS_gettid, SYS_rseq, SYS_rt_sigprocmask, SYS_sched_yield, SYS_set_robust_list,
     // Other calls that the C and Rust runtimes make.
     SYS_clock_gettime, SYS_exit_group, SYS_getrandom, SYS_restart_syscall,

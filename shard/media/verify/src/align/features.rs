@@ -2,6 +2,8 @@
 //!
 //! Descriptors are normalized as in RootSIFT: Arandjelović and Zisserman, "Three things everyone should know to improve
 //! object retrieval" (2012).
+//!
+//! A keypoint's *sigma* is its scale: the standard deviation of the Gaussian blur at which it was detected.
 
 use std::array::from_fn;
 use std::f32::consts::{FRAC_1_SQRT_2, TAU};
@@ -13,7 +15,8 @@ use crate::plane::Plane;
 
 /// The maximum number of features per image. The cost of matching is quadratic in it.
 const MAX_FEATURES: usize = 360;
-/// Keypoints are spread over a grid with this many cells per side, so that every crop contains some.
+/// Keypoints are selected from all cells of a grid with this many cells per side, so that any crop of the image still
+/// contains keypoints to match.
 const SELECTION_GRID_SIDE: usize = 6;
 
 /// The number of bins in the histogram that determines a keypoint's orientation.

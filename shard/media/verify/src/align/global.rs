@@ -8,8 +8,8 @@ use crate::thumbnail::Thumbnail;
 
 /// The width and height of a preview, in pixels.
 pub(crate) const PREVIEW_SIDE: usize = 16;
-/// The NCC above which a pixel comparison is worthwhile. Copies with a large caption fall below it, and are aligned by
-/// features instead.
+/// The minimum NCC for accepting an alignment, which the caller then checks pixel by pixel. A copy with a large added
+/// caption has a lower NCC, and is aligned by matching SIFT features instead.
 const MIN_NCC: f32 = 0.9;
 /// The stricter NCC threshold for images with different aspect ratios, which only match if one was stretched.
 const MIN_NCC_IF_STRETCHED: f32 = 0.985;
@@ -77,6 +77,7 @@ fn normalized_preview(image: &Thumbnail) -> Vec<f32> {
 /// Returns the eight symmetries of the unit square, starting with the identity.
 fn orientations() -> impl Iterator<Item = Affine> {
     let transpose = Affine([0.0, 1.0, 1.0, 0.0, 0.0, 0.0]);
+    // Each pair holds the signs of the x and y axes. A negated axis is shifted by 1, back into the unit square.
     let flips = [[1.0, 1.0], [-1.0, 1.0], [1.0, -1.0], [-1.0, -1.0]]
         .map(|[x, y]| Affine([x, 0.0, 0.0, y, (1.0 - x) / 2.0, (1.0 - y) / 2.0]));
     [Affine::IDENTITY, transpose]

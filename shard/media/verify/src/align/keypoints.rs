@@ -71,10 +71,12 @@ pub(super) fn detect_keypoints(gray: &Plane) -> (ScaleSpace, Vec<Keypoint>) {
         }
 
         // The layer with twice the base sigma, subsampled by two, starts the next octave.
-        let last = &layers[LAYERS_PER_OCTAVE];
-        base = Plane::from_fn(last.width.div_ceil(2), last.height.div_ceil(2), |x, y| {
-            last.at(2 * x, 2 * y)
-        });
+        let double_sigma_layer = &layers[LAYERS_PER_OCTAVE];
+        base = Plane::from_fn(
+            double_sigma_layer.width.div_ceil(2),
+            double_sigma_layer.height.div_ceil(2),
+            |x, y| double_sigma_layer.at(2 * x, 2 * y),
+        );
         layers.truncate(LAYERS_PER_OCTAVE + 1);
         scale_space.push(layers);
     }
@@ -135,6 +137,7 @@ fn refine_extremum(layers: &[Plane], octave: usize, layer: usize, x: usize, y: u
     let response = dog_in_layer(layer, x, y);
     let finer = dog_in_layer(layer - 1, x, y);
     let coarser = dog_in_layer(layer + 1, x, y);
+    // Multiplying by `response` lets the same test work for positive maxima and negative minima.
     if (response - finer) * response <= 0.0 || (response - coarser) * response <= 0.0 {
         return None;
     }

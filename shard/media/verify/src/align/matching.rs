@@ -33,7 +33,9 @@ pub(super) fn complex_divide([a, b]: Point, [c, d]: Point) -> Point {
 }
 
 /// Returns the matches, starting with the most distinctive one. No position occurs in more than one match.
-/// In `second`, all dark features must precede all bright ones.
+///
+/// A feature is either a dark or a bright blob, and is only compared with features of the same kind. To allow that, all
+/// dark features in `second` must precede all bright ones.
 pub(super) fn match_features(first: &[Feature], second: &[Feature]) -> Vec<Match> {
     let (dark, bright) = second.split_at(second.partition_point(|feature| !feature.is_bright));
     let mut pairs: Vec<NearestNeighbor> = first
@@ -86,8 +88,9 @@ fn nearest_neighbor<'a>(query: &'a Feature, candidates: &'a [Feature]) -> Option
 
 /// Returns the sum of absolute differences between two descriptors.
 ///
-/// Every x86-64 and ARM processor has a SIMD instruction for this, which is not true of the Hamming distance. The
-/// compiler only emits it for this exact form: chunks of 16 bytes, and not inlined. Other forms are four times slower.
+/// This distance is used because every x86-64 and ARM processor has a SIMD instruction for it. The compiler only emits
+/// that instruction if the loop works on chunks of 16 bytes and the function is not inlined. Other ways of writing the
+/// function are four times slower.
 #[inline(never)]
 fn l1_distance(a: &Descriptor, b: &Descriptor) -> u32 {
     let mut sum = 0_u32;

@@ -14,7 +14,7 @@ const MAX_SEED_MATCHES: usize = 40;
 /// The maximum number of partners that yield a hypothesis for one seed.
 const MAX_HYPOTHESES_PER_SEED: usize = 3;
 /// The minimum distance between the two matches of a hypothesis, in pixels. Closer ones give an unreliable angle.
-const MIN_BASELINE: f32 = 8.0;
+const MIN_PAIR_DISTANCE: f32 = 8.0;
 /// The maximum reprojection error of an inlier, in pixels of the lower-resolution image.
 const MAX_REPROJECTION_ERROR: f32 = 2.5;
 /// The maximum relative difference between an inlier's rotation and scale and those of the transform. It corresponds to
@@ -71,10 +71,12 @@ fn hypothesis_from_pair(seed: &Match, partner: &Match) -> Option<Affine> {
 
     let is_valid = is_inlier(seed, transform)
         && is_inlier(partner, transform)
-        && distance(seed.source, partner.source) > MIN_BASELINE;
+        && distance(seed.source, partner.source) > MIN_PAIR_DISTANCE;
     is_valid.then_some(transform)
 }
 
+/// Whether a match agrees with `transform`, both in rotation and scale and in position. For a similarity transform,
+/// `x_step` is its rotation and scale as a complex number.
 fn is_inlier(candidate: &Match, transform: Affine) -> bool {
     let scale = transform.scale();
     distance(candidate.rotation_scale, transform.x_step()) < MAX_ROTATION_SCALE_ERROR * scale
@@ -87,7 +89,9 @@ fn inliers(matches: &[Match], transform: Affine) -> impl Iterator<Item = &Match>
 
 /// Returns the least-squares fit of a similarity transform to the inliers of `transform`.
 fn fit_to_inliers(matches: &[Match], transform: Affine) -> Affine {
-    let mut system = LeastSquares::new([1e-6; 4]);
+    // The unknowns are the four parameters of `similarity_transform`. A tiny L2 penalty makes the solution unique.
+    const RIDGE_PENALTY: f32 = 1e-6;
+    let mut system = LeastSquares::new([RIDGE_PENALTY; 4]);
     for inlier in inliers(matches, transform) {
         let [x, y] = inlier.source;
         system.add_equation([x, -y, 1.0, 0.0], inlier.target[0], 1.0);

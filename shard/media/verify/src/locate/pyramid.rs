@@ -29,6 +29,7 @@ impl Pyramid {
     /// Samples a plane of `width` x `height` pixels from the level that is closest in scale.
     /// `output_to_image` maps its pixels to pixels of the full-resolution image.
     pub(super) fn resample(&self, output_to_image: Affine, [width, height]: [usize; 2]) -> Plane {
+        // Level `n` is downscaled by a factor of 2^n. Adding 0.5 rounds to the nearest level.
         let nearest_level = (output_to_image.scale().log2() + 0.5) as usize;
         let level = &self.levels[nearest_level.min(self.levels.len() - 1)];
         let image_to_level = Affine::scaling([0, 1].map(|axis| level.size()[axis] / self.levels[0].size()[axis]));
@@ -36,6 +37,7 @@ impl Pyramid {
 
         let mut values = vec![0.0; width * height];
         for (y, row) in values.chunks_exact_mut(width).enumerate() {
+            // Pixel centers lie at half-integer coordinates.
             let start = output_to_level.apply([0.5, y as f32 + 0.5]);
             level.sample_line(start, output_to_level.x_step(), row);
         }

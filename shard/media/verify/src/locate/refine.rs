@@ -5,7 +5,7 @@
 
 use std::f32::consts::PI;
 
-use super::{Candidate, Grid, overlap_pixels};
+use super::{Candidate, Grid, overlap_pixel_count};
 use crate::affine::Affine;
 use crate::least_squares::LeastSquares;
 use crate::plane::Plane;
@@ -26,8 +26,8 @@ const BLUR_SIGMA: f32 = 0.7;
 const GRADIENT_SATURATION: f32 = 6.0;
 /// The number of directions in which the gradient correlation is evaluated.
 const DIRECTION_COUNT: u8 = 32;
-/// The fraction of the total gradient energy that counts as noise in every direction. The aliasing along a slanted edge
-/// stays below it.
+/// The fraction of the total gradient energy that counts as noise in every direction. A single slanted edge has a
+/// little energy along its length because of aliasing, which must not be mistaken for matching detail.
 const NOISE_FRACTION: f32 = 0.008;
 
 /// Refines `transform` on a grid of approximately `grid_cells` cells, and scores the result.
@@ -38,7 +38,7 @@ pub(super) fn refine_candidate(
     mut transform: Affine,
     grid_cells: f32,
 ) -> Option<Candidate> {
-    let pixel_count = overlap_pixels(part, transform);
+    let pixel_count = overlap_pixel_count(part, transform);
     if pixel_count < MIN_PIXELS {
         return None;
     }
@@ -56,6 +56,7 @@ pub(super) fn refine_candidate(
         if displacement > DIVERGENCE_THRESHOLD {
             return None;
         }
+        // The update is in grid coordinates, so convert it to pixels of the part before composing the transforms.
         transform = grid.to_part.inverse().then(update).then(grid.to_part).then(transform);
         if displacement < CONVERGENCE_THRESHOLD {
             break;
@@ -74,7 +75,8 @@ fn gauss_newton_update(template: &Plane, warped: &Plane) -> Affine {
     let center = template.size().map(|side| side / 2.0);
     let template_mean = template.mean();
 
-    // The unknowns are the translation in x and y, the change of scale, the rotation, the gain and the bias.
+    // The six unknowns are the translation in x and y, the change of scale, the rotation, the change of contrast and
+    // the change of brightness. Each has a ridge penalty of 1.
     let mut system = LeastSquares::new([1.0; 6]);
     for y in 1..template.height - 1 {
         for x in 1..template.width - 1 {
@@ -100,7 +102,9 @@ fn gauss_newton_update(template: &Plane, warped: &Plane) -> Affine {
 /// Returns the correlation of the two images' directional derivatives, in the direction where it is lowest.
 /// A smooth ramp or a single edge has no detail in one direction, and therefore scores about 0.
 fn min_gradient_correlation(template: &Plane, warped: &Plane) -> f32 {
-    // Both sums are quadratic forms in a direction (cos, sin), stored as the coefficients of cos², cos sin and sin².
+    // For a direction (cos, sin), `products` gives the sum of the products of both images' derivatives, and `energies`
+    // the sum of their squares. Both are quadratic forms, stored as the coefficients of cos², cos sin and sin². One
+    // pass over the pixels is therefore enough for all directions.
     let mut products = [0.0; 3];
     let mut energies = [0.0; 3];
     for y in 1..template.height - 1 {
@@ -125,6 +129,7 @@ fn min_gradient_correlation(template: &Plane, warped: &Plane) -> f32 {
         let angle = PI * f32::from(direction) / f32::from(DIRECTION_COUNT);
         let (sin, cos) = angle.sin_cos();
         let evaluate = |[xx, xy, yy]: [f32; 3]| xx * cos * cos + xy * cos * sin + yy * sin * sin;
+        // Adding 1 avoids a division by zero for flat images.
         2.0 * evaluate(products) / (evaluate(energies) + noise + 1.0)
     };
     (0..DIRECTION_COUNT).map(correlation).fold(1.0, f32::min)

@@ -12,7 +12,8 @@ use crate::thumbnail::Thumbnail;
 const TEMPLATE_CELLS: f32 = 80.0;
 /// The smallest area that is searched for, as a fraction of the whole. It bounds the cost.
 const MIN_AREA_FRACTION: f32 = 0.012;
-/// The ratio between successive scales. Refinement can correct an error of half a step.
+/// The ratio between successive scales. The true scale is at most half a step away from one that is tried, and the
+/// later refinement of the candidates (module `refine`) can correct that much.
 const SCALE_STEP: f32 = 0.87;
 /// The minimum NCC of a candidate. It is low enough for a true match that falls between two cells and two scales.
 const MIN_NCC: f32 = 0.45;
@@ -92,6 +93,7 @@ fn match_template(template: &Plane, image: &Plane) -> Plane {
     for ((score, sum), sum_of_squares) in scores.iter_mut().zip(sums).zip(sums_of_squares) {
         // The lower bound penalizes windows with much less contrast than the template, whose NCC may be high by chance.
         let window_energy = (sum_of_squares - sum * sum / window_area).max(template_energy / 2.0);
+        // Adding 1 avoids a division by zero for a flat template.
         *score /= (template_energy * window_energy + 1.0).sqrt();
     }
 

@@ -2,6 +2,9 @@
 //!
 //! The comparison is invariant to local brightness and contrast: in each block, the means are subtracted and both
 //! images are scaled to the same contrast.
+//!
+//! The *overlap* is the area that the two aligned images have in common, resampled to one pixel grid. Image 0 is the
+//! image that shows this area at the lower resolution, and image 1 is the other.
 
 use super::Overlap;
 use crate::affine::Point;
@@ -75,7 +78,8 @@ fn texture_weight(energy: f32) -> f32 {
 
 /// Computes the statistics of every block that lies entirely inside the overlap.
 pub(super) fn measure(overlap: &Overlap) -> Vec<Block> {
-    // The offset distributes the leftover pixels between both edges.
+    // The length is rarely a multiple of the block size. Offset the first block, so that the pixels that no block
+    // covers are split between both ends of the axis.
     let block_starts = |length: usize| {
         let leftover = length.saturating_sub(BLOCK_SIDE) % BLOCK_SIDE;
         let offset = (leftover + BLOCK_SIDE) / 2 % BLOCK_SIDE;
@@ -234,9 +238,10 @@ fn measure_block(planes: &[Plane; 2], origin: [usize; 2]) -> Block {
         energy: a_energies[axis] * gain.powi(2) + b_energies[axis] / gain.powi(2),
     });
 
-    // To first order, a Gaussian blur of variance v adds v / 2 times the Laplacian, so v follows from regressing the
-    // residual on the Laplacian. The residual is already normalized for brightness and contrast, so the same two
-    // components are subtracted from the energy of the Laplacian.
+    // Estimate the difference in blur. To first order, a Gaussian blur of variance v adds v / 2 times the Laplacian to
+    // an image, so v follows from regressing the residual on the Laplacian. Differences in brightness and contrast were
+    // already removed from the residual. The parts of the Laplacian that look like such differences (its mean, and its
+    // projection onto the gray levels) must therefore be removed from its energy too.
     let centered = average(&a.centered, &b.centered);
     let laplacian = average(&a.laplacian, &b.laplacian);
     let brightness_energy = mean(&laplacian).powi(2);

@@ -1,4 +1,8 @@
 //! Finds the regions in which two images differ by more than compression and resampling can explain.
+//!
+//! The *overlap* is the area that the two aligned images have in common, resampled to one pixel grid. Image 0 is the
+//! image that shows this area at the lower resolution, and image 1 is the other. A *block* is a small square of the
+//! overlap.
 
 use std::ops::Range;
 
@@ -75,8 +79,8 @@ pub(super) fn estimate_noise(overlap: &Overlap, blocks: &[Block]) -> f32 {
 
 /// Returns the significant regions of changed pixels.
 ///
-/// `noise` is in gray levels. `extra_tolerance` holds an additional tolerance, also in gray levels, for each cell of
-/// the chroma grid.
+/// `noise` is in gray levels. `extra_tolerance` holds an additional tolerance, also in gray levels, for each square of
+/// [`CHROMA_CELL_SIDE`] pixels, because the effect of a photo filter on the gray level depends on the local color.
 pub(super) fn find_changed_regions(overlap: &Overlap, noise: f32, extra_tolerance: &Plane) -> Vec<Region> {
     let [a, b] = &overlap.planes;
     let base_tolerance = BASE_TOLERANCE + TOLERANCE_PER_NOISE * noise;
@@ -113,6 +117,7 @@ pub(super) fn find_changed_regions(overlap: &Overlap, noise: f32, extra_toleranc
             continue;
         }
         let region = take_connected_region(&mut cells, columns, start, min_excess);
+        // The significance is the total excess of the region's pixels, divided by `min_excess`.
         if region.significance >= 1.0 {
             regions.push(region);
         }

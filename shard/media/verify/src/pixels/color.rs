@@ -4,6 +4,11 @@
 //! changes its color, as between two variants of a product, the images are different.
 //!
 //! A color is represented by its chroma vector `[Cb, Cr]`. Its length is the saturation, and its direction is the hue.
+//!
+//! The *overlap* is the area that the two aligned images have in common, resampled to one pixel grid. Image 0 is the
+//! image that shows this area at the lower resolution, and image 1 is the other. `tone_change` is the mean change of
+//! the gray levels that was needed to equalize the images' brightness and contrast, or 0 if they did not differ
+//! visibly.
 
 use std::ops::RangeInclusive;
 
@@ -47,12 +52,13 @@ const MIN_HUE_COSINE: f32 = 0.65;
 /// The minimum hue concentration of an image with a single hue. The concentration is `|sum of chroma vectors| / sum of
 /// |chroma vector|`, which is 1 if all hues are equal.
 const MIN_HUE_CONCENTRATION: f32 = 0.97;
-/// The fraction of the saturation that can leak into the luma, through a different grayscale formula or a strong tone
-/// change.
+/// The largest luma difference that a cell's color can cause between two copies, as a fraction of the saturation. Color
+/// "leaks" into the luma if a copy was converted to grayscale with other RGB weights, or had a strong tone change.
 const MAX_CHROMA_LEAKAGE: f32 = 0.4;
 /// The tone change, in gray levels, at which the leakage reaches [`MAX_CHROMA_LEAKAGE`].
 const STRONG_TONE_CHANGE: f32 = 25.0;
-/// The error from modeling a per-channel tone change with a single luma curve, as a fraction of the change.
+/// Photo filters change each RGB channel separately, but this crate compensates with one curve for the luma. This is
+/// the error that remains, as a fraction of the tone change.
 const TONE_CURVE_ERROR: f32 = 0.15;
 /// The value of [`TONE_CURVE_ERROR`] for cells in which a channel is clipped.
 const CLIPPED_TONE_CURVE_ERROR: f32 = 0.7;
@@ -188,11 +194,14 @@ impl<'a> ChromaGrid<'a> {
         let chroma_pairs = || cells.iter().map(|&cell| self.chroma_pair(cell));
 
         let weighted_gains = chroma_pairs().map(|[a, b]| {
+            // Adding 1 keeps the ratio stable for gray cells, whose saturation is near 0.
             let gain = (norm(b) + 1.0) / (norm(a) + 1.0);
             let weight = norm(a).min(norm(b));
             (gain, weight)
         });
-        // A prior for a gain of 1 keeps a few colored cells, such as a heading, from being mistaken for a filter.
+        // Add a heavily weighted sample with a gain of 1 (no change) to the median. Otherwise a few colored cells in a
+        // gray image, such as the heading of a document, would decide the gain, and their change would pass as a
+        // filter.
         let prior_weight = 1.0 + cells.len() as f32;
         let gain = weighted_median(weighted_gains.chain([(1.0, prior_weight)]))
             .clamp(*SATURATION_GAIN_RANGE.start(), *SATURATION_GAIN_RANGE.end());
@@ -260,6 +269,7 @@ fn cell_center(cell: Cell) -> [usize; 2] {
 fn sample_chroma(overlap: &Overlap, image: usize, columns: usize, rows: usize) -> Plane<Point> {
     let thumbnail = overlap.images[image];
     let to_image = overlap.to_images[image];
+    // The sigma is half the side of a cell, in pixels of the subsampled chroma planes.
     let sigma = to_image.scale() * CHROMA_CELL_SIDE as f32 / CHROMA_SUBSAMPLING as f32 / 2.0;
     let [cb, cr] = thumbnail
         .chroma

@@ -3,6 +3,9 @@
 //!
 //! The affine part of the flow is alignment error, and is used to correct the transform. Any other flow is caused by
 //! parallax or a moving object, and shows that the images are different shots.
+//!
+//! A *block* is a small square of the area in which the images overlap. Its *residual* is the difference between the
+//! two images' gray levels, after their brightness and contrast have been equalized.
 
 use super::blocks::{Block, textured_count};
 use crate::affine::{Affine, Point, dot};
@@ -83,7 +86,8 @@ pub(super) fn estimate_correction(blocks: &[Block], [width, height]: Point) -> A
         parameters = system.solve();
     }
 
-    // Convert to pixel coordinates, and add the identity.
+    // The fitted flow at the normalized position (x, y) is (a x + c y + e, b x + d y + f). Convert it to pixel
+    // coordinates, and add the identity, so that the result gives positions instead of displacements.
     let [a, b, c, d, e, f] = parameters;
     Affine([
         1.0 + a / width,
@@ -100,6 +104,8 @@ pub(super) fn estimate_correction(blocks: &[Block], [width, height]: Point) -> A
 pub(super) fn moved_fraction(blocks: &[Block], blur_sigma: f32) -> f32 {
     let threshold = MOTION_THRESHOLD * (1.0 + blur_sigma / 2.0);
     let has_moved = |block: &&Block| {
+        // A shift by d pixels causes a squared residual of about d² times the gradient energy. The measured flow and
+        // the threshold are both converted to such residuals, and then compared.
         let explained_residual: f32 = flow_components(block)
             .iter()
             .map(|flow| flow.eigenvalue * flow.displacement * flow.displacement)
@@ -110,6 +116,7 @@ pub(super) fn moved_fraction(blocks: &[Block], blur_sigma: f32) -> f32 {
         explained_residual > residual_at_threshold.max(min_explained)
     };
 
+    // Each block counts with a weight from 0 (flat) to 1 (textured).
     let moved_count: f32 = blocks.iter().filter(has_moved).map(Block::texture).sum();
     moved_count / textured_count(blocks).max(1.0)
 }

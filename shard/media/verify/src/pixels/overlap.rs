@@ -10,7 +10,8 @@ use crate::thumbnail::Thumbnail;
 const SMOOTHING_SIGMA: f32 = 0.8;
 /// The variance of the blur that is inherent in a pixel, whose sigma is about half the pixel's side.
 const PIXEL_VARIANCE: f32 = 0.25;
-/// This many pixels along the edges are ignored, because a border or the corner fill of a rotation bleeds into them.
+/// This many pixels along the edges are ignored. They may be mixed with the color of an added border, or with the color
+/// that fills the empty corners of a rotated image.
 const EDGE_MARGIN: f32 = 2.5;
 /// The stride at which rows are sampled to compute the mean difference.
 const ROW_STRIDE: usize = 3;
@@ -112,10 +113,10 @@ impl<'a> Overlap<'a> {
     pub(super) fn apply_correction(&mut self, correction: Affine) {
         let warp = correction.then(self.to_images[1]);
         let width = self.planes[1].width;
-        let is_unedited_copy = warp == Affine::IDENTITY && width == self.warp_source.width;
+        let is_identity_warp = warp == Affine::IDENTITY && width == self.warp_source.width;
 
         for (y, row) in self.planes[1].values.chunks_exact_mut(width).enumerate() {
-            if is_unedited_copy {
+            if is_identity_warp {
                 row.copy_from_slice(self.warp_source.row(y));
                 continue;
             }
@@ -150,6 +151,7 @@ impl<'a> Overlap<'a> {
         for axis in 0..2 {
             let origin = warp.apply([0.0, y])[axis];
             let step = warp.x_step()[axis];
+            // Avoid a division by zero if the row is parallel to these edges.
             let step = if step.abs() < f32::EPSILON { f32::EPSILON } else { step };
             let edges = [source_margin, self.warp_source.size()[axis] - source_margin];
             let mut crossings = edges.map(|edge| (edge - origin) / step);

@@ -3,6 +3,10 @@
 //! The decision rests on the outline of each region. An edge is *exclusive* to an image if the other image lacks it.
 //! The outline of an overlay is exclusive to the image that has the overlay. Replaced text or a moved object has
 //! exclusive edges in both images, and a recolored object has an outline that both images share.
+//!
+//! The *overlap* is the area that the two aligned images have in common, resampled to one pixel grid. Image 0 is the
+//! image that shows this area at the lower resolution, and image 1 is the other. A *region* is a group of nearby pixels
+//! at which the images differ.
 
 use super::Overlap;
 use super::region::Region;
@@ -15,12 +19,12 @@ const EXCLUSIVE_EDGE_RATIO: f32 = 0.5;
 const MIN_OUTLINE_FRACTION: f32 = 0.55;
 /// At most this fraction of an overlay's outline may be exclusive to the other image.
 const MAX_OPPOSING_OUTLINE_FRACTION: f32 = 0.2;
-/// Replaces [`MIN_OUTLINE_FRACTION`] for a banner, which is a solid band behind a caption. A banner leaves holes in the
-/// changed region where it matches the pixels beneath. Their edges belong to the other image, so the threshold is
-/// lower.
+/// Replaces [`MIN_OUTLINE_FRACTION`] for a banner, which is a solid band behind a caption. Where a banner happens to
+/// have the same gray level as the pixels that it covers, the changed region has holes. The edges of these holes are
+/// exclusive to the image without the banner, so less of the outline is exclusive to the image with it.
 const MIN_BANNER_OUTLINE_FRACTION: f32 = 0.4;
 /// The maximum fraction of the overlap that overlays may cover.
-const MAX_OVERLAY_AREA: f32 = 0.3;
+const MAX_OVERLAY_AREA_FRACTION: f32 = 0.3;
 /// At most this fraction of an overlay's pixels may cover salient edges of the other image.
 const MAX_SALIENT_EDGE_FRACTION: f32 = 0.02;
 /// The surroundings of a region extend this many pixels beyond its bounding box.
@@ -33,7 +37,7 @@ const SALIENCE_MARGIN: f32 = 4.0;
 const ALWAYS_SALIENT_GRADIENT: f32 = 35.0;
 /// In a document, a region that is narrower than this fraction of the overlap is a single word. That is too small to
 /// tell whether it was added or replaced.
-const MAX_WORD_WIDTH: f32 = 0.15;
+const MAX_WORD_WIDTH_FRACTION: f32 = 0.15;
 /// A pixel with a gradient below this many gray levels per pixel is flat.
 const FLAT_GRADIENT: f32 = 1.0;
 
@@ -66,18 +70,22 @@ pub(super) fn classify_changes(overlap: &Overlap, regions: &[Region], is_documen
 
     // If there is an overlay, it is on the image that has more of the main region's outline.
     let outline = measure_outline(overlap, main_region);
-    let image = usize::from(outline.exclusive[1] > outline.exclusive[0]);
+    let image: usize = if outline.exclusive[1] > outline.exclusive[0] {
+        1
+    } else {
+        0
+    };
 
     // Text that was added to the empty background of a document is content: a filled-in form, or a new chat message.
     let is_on_empty_background = outline.flat[1 - image] > MIN_OUTLINE_FRACTION * outline.total;
-    let is_single_word = main_region.size()[0] < MAX_WORD_WIDTH * overlap.size()[0];
+    let is_single_word = main_region.size()[0] < MAX_WORD_WIDTH_FRACTION * overlap.size()[0];
     if is_document && (is_on_empty_background || is_single_word) {
         return ChangeKind::Content;
     }
 
     let changed_area: usize = regions.iter().map(|region| region.pixels.len()).sum();
     let overlap_area: usize = overlap.row_spans.iter().map(ExactSizeIterator::len).sum();
-    let is_overlay = changed_area as f32 <= MAX_OVERLAY_AREA * overlap_area as f32
+    let is_overlay = changed_area as f32 <= MAX_OVERLAY_AREA_FRACTION * overlap_area as f32
         && main_region.has_overlay_shape(overlap.size())
         && regions.iter().all(|region| is_overlay_on(overlap, region, image));
     if is_overlay {
@@ -108,6 +116,7 @@ fn measure_outline(overlap: &Overlap, region: &Region) -> OutlineCounts {
     for scan_axis in 0..2 {
         let line_axis = 1 - scan_axis;
         let first_line = region.min[line_axis];
+        // The first and the last position of the region on each scan line. `first > last` marks an empty line.
         let mut extents = vec![(usize::MAX, 0); region.max[line_axis] - first_line + 1];
         for pixel in &region.pixels {
             let (first, last) = &mut extents[pixel[line_axis] - first_line];
@@ -142,8 +151,12 @@ impl OutlineCounts {
 
         self.total += 1.0;
         for (image, [gx, gy]) in gradients.into_iter().enumerate() {
-            self.exclusive[image] += f32::from(is_exclusive(strengths[image], strengths[1 - image]));
-            self.flat[image] += f32::from(gx.abs() + gy.abs() < FLAT_GRADIENT);
+            if is_exclusive(strengths[image], strengths[1 - image]) {
+                self.exclusive[image] += 1.0;
+            }
+            if gx.abs() + gy.abs() < FLAT_GRADIENT {
+                self.flat[image] += 1.0;
+            }
         }
     }
 }
@@ -157,6 +170,8 @@ fn salient_edge_fraction(overlap: &Overlap, region: &Region, image: usize) -> f3
     let gradient_magnitudes =
         |[x, y]: [usize; 2]| [image, 1 - image].map(|index| norm(overlap.planes[index].gradient(x, y)));
 
+    // Derive the threshold from every second pixel in and around the region. Edges that are exclusive to the other
+    // image are skipped, because they belong to the suspected overlay.
     let surroundings = |axis: usize| {
         let start = region.min[axis].saturating_sub(SURROUNDINGS_RADIUS);
         (start..=region.max[axis] + SURROUNDINGS_RADIUS).step_by(2)

@@ -1,4 +1,7 @@
 //! A connected region of changed pixels, and heuristics that classify its shape.
+//!
+//! A pixel is *changed* if two aligned images differ at it. A *run* is a horizontal sequence of adjacent changed
+//! pixels.
 
 use crate::affine::Point;
 
@@ -15,15 +18,15 @@ const CORNER_FRACTION: f32 = 0.25;
 /// A row is solid if it has an unbroken run of this fraction of the region's width. Rows of letters have gaps.
 const SOLID_ROW_RUN_FRACTION: f32 = 0.6;
 /// The minimum fraction of solid rows in a banner.
-const MIN_BANNER_SOLID_ROWS: f32 = 0.15;
+const MIN_BANNER_SOLID_ROW_FRACTION: f32 = 0.15;
 /// The minimum width of a banner in pixels, which exceeds that of any single letter.
 const MIN_BANNER_WIDTH: f32 = 48.0;
-/// The minimum height of a banner in pixels, which exceeds that of text so small that its letters merge.
+/// The minimum height of a banner in pixels. A lower region may be tiny text, whose letters merge into solid rows.
 const MIN_BANNER_HEIGHT: f32 = 11.0;
 
 /// A group of changed pixels that are close to each other.
 pub(super) struct Region {
-    /// The `[x, y]` coordinates of the pixels, in the overlap.
+    /// The `[x, y]` coordinates of the pixels, relative to the area in which the two images overlap.
     pub(super) pixels: Vec<[usize; 2]>,
     /// The top left pixel of the bounding box.
     pub(super) min: [usize; 2],
@@ -82,7 +85,7 @@ impl Region {
             .into_iter()
             .filter(|&length| length as f32 >= SOLID_ROW_RUN_FRACTION * width)
             .count();
-        solid_rows as f32 >= MIN_BANNER_SOLID_ROWS * height
+        solid_rows as f32 >= MIN_BANNER_SOLID_ROW_FRACTION * height
     }
 
     /// Returns the width and height of the bounding box.
@@ -92,7 +95,8 @@ impl Region {
 
     /// Returns the lengths of all horizontal runs of consecutive pixels.
     fn run_lengths(&self) -> Vec<usize> {
-        // These keys sort in row-major order, and are consecutive exactly for horizontal neighbors.
+        // Pack each pixel into one integer, with x in the low 16 bits and y above them. These keys sort in row-major
+        // order, and two keys differ by 1 only if their pixels are horizontal neighbors.
         let mut keys: Vec<usize> = self.pixels.iter().map(|&[x, y]| y << 16 | x).collect();
         keys.sort_unstable();
         keys.chunk_by(|left, right| left + 1 == *right)

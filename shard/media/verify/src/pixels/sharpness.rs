@@ -1,4 +1,8 @@
 //! Equalizes the sharpness of two aligned images by blurring the sharper one.
+//!
+//! The *overlap* is the area that the two aligned images have in common, resampled to one pixel grid. Image 0 is the
+//! image that shows this area at the lower resolution, and image 1 is the other. A *block* is a small square of the
+//! overlap.
 
 use super::Overlap;
 use super::blocks::{self, Block};
@@ -8,6 +12,8 @@ use crate::statistics::weighted_median;
 const MAX_ITERATIONS: usize = 4;
 /// A blur with a lower variance than this, in squared pixels, has no noticeable effect on a sharp image.
 const MIN_VARIANCE: f32 = 0.2;
+/// Once this much variance has been applied, a further step must be twice [`MIN_VARIANCE`] to be noticeable.
+const MIN_STEP_DOUBLING_VARIANCE: f32 = 4.0;
 /// The maximum total variance, which is a sigma of 4 pixels. With more blur, unrelated images begin to match.
 const MAX_VARIANCE: f32 = 16.0;
 
@@ -21,19 +27,22 @@ pub(super) struct BlurDifference {
 
 /// Blurs the sharper plane of `overlap` until it matches the other one, and updates `blocks` accordingly.
 pub(super) fn equalize(overlap: &mut Overlap, blocks: &mut Vec<Block>) -> BlurDifference {
-    let sharper_image = usize::from(estimate_blur_variance(blocks) > 0.0);
+    // The estimate is positive if image 1 is sharper, and negative if image 0 is. Multiplying it by `sign` gives the
+    // blur that the sharper image still needs.
+    let sharper_image: usize = if estimate_blur_variance(blocks) > 0.0 { 1 } else { 0 };
     let sign = if sharper_image == 1 { 1.0 } else { -1.0 };
 
     let mut total_variance = 0.0;
     for _ in 0..MAX_ITERATIONS {
         let variance = (sign * estimate_blur_variance(blocks)).min(MAX_VARIANCE - total_variance);
         // The blurrier the image already is, the larger a step must be to matter.
-        if variance < MIN_VARIANCE * (1.0 + total_variance / 4.0) {
+        if variance < MIN_VARIANCE * (1.0 + total_variance / MIN_STEP_DOUBLING_VARIANCE) {
             break;
         }
 
         total_variance += variance;
         overlap.planes[sharper_image] = overlap.planes[sharper_image].blurred(variance.sqrt());
+        // Blurred pixels near the edges are unreliable, so exclude a margin of one sigma from the comparison.
         overlap.update_row_spans(total_variance.sqrt());
         *blocks = blocks::measure(overlap);
     }

@@ -2,6 +2,10 @@
 //!
 //! The curve is fitted by iteratively reweighted least squares (Holland and Welsch, 1977), so that outliers such as a
 //! caption do not distort it.
+//!
+//! The *overlap* is the area that the two aligned images have in common, resampled to one pixel grid. Image 0 is the
+//! image that shows this area at the lower resolution, and image 1 is the other. A *block* is a small square of the
+//! overlap.
 
 use std::ops::RangeInclusive;
 
@@ -67,6 +71,8 @@ impl ToneCurve {
         };
 
         for _ in 0..REWEIGHTING_ITERATIONS {
+            // Samples whose residual exceeds about three times the median get little weight. Adding half a gray level
+            // keeps the scale positive for a perfect fit.
             let residual_scale = 3.0 * (curve.median_residual(samples) + 0.5);
             let mut system = LeastSquares::new(RIDGE);
             for &[source, target] in samples {
@@ -128,7 +134,8 @@ pub(super) fn equalize(overlap: &mut Overlap, blocks: &[Block]) -> ToneDifferenc
 
     // Clipping cannot be undone, so the curve is applied to the image with less clipping.
     let clipped_count = |image: usize| samples.iter().filter(|pair| !is_unclipped(pair[image])).count();
-    let source_image = usize::from(clipped_count(1) < clipped_count(0));
+    let source_image: usize = if clipped_count(1) < clipped_count(0) { 1 } else { 0 };
+    // Reorder each pair to `[source, target]`.
     for pair in &mut samples {
         pair.swap(0, source_image);
     }
@@ -148,7 +155,7 @@ pub(super) fn equalize(overlap: &mut Overlap, blocks: &[Block]) -> ToneDifferenc
         mean_change: if is_visible { mean_change } else { 0.0 },
         brightness_offset: brightness_offset(blocks),
         is_implausible: curve.is_implausible(&samples),
-        overexposed_image: overexposed_image.filter(|_| is_visible),
+        overexposed_image: if is_visible { overexposed_image } else { None },
     }
 }
 
@@ -180,9 +187,10 @@ fn brightness_offset(blocks: &[Block]) -> f32 {
     sum.abs() / count.max(1.0)
 }
 
-/// Returns whether the image with the index `image` has clipped highlights where the other image has detail.
-/// Counting clipped pixels would not be enough, because an original has more of them than its darkened copy. In that
-/// copy, however, the same areas are a flat gray without detail.
+/// Returns whether the image with the index `image` has clipped highlights where the other image has detail, measured
+/// as the spread between the 10th and 90th percentile of its gray levels. Counting clipped pixels would not be enough:
+/// an original has more of them than its darkened copy, and would wrongly count as overexposed. The darkened copy shows
+/// those areas as a flat gray, so requiring detail rules this case out.
 fn is_overexposed(samples: &[LevelPair], image: usize) -> bool {
     let other_levels = || {
         let highlights = samples.iter().filter(|pair| pair[image] > HIGHLIGHT_LEVEL);

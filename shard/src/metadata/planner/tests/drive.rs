@@ -92,7 +92,7 @@ impl World {
             metadata: &self.metadata,
             nodes: &nodes,
             groups: &groups,
-            may_transfer: true,
+            may_transfer_leadership: true,
         })
     }
 

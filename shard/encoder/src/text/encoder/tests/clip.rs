@@ -3,7 +3,7 @@
 
 use std::io::Read;
 
-use omma_common::fetch::{PinnedPackage, pypi_wheel, unpack_cached};
+use omma_common::fetch::{PinnedPackage, download_pypi_wheel, unpack_cached};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
@@ -33,7 +33,7 @@ fn alphabet() -> Vec<char> {
 
 /// CLIP's `tokenizer.json`, as in its exports.
 fn tokenizer() -> TextTokenizer {
-    let folder = unpack_cached(&pypi_wheel(&OPEN_CLIP).unwrap(), |path| path == VOCABULARY).unwrap();
+    let folder = unpack_cached(&download_pypi_wheel(&OPEN_CLIP).unwrap(), |path| path == VOCABULARY).unwrap();
     let mut file = flate2::read::GzDecoder::new(std::fs::File::open(folder.join(VOCABULARY)).unwrap());
     let mut text = String::new();
     file.read_to_string(&mut text).unwrap();

@@ -26,9 +26,9 @@ const INTERLEAVED_RGBA: c_int = 11;
 const CHANNEL_INTERLEAVED: c_int = 10;
 
 // Error codes and subcodes.
-const PLUGIN_LOADING: c_int = 11;
-const END_OF_DATA: c_int = 100;
-const UNSUPPORTED_CODEC: c_int = 3000;
+const ERROR_PLUGIN_LOADING: c_int = 11;
+const SUBERROR_END_OF_DATA: c_int = 100;
+const SUBERROR_UNSUPPORTED_CODEC: c_int = 3000;
 
 /// The maximum size of an ICC profile or an Exif block.
 const MAX_METADATA_BYTES: usize = 4 << 20;
@@ -44,7 +44,7 @@ struct Status {
     message: *const c_char,
 }
 
-/// The first fields of `heif_color_profile_nclx`.
+/// The first fields of `heif_color_profile_nclx`, which describes a color space with the codes of ITU-T H.273.
 #[repr(C)]
 struct NclxProfile {
     version: u8,
@@ -168,12 +168,13 @@ impl<'file> PrimaryImage<'file> {
         }
     }
 
+    /// Converts the status that a libheif function returned to a `Result`.
     fn check(&self, Status { code, subcode, message }: Status) -> Result<(), Error> {
         let text = |text: *const c_char| unsafe { CStr::from_ptr(text) }.to_string_lossy().into_owned();
         match (code, subcode) {
             (0, _) => Ok(()),
-            (PLUGIN_LOADING, _) | (_, UNSUPPORTED_CODEC) => Err(Error::NoDecoder),
-            (_, END_OF_DATA) => Err(Error::Truncated),
+            (ERROR_PLUGIN_LOADING, _) | (_, SUBERROR_UNSUPPORTED_CODEC) => Err(Error::NoDecoder),
+            (_, SUBERROR_END_OF_DATA) => Err(Error::Truncated),
             _ => Err(Error::Other {
                 version: text(unsafe { (self.heif.get_version)() }),
                 message: text(message),

@@ -25,7 +25,7 @@ impl<'a> JpegDecoder<'a> {
         Ok(Self { reader, cmyk_transform })
     }
 
-    /// Returns the bytes that the decoder holds in addition to its output.
+    /// Returns the memory that the decoder needs in addition to its output: for CMYK, a buffer of 4 bytes per pixel.
     pub(crate) fn extra_bytes(&self) -> u64 {
         let (width, height) = self.reader.size;
         if self.cmyk_transform.is_some() {
@@ -66,7 +66,8 @@ impl ImageDecoder for JpegDecoder<'_> {
         let is_ycbcr = self.reader.read_cmyk(&mut cmyk_pixels).map_err(map_jpeg_error)?;
         for pixel in cmyk_pixels.as_chunks_mut().0 {
             let [first, second, third, black] = *pixel;
-            // CMYK is stored either as YCCK or with inverted values.
+            // The color transform expects 0 to mean no ink. A JPEG stores CMYK either inverted (255 means no ink), or
+            // as YCCK, where the YCbCr-to-RGB formula yields cyan, magenta and yellow. Black is inverted in both.
             let [cyan, magenta, yellow] = if is_ycbcr {
                 color::ycbcr_to_rgb([first, second, third])
             } else {

@@ -2,8 +2,8 @@
 //!
 //! Phones and cameras append videos and panoramas to a photo, and some omit the end marker in between. The image is
 //! still complete if all scans are present and the last one is not truncated. The scan headers show whether all are
-//! present. To detect truncation, the data is padded with 1 bits. No JPEG Huffman code consists only of 1 bits, so the
-//! decoder fails if it needs the padding.
+//! present. To detect truncation, the data is padded with bits that are all set to 1. No JPEG Huffman code consists
+//! only of ones, so decoding fails if the last scan is incomplete and the decoder reads on into the padding.
 
 use std::borrow::Cow;
 
@@ -45,20 +45,21 @@ impl DataEnd {
 #[derive(Debug, Default)]
 pub(super) struct ScanCoverage {
     /// Whether the JPEG is progressive: each scan has a part of the coefficients or of their bits.
-    progressive: bool,
+    is_progressive: bool,
     /// Number of components in the frame.
-    components: usize,
+    component_count: usize,
     /// For each component ID, a mask of the coefficients that have been delivered at full precision.
-    finished: Vec<(u8, u64)>,
-    /// Whether the last scan consists of raw bits without codes, so that its end cannot be detected.
+    coverage_by_component: Vec<(u8, u64)>,
+    /// Whether the last scan is a DC refinement scan. Such a scan consists of raw bits instead of Huffman codes, so the
+    /// padding would be valid data for it, and truncation could not be detected.
     ends_with_raw_bits: bool,
 }
 
 impl ScanCoverage {
-    pub(super) fn new(progressive: bool, components: u8) -> Self {
+    pub(super) fn new(is_progressive: bool, component_count: u8) -> Self {
         Self {
-            progressive,
-            components: components.into(),
+            is_progressive,
+            component_count: component_count.into(),
             ..Self::default()
         }
     }
@@ -67,26 +68,34 @@ impl ScanCoverage {
     pub(super) fn add(&mut self, header: &[u8]) -> Option<()> {
         // Each component has two bytes: its ID and its table selectors.
         let component_bytes = 3..3 + 2 * usize::from(*header.get(2)?);
-        let &[first, last, approximation] = header.get(component_bytes.end..component_bytes.end + 3)? else {
+        // The scan covers the coefficients from `band_start` to `band_end`, in zigzag order.
+        let &[band_start, band_end, approximation] = header.get(component_bytes.end..component_bytes.end + 3)? else {
             return None;
         };
         // Successive approximation: the lowest bit that the previous scan delivered, and the lowest that this one does.
         let previous_low_bit = approximation >> 4;
         let low_bit = approximation & 15;
-        self.ends_with_raw_bits = self.progressive && first == 0 && previous_low_bit > 0;
+        self.ends_with_raw_bits = self.is_progressive && band_start == 0 && previous_low_bit > 0;
 
-        let delivered = if !self.progressive {
+        // A coefficient only reaches full precision in the scan that delivers its bit 0.
+        let completed_mask = if !self.is_progressive {
             ALL_COEFFICIENTS
-        } else if low_bit > 0 || first > last || last > 63 {
+        } else if low_bit > 0 || band_start > band_end || band_end > 63 {
             0
         } else {
-            (ALL_COEFFICIENTS << first) & (ALL_COEFFICIENTS >> (63 - last))
+            (ALL_COEFFICIENTS << band_start) & (ALL_COEFFICIENTS >> (63 - band_end))
         };
 
         for id in header.get(component_bytes)?.iter().step_by(2) {
-            match self.finished.iter().position(|(known_id, _)| known_id == id) {
-                Some(index) => self.finished[index].1 |= delivered,
-                None if self.finished.len() < MAX_COMPONENTS => self.finished.push((*id, delivered)),
+            match self
+                .coverage_by_component
+                .iter()
+                .position(|(known_id, _)| known_id == id)
+            {
+                Some(index) => self.coverage_by_component[index].1 |= completed_mask,
+                None if self.coverage_by_component.len() < MAX_COMPONENTS => {
+                    self.coverage_by_component.push((*id, completed_mask));
+                }
                 None => return None,
             }
         }
@@ -95,9 +104,9 @@ impl ScanCoverage {
 
     fn is_complete(&self) -> bool {
         !self.ends_with_raw_bits
-            && self.finished.len() == self.components
+            && self.coverage_by_component.len() == self.component_count
             && self
-                .finished
+                .coverage_by_component
                 .iter()
                 .all(|(_, coefficients)| *coefficients == ALL_COEFFICIENTS)
     }
@@ -106,7 +115,7 @@ impl ScanCoverage {
 /// Finds the end of the compressed data in `jpeg`; `rest` is what follows the header of its first scan.
 pub(super) fn find_end(jpeg: &[u8], mut rest: &[u8], mut scans: ScanCoverage) -> DataEnd {
     // The offset of the first marker after the last scan, if it is not an end marker.
-    let mut after_scans = None;
+    let mut scans_end_offset = None;
 
     // Both between segments and within entropy-coded data, every marker starts with 0xFF.
     while let Some(offset) = memchr::memchr(0xFF, rest) {
@@ -121,18 +130,18 @@ pub(super) fn find_end(jpeg: &[u8], mut rest: &[u8], mut scans: ScanCoverage) ->
                 rest = &rest[1..];
                 continue;
             }
-            Some(&EOI) if after_scans.is_none() || !scans.progressive => return DataEnd::Marked,
+            Some(&EOI) if scans_end_offset.is_none() || !scans.is_progressive => return DataEnd::Marked,
             Some(&EOI) => break,
             Some(_) => {}
         }
 
-        if after_scans.is_none() && scans.is_complete() {
-            after_scans = Some(marker_offset);
+        if scans_end_offset.is_none() && scans.is_complete() {
+            scans_end_offset = Some(marker_offset);
         }
 
-        // Another image may be appended to this one.
+        // A start-of-image marker after the last scan begins an appended image, so the search ends there.
         if rest[0] == SOI {
-            if after_scans.is_some() {
+            if scans_end_offset.is_some() {
                 break;
             }
             rest = &rest[1..];
@@ -143,13 +152,13 @@ pub(super) fn find_end(jpeg: &[u8], mut rest: &[u8], mut scans: ScanCoverage) ->
         let Some(next) = rest.get(1 + usize::from(u16::from_be_bytes([high, low]))..) else {
             break;
         };
-        if rest[0] == SOS && after_scans.is_none() && scans.add(&rest[1..]).is_none() {
+        if rest[0] == SOS && scans_end_offset.is_none() && scans.add(&rest[1..]).is_none() {
             return DataEnd::Truncated;
         }
         rest = next;
     }
 
-    match after_scans {
+    match scans_end_offset {
         Some(offset) => DataEnd::Unmarked(offset),
         None if scans.is_complete() => DataEnd::Unmarked(jpeg.len()),
         None => DataEnd::Truncated,

@@ -14,9 +14,11 @@ pub(super) fn estimate(steps: &LumaSteps) -> u8 {
             .map(|(expected, actual)| u32::from(expected.abs_diff(*actual)))
             .sum()
     };
+    // Search in descending order, so that the highest quality wins a tie.
     (1..=100).rev().min_by_key(distance).unwrap_or(100)
 }
 
+/// Returns the steps that libjpeg uses at `quality`. The formula is that of its function `jpeg_quality_scaling`.
 fn libjpeg_steps(quality: u8) -> LumaSteps {
     let quality = u32::from(quality);
     let percent = if quality < 50 {

@@ -1,5 +1,10 @@
-//! Chooses one of three JPEG decoders: the scaled one for large images, the regular one, or the lenient one, which
-//! recovers from damage.
+//! Decodes a JPEG with one of three decoders:
+//!
+//! - The *scaled* decoder reads a large image directly at a reduced size.
+//! - The *regular* decoder reads the image at full size, and fails on most kinds of corrupt data.
+//! - The *lenient* decoder is the fallback, which recovers what it can from a damaged file.
+//!
+//! A damaged file that can still be decoded gets the label `damage` in the `traits` list of its metadata.
 
 use image::{ImageDecoder, RgbImage};
 use omma_resize::{DecodedPixels, decode_jpeg_lenient, decode_jpeg_scaled};
@@ -45,15 +50,15 @@ impl DecodeRequest<'_> {
     fn decode_intact_jpeg(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
         let format = Format::Jpeg;
         let markers = Markers::parse(file);
-        let (terminated, lacked_end_marker) = markers
+        let (terminated_jpeg, lacked_end_marker) = markers
             .end
             .with_end_marker(file)
             .ok_or_else(|| damaged(format.name(), TRUNCATED))?;
-        let mut decoder = JpegDecoder::new(&terminated).map_err(|e| map_image_error(format, e))?;
+        let mut decoder = JpegDecoder::new(&terminated_jpeg).map_err(|e| map_image_error(format, e))?;
         let coefficient_bytes = markers.coefficient_bytes(decoder.dimensions());
 
         if !lacked_end_marker
-            && let Some(output) = self.decode_reduced_jpeg(&terminated, &mut decoder, coefficient_bytes)?
+            && let Some(output) = self.decode_reduced_jpeg(&terminated_jpeg, &mut decoder, coefficient_bytes)?
         {
             return Ok(output);
         }
@@ -66,7 +71,8 @@ impl DecodeRequest<'_> {
                 _ => error,
             })?;
 
-        // File recovery tools replace lost data with zeros, which decode without an error.
+        // File recovery tools replace lost data with zeros. Zeros decode without an error, so such damage is recognized
+        // by a file that ends in a run of zeros instead of an end marker.
         let is_zero_filled = lacked_end_marker && file.ends_with(&[0; 64]);
         Ok(output.with_trait_if("damage", is_zero_filled))
     }
@@ -79,7 +85,8 @@ impl DecodeRequest<'_> {
         let repaired = restarts::repair(file);
         let file = repaired.as_deref().unwrap_or(file);
         let scan_data = &file[Markers::header_len(file)..];
-        if memchr::memmem::rfind(scan_data, b"\xFF\xD9").is_none() {
+        let has_end_marker = memchr::memmem::rfind(scan_data, b"\xFF\xD9").is_some();
+        if !has_end_marker {
             return Ok(None);
         }
 
@@ -93,7 +100,10 @@ impl DecodeRequest<'_> {
         };
         let decoded = catch_panic(|| decode_jpeg_lenient(file, allow_size)).flatten();
         let Some(decoded) = decoded else {
-            return limit_error.map_or(Ok(None), Err);
+            return match limit_error {
+                Some(error) => Err(error),
+                None => Ok(None),
+            };
         };
         let Some(pixels) = RgbImage::from_raw(decoded.size.0, decoded.size.1, decoded.pixels) else {
             return Ok(None);
@@ -164,7 +174,8 @@ fn may_be_damaged(jpeg: &[u8], pixels: &RgbImage) -> bool {
     const BLOCK_WIDTH: usize = 16;
     const BLOCK_BYTES: usize = 3 * BLOCK_WIDTH;
 
-    // The brightness of a repeated block may drift, so this tests the second difference over the last three blocks.
+    // Check whether the last three blocks of the bottom row are repetitions. Each repetition may be brighter or darker
+    // than the previous one by a constant amount, so test for a second difference near 0 rather than for equality.
     let tail = &pixels.as_raw()[pixels.len().saturating_sub(3 * BLOCK_BYTES)..];
     let value = |offset: usize| i32::from(tail[offset]);
     let second_difference =

@@ -4,7 +4,8 @@
 use super::marker::{EOI, RST0};
 use super::{Header, Markers};
 
-/// Restart markers are numbered cyclically from 0 to 7. A marker that skips more numbers than this counts as spurious.
+/// The maximum number of consecutive restart markers that are assumed to be lost. Restart markers are numbered
+/// cyclically from 0 to 7. A marker whose number implies a larger gap is treated as corrupt data, and removed.
 const MAX_SKIPPED_RESTARTS: u8 = 5;
 
 /// Whether the header has a DRI segment, which announces restart markers.
@@ -36,22 +37,27 @@ pub(super) fn repair(jpeg: &[u8]) -> Option<Vec<u8>> {
         repaired.extend_from_slice(trim_fill_bytes(&data[data_start..offset]));
         data_start = offset + 2;
 
-        let next_skipped = markers
+        // Look ahead: this is `Some(0)` if the following marker is the expected restart marker, and `None` if no
+        // restart marker follows.
+        let skipped_before_next = markers
             .peek()
             .and_then(|(_, next)| skipped_restarts(*next, expected_number));
         match skipped_restarts(marker, expected_number) {
-            // An unexpected restart marker is spurious if the expected one comes right after it.
-            Some(skipped) if skipped == 0 || (skipped <= MAX_SKIPPED_RESTARTS && next_skipped != Some(0)) => {
+            // Keep a restart marker, and insert any that are missing before it. A marker with an unexpected number is
+            // not kept if the expected marker follows it, since nothing is missing in that case.
+            Some(skipped) if skipped == 0 || (skipped <= MAX_SKIPPED_RESTARTS && skipped_before_next != Some(0)) => {
                 for step in 0..=skipped {
                     repaired.extend([0xFF, RST0 + (expected_number + step) % 8]);
                 }
                 expected_number = (expected_number + skipped + 1) % 8;
             }
-            // An end marker is spurious if a restart marker comes right after it.
-            None if marker == EOI && next_skipped.is_none() => {
+            // Accept an end marker as the real end of the data, unless a restart marker follows it.
+            None if marker == EOI && skipped_before_next.is_none() => {
                 repaired.extend([0xFF, EOI]);
-                return (!jpeg.starts_with(&repaired)).then_some(repaired);
+                let has_changed = !jpeg.starts_with(&repaired);
+                return has_changed.then_some(repaired);
             }
+            // Any other marker is spurious, and is left out of the repaired file.
             _ => {}
         }
     }
@@ -60,7 +66,8 @@ pub(super) fn repair(jpeg: &[u8]) -> Option<Vec<u8>> {
 
 /// Returns how many restart markers are missing before `marker`, or `None` if it is not a restart marker.
 fn skipped_restarts(marker: u8, expected_number: u8) -> Option<u8> {
-    (marker & 0xF8 == RST0).then(|| marker.wrapping_sub(expected_number) % 8)
+    let is_restart_marker = marker & 0xF8 == RST0;
+    is_restart_marker.then(|| marker.wrapping_sub(expected_number) % 8)
 }
 
 /// Removes the trailing 0xFF bytes, which are padding before a marker.

@@ -62,7 +62,8 @@ fn is_rotated(exif: &[u8]) -> bool {
     Orientation::from_exif_chunk(exif).is_some_and(|orientation| orientation != Orientation::NoTransforms)
 }
 
-/// Returns the length of a scan's data, which ends at the first marker that is neither a stuffed zero nor a restart.
+/// Returns the length of a scan's data, which ends at the first marker other than a restart marker. The sequence 0xFF
+/// 0x00 is not a marker, but an escaped data byte.
 fn scan_length(data: &[u8]) -> Option<usize> {
     let is_end = |&offset: &usize| !matches!(data.get(offset + 1), Some(0x00 | RST0..=RST7));
     memchr::memchr_iter(0xFF, data).find(is_end)

@@ -37,7 +37,7 @@ pub(crate) struct FallbackDecoder<'a> {
     kind: PixelKind,
     size: (u32, u32),
     /// Bits per sample.
-    bits: u8,
+    bit_depth: u8,
     orientation: Orientation,
     limits: Limits,
 }
@@ -46,10 +46,10 @@ impl<'a> FallbackDecoder<'a> {
     /// Reads the first directory. Returns `None` if there is none, or if the file should go to the `image` crate.
     pub(crate) fn from_file(file: &'a [u8]) -> Option<ImageResult<Self>> {
         let directory = *Tiff::new(file)?.directories().first()?;
-        let bits = u8::try_from(directory.integer(BITS_PER_SAMPLE).unwrap_or(1)).ok()?;
+        let bit_depth = u8::try_from(directory.integer(BITS_PER_SAMPLE).unwrap_or(1)).ok()?;
         let photometric = directory.integer(PHOTOMETRIC)?;
         let samples_per_pixel = directory.integer(SAMPLES_PER_PIXEL).unwrap_or(1);
-        let kind = match (photometric, samples_per_pixel, bits) {
+        let kind = match (photometric, samples_per_pixel, bit_depth) {
             (PALETTE, 1, 1 | 2 | 4 | 8) => PixelKind::Palette(Vec::new()),
             (WHITE_IS_ZERO | BLACK_IS_ZERO, 1, 2 | 4) => PixelKind::Gray,
             (BLACK_IS_ZERO, 2, 8) => PixelKind::GrayAlpha,
@@ -58,22 +58,24 @@ impl<'a> FallbackDecoder<'a> {
         };
 
         let orientation = directory.orientation().unwrap_or(Orientation::NoTransforms);
-        Some(Self::open(file, directory, kind, bits, orientation).map_err(map_tiff_error))
+        Some(Self::open(file, directory, kind, bit_depth, orientation).map_err(map_tiff_error))
     }
 
     fn open(
         file: &'a [u8],
         directory: Directory<'_>,
         mut kind: PixelKind,
-        bits: u8,
+        bit_depth: u8,
         orientation: Orientation,
     ) -> TiffResult<Self> {
         let mut patched = Cow::Borrowed(file);
         if matches!(kind, PixelKind::Palette(_))
             && let Some(offset) = directory.value_offset(PHOTOMETRIC)
         {
-            // The `tiff` crate does not support palettes, but reads the indices if they are declared as gray values.
-            let black_is_zero = if file.starts_with(b"MM") { [0, 1] } else { [1, 0] };
+            // The `tiff` crate does not support palettes. Declare the image as grayscale in a copy of the file, so that
+            // the crate returns the palette indices as gray values. `convert_row` then looks up their colors.
+            let is_big_endian = file.starts_with(b"MM");
+            let black_is_zero = if is_big_endian { [0, 1] } else { [1, 0] };
             patched.to_mut()[offset..offset + 2].copy_from_slice(&black_is_zero);
         }
 
@@ -95,7 +97,7 @@ impl<'a> FallbackDecoder<'a> {
             decoder,
             kind,
             size,
-            bits,
+            bit_depth,
             orientation,
             limits: Limits::default(),
         })
@@ -116,7 +118,7 @@ impl<'a> FallbackDecoder<'a> {
             PixelKind::GrayAlpha => 2,
             PixelKind::YCbCr => 3,
         };
-        (self.size.0 as usize * samples * usize::from(self.bits)).div_ceil(8)
+        (self.size.0 as usize * samples * usize::from(self.bit_depth)).div_ceil(8)
     }
 }
 
@@ -168,7 +170,7 @@ impl ImageDecoder for FallbackDecoder<'_> {
         let input_rows = samples.chunks_exact(input_row_bytes.max(1));
         let output_rows = output.chunks_exact_mut(output_row_bytes.max(1));
         for (input_row, output_row) in input_rows.zip(output_rows) {
-            convert_row(&self.kind, self.bits, input_row, output_row);
+            convert_row(&self.kind, self.bit_depth, input_row, output_row);
         }
         Ok(())
     }
@@ -179,18 +181,18 @@ impl ImageDecoder for FallbackDecoder<'_> {
 }
 
 /// Converts one row of packed samples to the output format of [`FallbackDecoder`].
-fn convert_row(kind: &PixelKind, bits: u8, row: &[u8], output: &mut [u8]) {
+fn convert_row(kind: &PixelKind, bit_depth: u8, row: &[u8], output: &mut [u8]) {
     match kind {
         PixelKind::GrayAlpha => output.copy_from_slice(row),
         PixelKind::Gray => {
-            let max_sample = u16::from(u8::MAX >> (8 - bits));
+            let max_sample = u16::from(u8::MAX >> (8 - bit_depth));
             for (x, gray) in output.iter_mut().enumerate() {
-                *gray = (u16::from(sample_at(row, x, bits)) * 255 / max_sample) as u8;
+                *gray = (u16::from(sample_at(row, x, bit_depth)) * 255 / max_sample) as u8;
             }
         }
         PixelKind::Palette(palette) => {
             for (x, pixel) in output.as_chunks_mut().0.iter_mut().enumerate() {
-                let index = usize::from(sample_at(row, x, bits));
+                let index = usize::from(sample_at(row, x, bit_depth));
                 *pixel = palette.get(index).copied().unwrap_or_default();
             }
         }
@@ -202,11 +204,11 @@ fn convert_row(kind: &PixelKind, bits: u8, row: &[u8], output: &mut [u8]) {
     }
 }
 
-/// Returns the sample at position `x` of a packed `row`. `bits` is 1, 2, 4 or 8.
-fn sample_at(row: &[u8], x: usize, bits: u8) -> u8 {
-    let position = x * usize::from(bits);
-    let shift = 8 - bits - (position % 8) as u8;
-    let mask = u8::MAX >> (8 - bits);
+/// Returns the sample at position `x` of a packed `row`. `bit_depth` is 1, 2, 4 or 8.
+fn sample_at(row: &[u8], x: usize, bit_depth: u8) -> u8 {
+    let position = x * usize::from(bit_depth);
+    let shift = 8 - bit_depth - (position % 8) as u8;
+    let mask = u8::MAX >> (8 - bit_depth);
     (row[position / 8] >> shift) & mask
 }
 

@@ -32,7 +32,8 @@ pub(crate) fn select_page(tiff: &[u8], index: u32) -> Option<(Cow<'_, [u8]>, u32
         return Some((Cow::Borrowed(tiff), page_count));
     }
 
-    // Point the header at the directory of the page.
+    // In a copy of the file, replace the header's offset of the first directory with that of the page's directory. That
+    // header field is at bytes 4..8 in a TIFF, and 8..16 in a BigTIFF.
     let mut offset = pages.get(index as usize)?.to_le_bytes()[..offset_bytes].to_vec();
     if reader.is_big_endian {
         offset.reverse();
@@ -91,6 +92,8 @@ impl Reader<'_> {
     /// Returns whether the directory at `offset` is a page, and the offset of its successor.
     fn read_directory(&self, offset: u64) -> Option<(bool, Option<u64>)> {
         let offset = usize::try_from(offset).ok()?;
+        // A directory consists of the number of entries, the entries, and the offset of the next directory. An entry
+        // has a tag and a type (4 bytes together), then a count and a value, each as wide as a file offset.
         let count_bytes = if self.offset_bytes == 8 { 8 } else { 2 };
         let entry_bytes = 4 + 2 * self.offset_bytes;
 

@@ -5,7 +5,7 @@ use super::{FileDigests, xmp};
 use crate::decoders::tiff_directory::{Directory, Tiff};
 use crate::metadata::XMP_TAG;
 use crate::metadata::exif::{EXIF_DIRECTORY, GPS_DIRECTORY};
-use crate::metadata::named_digests::PLACE;
+use crate::metadata::named_digests::LOCATION_DIGEST;
 
 /// The maximum number of tags in a directory, since each lookup takes linear time. If a directory has more, the caller
 /// hashes the block as a whole.
@@ -23,27 +23,33 @@ pub(super) fn add_tags(digests: &mut FileDigests, block: &[u8]) -> Option<()> {
     for tag in root.tags() {
         match tag {
             EXIF_DIRECTORY => add_directory(digests, root.subdirectory(tag)?, digest_name)?,
-            GPS_DIRECTORY => add_directory(digests, root.subdirectory(tag)?, |_| PLACE)?,
+            GPS_DIRECTORY => add_directory(digests, root.subdirectory(tag)?, |_| LOCATION_DIGEST)?,
             _ => {}
         }
     }
     Some(())
 }
 
-fn add_directory(digests: &mut FileDigests, directory: Directory<'_>, name: fn(u16) -> &'static str) -> Option<()> {
-    let mut seen = Vec::new();
+/// Adds each tag of `directory` to the digest that `digest_name_for_tag` names. Returns `None` if the directory has too
+/// many tags, a repeated tag, or an unreadable value.
+fn add_directory(
+    digests: &mut FileDigests,
+    directory: Directory<'_>,
+    digest_name_for_tag: fn(u16) -> &'static str,
+) -> Option<()> {
+    let mut seen_tags = Vec::new();
     for tag in directory.tags() {
-        if seen.len() == MAX_TAGS || seen.contains(&tag) {
+        if seen_tags.len() == MAX_TAGS || seen_tags.contains(&tag) {
             return None;
         }
-        seen.push(tag);
+        seen_tags.push(tag);
 
         if tag == XMP_TAG {
             xmp::add_packet(&mut digests.xmp, directory.bytes(tag)?);
         } else if !describes_encoding(tag) {
             digests
                 .exif
-                .add_field(name(tag), &tag.to_be_bytes(), directory.bytes(tag)?);
+                .add_field(digest_name_for_tag(tag), &tag.to_be_bytes(), directory.bytes(tag)?);
         }
     }
     Some(())
@@ -64,7 +70,8 @@ fn describes_encoding(tag: u16) -> bool {
     )
 }
 
-/// Returns the user-facing name of a tag, which is shown if only one of two duplicates has the tag.
+/// Returns the name of the digest that a tag is added to. If only one of two duplicates has the tag, users see this
+/// name as the metadata that would be lost.
 fn digest_name(tag: u16) -> &'static str {
     match tag {
         270 => "caption",

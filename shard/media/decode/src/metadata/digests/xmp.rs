@@ -2,12 +2,13 @@
 //! would be lost if a copy were deleted.
 //!
 //! A property is hashed with its markup, which covers its translations, item order and nested fields. Equal values with
-//! different formatting therefore get different digests. This errs on the safe side: the user has to review the copy.
+//! different formatting therefore get different digests. That is the safe kind of error: a duplicate that could have
+//! been deleted without loss is merely flagged for the user to review.
 
 use quick_xml::Reader;
 use quick_xml::events::{BytesStart, Event};
 
-use crate::metadata::named_digests::{MetadataDigests, OTHER, PLACE};
+use crate::metadata::named_digests::{LOCATION_DIGEST, MetadataDigests, OTHER_DIGEST};
 
 /// The elements that enclose the properties.
 const CONTAINERS: [&[u8]; 4] = [b"x:xmpmeta", b"x:xapmeta", b"rdf:RDF", b"rdf:Description"];
@@ -40,13 +41,14 @@ const GROUPED_NAMESPACES: [&str; 6] = ["aux", "crs", "darktable", "exif", "exifE
 /// Adds each property of `packet` to `digests`. A packet that is not well-formed is also added as a whole.
 pub(in crate::metadata) fn add_packet(digests: &mut MetadataDigests, packet: &[u8]) {
     if add_properties(digests, packet).is_none() {
-        digests.add(OTHER, packet);
+        digests.add(OTHER_DIGEST, packet);
     }
 }
 
 /// Returns `None` if the packet contains anything other than properties.
 fn add_properties(digests: &mut MetadataDigests, packet: &[u8]) -> Option<()> {
-    // The reader would skip a byte order mark without counting it in its positions.
+    // Remove a byte order mark first. The reader would skip it without counting it, and the reader's positions would
+    // then be wrong as offsets into `packet`.
     let packet = packet.strip_prefix("\u{feff}".as_bytes()).unwrap_or(packet);
     let mut reader = Reader::from_reader(packet);
 
@@ -90,7 +92,8 @@ fn add_property(digests: &mut MetadataDigests, key: &[u8], value: &[u8]) {
     }
 }
 
-/// Returns the user-facing name of a property, which is shown if only one of two duplicates has the property.
+/// Returns the name of the digest that a property is added to. If only one of two duplicates has the property, users
+/// see this name as the metadata that would be lost.
 fn digest_name(property: &str) -> &str {
     let namespace = property.split(':').next().unwrap_or_default();
     match property {
@@ -98,7 +101,7 @@ fn digest_name(property: &str) -> &str {
         "dc:subject" => "keywords",
         "dc:title" => "title",
         "xmp:Rating" => "rating",
-        _ if property.starts_with("exif:GPS") => PLACE,
+        _ if property.starts_with("exif:GPS") => LOCATION_DIGEST,
         _ if GROUPED_NAMESPACES.contains(&namespace) => namespace,
         _ => property,
     }

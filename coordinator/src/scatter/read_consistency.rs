@@ -6,13 +6,14 @@ use omma_proto::v1::Consistency;
 
 /// The consistency level of a read, and the session whose writes it must see.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Freshness {
+pub(crate) struct ReadConsistency {
     pub(crate) consistency: Consistency,
-    /// Used at the consistency level `SESSION`.
+    /// The Raft log index of the client's latest write in each group. Only used at the consistency level `SESSION`,
+    /// which guarantees read-your-writes.
     pub(crate) session: Session,
 }
 
-impl Freshness {
+impl ReadConsistency {
     /// Requires a read to see all acknowledged writes.
     pub(crate) fn linearizable() -> Self {
         Self {
@@ -21,7 +22,7 @@ impl Freshness {
         }
     }
 
-    /// Returns the log index that a replica of `group` must have applied.
+    /// Returns the log index that a replica of `group` must have applied, or 0 if there is no such requirement.
     pub(crate) fn min_applied_index(&self, group: GroupId) -> u64 {
         match self.consistency {
             Consistency::Session => self.session.min_applied_index(group),
@@ -29,9 +30,11 @@ impl Freshness {
         }
     }
 
-    /// Returns the minimum epoch of the cluster map, which a session stores under the ID of the metadata group. After
-    /// resharding, an older map could route the read to a shard group that lacks the session's writes.
+    /// Returns the oldest epoch (version) of the cluster map with which the read may be routed. After resharding, an
+    /// older map could route the read to a shard group that lacks the session's writes.
     pub(crate) fn min_epoch(&self) -> u64 {
+        // A session has no separate field for the epoch. Its entry for the metadata group holds the epoch instead of a
+        // log index.
         self.min_applied_index(METADATA_GROUP)
     }
 
@@ -55,12 +58,12 @@ mod tests {
             (Consistency::Session, false, 40),
             (Consistency::Any, false, 0),
         ] {
-            let freshness = Freshness {
+            let read_consistency = ReadConsistency {
                 consistency,
                 session: session.clone(),
             };
             assert_eq!(
-                (freshness.needs_leader(), freshness.min_applied_index(2)),
+                (read_consistency.needs_leader(), read_consistency.min_applied_index(2)),
                 (needs_leader, index)
             );
         }
