@@ -61,7 +61,8 @@ async fn start(name: &str) -> Result<Cluster> {
     let options = ClusterOptions::single(name)
         .coordinator_flags(&flags)
         .shard_flags(&["--memory-limit-mib", &memory]);
-    Cluster::start(options).await
+    // An attack saturates the CPU. Beside another cluster, the neighbor's searches could exceed the request timeout.
+    Cluster::start_large(options).await
 }
 
 /// The attacks of the default run: slow readers, idle connections, huge messages, many streams and a decompression
