@@ -240,6 +240,7 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
         ));
     }
 
+    // A `background` field is always computed by its job, so that writes do not wait for it.
     if field.background && job.state() == JobState::Waiting {
         lines.push(format!("Job {} processes new images in the background.", job.job_id));
     }

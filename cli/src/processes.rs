@@ -186,7 +186,8 @@ pub(crate) async fn run_shard(
 }
 
 /// Runs a coordinator in this process until `shutdown`. The caller is responsible for the admin port. `in_process`
-/// connects to a shard node in the same process, and `http` is the listener for the REST API.
+/// connects to a shard node in the same process, and `http` is the listener for the REST API. `originals` lets the
+/// coordinator serve the original image files, which the cluster does not store.
 pub(crate) async fn run_coordinator(
     flags: Vec<OsString>,
     probes: Probes,

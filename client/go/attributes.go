@@ -95,7 +95,7 @@ func decodeValue(value *ommav1.AttributeValue) any {
 	case *ommav1.AttributeValue_TimestampValue:
 		return kind.TimestampValue.AsTime()
 	case *ommav1.AttributeValue_StringListValue:
-		// In JSON, a nil slice would be null.
+		// Always return a non-nil slice, so that an empty list is marshaled to JSON as [] and not as null.
 		return append([]string{}, kind.StringListValue.GetValues()...)
 	}
 	return nil

@@ -79,7 +79,8 @@ type Event struct {
 // Events iterates over the events of a subscription after a cursor, and then waits for new ones until the context ends.
 // An empty cursor means the oldest event that is kept.
 //
-// It survives outages that are shorter than the client's timeout. It ends after any error except [ErrEventsMissed].
+// The iteration continues through server outages that are shorter than the client's timeout. It ends after any error
+// except [ErrEventsMissed].
 func (c *Collection) Events(ctx context.Context, subscription, cursor string) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		request := &ommav1.ListEventsRequest{

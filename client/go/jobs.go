@@ -43,8 +43,9 @@ func (c *Collection) DeleteMatching(ctx context.Context, filter Filter) (*ommav1
 	return c.client.Wait(ctx, response.Job)
 }
 
-// Wait blocks until a job is done or has no work left. It returns [ErrJobStopped] if the job fails or is cancelled. It
-// always returns the job's latest state, even with an error. Canceling the context does not stop the job.
+// Wait blocks until a job is done, or is idle until more images are uploaded (the state WAITING). It returns
+// [ErrJobStopped] if the job fails or is cancelled. It always returns the job's latest state, even with an error.
+// Canceling the context does not stop the job.
 func (c *Client) Wait(ctx context.Context, job *ommav1.Job) (*ommav1.Job, error) {
 	for wait := minBackoff; ; wait = min(2*wait, time.Second) {
 		switch job.GetState() {

@@ -15,7 +15,7 @@ type Image struct {
 	Attributes Attributes
 	// FileAttributes are the file metadata, such as "taken", "camera" and "width".
 	FileAttributes Attributes
-	// Fields has computed values, such as omma.colors.
+	// Fields holds the values that the server has computed, such as the dominant colors under the key "omma.colors".
 	Fields Attributes
 	// ETag changes whenever the content or the attributes change.
 	ETag string

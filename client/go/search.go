@@ -8,6 +8,9 @@ import (
 )
 
 // A Hit is an image that a search has found.
+//
+// Its Attributes are the key-value pairs that you stored, its FileAttributes are the file's metadata, and its Fields
+// are values that the server has computed.
 type Hit struct {
 	ID string
 	// Score is the cosine similarity to the query: -1 to 1. Typical values depend on the model.
@@ -42,7 +45,8 @@ func decodeHit(h *ommav1.Hit) Hit {
 type Page struct {
 	// Hits is ordered from best to worst.
 	Hits []Hit
-	// NextPageToken is for [Query.PageToken], and empty if there are no more hits. The last page may have no hits.
+	// NextPageToken fetches the next page when passed as [Query.PageToken]. It is empty if there are no more hits.
+	// The last page may have no hits.
 	NextPageToken string
 	// UnknownWords were ignored, because the model does not know them.
 	UnknownWords []string

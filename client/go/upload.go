@@ -78,7 +78,7 @@ type pendingImage struct {
 	err           error // Why it cannot be sent.
 	sequence      uint64
 	queuedAt      time.Time
-	sendAt        time.Time // When to send it; zero while it is on the stream.
+	sendAt        time.Time // When to send the image. Zero if it has been sent and awaits a response.
 	rejections    int
 }
 
@@ -96,7 +96,7 @@ func newPendingImage(image NewImage) *pendingImage {
 	if err == nil {
 		err = proto.Unmarshal(wire, p.image)
 	}
-	const envelopeBytes = 1 << 10
+	const envelopeBytes = 1 << 10 // Room for the other fields of the request.
 	p.bytes = len(wire)
 	if err != nil {
 		p.err = invalidArgument("%q cannot be sent: %v", p.id, err)

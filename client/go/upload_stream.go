@@ -39,7 +39,7 @@ func (s *uploadStream) run(ctx context.Context, c *Collection) error {
 	}
 	c.client.hasConnected.Store(true)
 
-	// If sending fails, Recv returns the cause.
+	// Send in the background. Errors from Send can be ignored, because Recv below then fails with the cause.
 	go func() {
 		defer stream.CloseSend()
 		for {

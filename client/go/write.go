@@ -146,6 +146,7 @@ func (c *Collection) Update(ctx context.Context, updates ...Update) ([]Result, e
 
 // writeBatch retries a request until each image has succeeded or failed permanently. If the request itself fails, the
 // remaining images get its error. The call function sends the request, and must pass its check argument to the RPC.
+// That option records the results of each response, and triggers a retry if any image had a transient error.
 func writeBatch(ids []string, call func(check grpc.CallOption) error) []Result {
 	results := make([]Result, len(ids))
 	isFinal := make([]bool, len(ids))

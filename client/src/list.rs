@@ -134,8 +134,8 @@ impl Omma {
     /// says how many images have no value yet.
     ///
     /// # Errors
-    /// Fails with `InvalidArgument` if the filter is invalid. As a safeguard, that includes empty lists and clauses,
-    /// which could match all images by accident.
+    /// Fails with `InvalidArgument` if the filter is invalid. A filter that contains an empty list or clause counts as
+    /// invalid, because it could match all images by accident.
     pub async fn delete_matching_images(
         &self,
         collection: &str,

@@ -91,8 +91,9 @@ impl Omma {
         Ok(page)
     }
 
-    /// Recommends images based on likes and dislikes. The session tokens are set automatically. A page that exceeds the
-    /// message size limit is fetched in several requests.
+    /// Recommends images based on likes and dislikes. The client fills in `request.session_tokens`, which let the
+    /// request see the client's earlier writes. A page that exceeds the message size limit is fetched in several
+    /// requests.
     ///
     /// # Errors
     /// Fails if the collection does not exist, the request is invalid, or a shard group is unavailable.

@@ -45,8 +45,8 @@ impl Embeddings {
         self.iter().map(|(_, values)| size_of_val(values)).sum()
     }
 
-    /// Encodes the embeddings as a field value. High-dimensional embeddings are quantized to 16 bits, which changes
-    /// scores with a standard deviation of 0.00001.
+    /// Encodes the embeddings as a field value. High-dimensional embeddings are quantized to 16 bits. The resulting
+    /// error in similarity scores has a standard deviation of 0.00001.
     pub fn to_value(&self) -> Bytes {
         let is_quantized = self.iter().any(|(_, values)| values.len() >= MIN_QUANTIZED_DIMENSION);
         self.to_message(is_quantized).encode_to_vec().into()

@@ -6,14 +6,14 @@ use std::time::Instant;
 /// The refill rate of the token bucket, which is also its capacity.
 const LINES_PER_SECOND: f64 = 20.0;
 
-/// A token bucket for the log lines about one kind of event. It also counts the skipped lines. Usually a static next to
-/// the code that logs.
+/// A token bucket for the log lines about one kind of event. It also counts the skipped lines. It is usually declared
+/// as a `static` next to the code that logs.
 #[derive(Debug)]
 pub struct LogLimit(Mutex<State>);
 
 #[derive(Debug)]
 struct State {
-    /// The number of lines that could be written at `updated_at`.
+    /// The number of tokens in the bucket as of `updated_at`. Writing a line takes one token.
     tokens: f64,
     updated_at: Option<Instant>,
     /// The number of lines that were skipped since the last line was written.

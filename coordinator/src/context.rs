@@ -61,7 +61,8 @@ pub(crate) struct Context {
     pub(crate) coordinator: Arc<Coordinator>,
     /// The authenticated identity and its permissions.
     pub(crate) caller: Arc<Caller>,
-    /// Whose share of the resources the request uses: a tenant's, or otherwise an API key's or a network address's.
+    /// The identity that the request is charged to when resources are shared fairly: the caller's tenant if it has
+    /// one, and otherwise its API key or network address.
     pub(crate) client: ClientId,
     pub(crate) deadline: Deadline,
     pub(crate) memory: RequestMemory,
@@ -126,8 +127,8 @@ impl Context {
         self.memory.reserve(response.encoded_len())
     }
 
-    /// Checks that the caller has access to `scope`. Aliases are resolved with the cached cluster map, which may be
-    /// stale, so [`Context::collection`] checks again.
+    /// Checks that the caller has access to `scope`, the resource that the request addresses. Aliases are resolved with
+    /// the cached cluster map, which may be stale, so [`Context::collection`] checks again.
     pub(crate) fn authorize(&self, scope: &Scope<'_>) -> Result<(), ApiError> {
         let (Scope::CollectionOrAlias(name) | Scope::CollectionUid(name, _)) = *scope else {
             return self.caller.authorize(scope);

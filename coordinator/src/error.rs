@@ -181,8 +181,8 @@ pub(crate) const SLOTS_MOVED_KEY: &str = "slots_moved";
 
 /// Returns whether a retry of the failed request may succeed.
 ///
-/// If a retried write fails with a transient error, an earlier attempt may still have been applied. A permanent error
-/// rules this out, because every attempt was invalid in the same way.
+/// If a retried write fails with a transient error, an earlier attempt may still have been applied. After a permanent
+/// error, no attempt can have been applied, because they all sent the same invalid request.
 pub(crate) fn is_transient(error: &ApiError) -> bool {
     !matches!(
         error.reason.code(),

@@ -23,7 +23,7 @@ use crate::scatter::replica::send_to_replica;
 use crate::scatter::retry_budget::RetryBudget;
 
 /// Returns whether a request failed because slots have moved, and must be retried with a newer cluster map. If an
-/// earlier attempt may have been applied, the reason is `OUTCOME_UNKNOWN`, and only the metadata records the move.
+/// earlier attempt may have been applied, the reason is `OUTCOME_UNKNOWN`, and only `error.metadata` records the move.
 pub(crate) fn is_slots_moved_error(error: &ApiError) -> bool {
     error.reason == Reason::SlotsMoved || error.metadata.iter().any(|(key, _)| *key == SLOTS_MOVED_KEY)
 }
@@ -136,7 +136,8 @@ impl GroupReader<'_> {
         let deadline = self.context.deadline;
         let send = |map: Arc<ClusterMap>| async move {
             let groups: Vec<_> = map.groups.values().filter(|group| !group.slots.is_empty()).collect();
-            // With shared budgets, an unavailable group is given up soon after all other groups have responded.
+            // A budget limits how long a group's request is retried. If partial results are allowed, the budgets are
+            // linked, so that retries to an unavailable group stop soon after all other groups have responded.
             let budgets = if allow_partial {
                 RetryBudget::shared(deadline, groups.len())
             } else {

@@ -51,8 +51,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Serves the public API until `shutdown` begins, and then gives running requests 10 s to complete. `http` is the
 /// listener for the REST API and the web UI.
 ///
-/// Requests fail with `CLUSTER_FORMING` until a shard node has sent the cluster map. The health status is `NOT_SERVING`
-/// until then, and whenever no shard node has responded for a while.
+/// Requests fail with `CLUSTER_FORMING` until a shard node has sent the cluster map (the cluster's topology and
+/// collections). The health status is `NOT_SERVING` until then, and whenever no shard node has responded for a while.
 ///
 /// # Errors
 /// Fails if no shard node is configured, if certificates or credentials cannot be loaded, or if traffic would cross the

@@ -30,7 +30,7 @@ def main() -> None:
                 destination.parent.mkdir(parents=True, exist_ok=True)
                 with archive.open(entry) as source, destination.open("wb") as copy:
                     shutil.copyfileobj(source, copy)
-    # Programs look for the name without a version first.
+    # The wheel's library has a version suffix, but programs first try to load "libonnxruntime.so", so add a symlink.
     library = next(target.glob("libonnxruntime.so.*"))
     (target / "libonnxruntime.so").symlink_to(library.name)
 

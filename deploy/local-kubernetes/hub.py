@@ -15,6 +15,7 @@ for path in pathlib.Path(sys.argv[1]).glob("*/*/omma-model.json"):
     repository = record["repository"]
     commit = record["revision"]
     files |= {f"/{repository}/resolve/{commit}/{name}": folder / name for name in record["files"]}
+    # The format of Hugging Face's file listing. `oid` is the file's digest without its "algorithm:" prefix.
     listing = [
         {"type": "file", "path": name, "oid": digest.partition(":")[2], "size": (folder / name).stat().st_size}
         for name, digest in record["files"].items()

@@ -1,6 +1,9 @@
 """Gathers the sources for mdBook: gather.py DESCRIPTORS FOLDER.
 
-The pages link to files all over the repository, so that they can be read there, too. Those files are copied into the book.
+DESCRIPTORS is a JSON file with the protobuf descriptors of the gRPC API, and FOLDER receives the book's sources.
+
+The pages use relative links to files all over the repository, so that the links also work when browsing the
+repository. The linked files are copied into the book.
 """
 
 import json
@@ -34,7 +37,7 @@ def copy(file, folder):
 
 
 def gather(page, generated, folder):
-    """Copies a page and all that it links to."""
+    """Copies a page and the files that it links to. The `generated` paragraphs are appended to the page."""
     target = copy(page, folder)
 
     def relink(match):

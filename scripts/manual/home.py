@@ -9,6 +9,7 @@ from PIL import Image
 
 PHOTOS = ROOT / "integration-tests/tests/cluster/real_models"
 TINY_MODELS = ROOT / "shard/encoder/models/fixtures/publishers"
+# For each test photo, the paths in the home folder that it is copied to.
 COPIES = {
     "rocket.jpg": ["query.jpg", "upload.jpg", "a.jpg", "b.jpg", "test-set/1.jpg", "products/a.jpg"],
     "cat.jpg": ["cat.jpg", "garden/0412.jpg", "products/c.jpg", "products/d.jpg"],
@@ -17,7 +18,10 @@ COPIES = {
 
 
 def add_products(home, numbers):
-    """Adds photos of two products to Pictures, and their labels to labels.csv."""
+    """Adds photos of two products to Pictures, and their labels to labels.csv.
+
+    Each of `numbers` adds one photo per product, and determines its file name, rotation and `stock` attribute.
+    """
     with open(home / "labels.csv", "a") as labels:
         for product, name in {"boots": "rocket.jpg", "teapot": "cup.jpg"}.items():
             (home / "Pictures" / product).mkdir(exist_ok=True)
@@ -42,6 +46,7 @@ def add_clone(home):
 
 
 def create(home, http):
+    """Fills the folder `home`. `http` is the address of the server's REST API."""
     for photo, names in COPIES.items():
         for name in names:
             (home / name).parent.mkdir(parents=True, exist_ok=True)

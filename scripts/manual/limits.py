@@ -25,8 +25,9 @@ PAGE = DOCS / "reference/limits.md"
 SHARED_LIMITS = "common/src/limits.rs"
 SERVERS = {"coordinator": "coordinator", "shard": "shard node"}
 
+# Matches one option in `--help`, and captures its flag, the name of its value, and its indented description.
 OPTION = re.compile(r"^ +(--[\w-]+) <(\w+)>\n((?:(?: {10}.*)?\n)+)", re.MULTILINE)
-# `--max-batch` is the batch size of an inference, and rejects nothing.
+# Matches the flags that set a limit. `--max-batch` is excluded: it only sets the batch size for inference.
 LIMIT_FLAG = re.compile(r"--(?!max-batch$)(max|min-free|ingest|idle|handshake|request|memory)-")
 CONSTANT = re.compile(r"^ *(?:pub(?:\(.+\))? )?const (\w+): \w+ =\s+([^;]+);", re.MULTILINE)
 FLAG_CELL = re.compile(r"`(--[\w-]+)`")
@@ -124,11 +125,13 @@ def render_page():
     """Returns the page with current values."""
     flags = read_flags()
     constants = {name for name in read_constants(SHARED_LIMITS) if name.startswith("MAX_")}
+    # The limits whose row has not been seen yet. A constant that is a flag's default is covered by that flag's row.
     missing = set(filter(LIMIT_FLAG.match, flags)) | (constants - flag_default_constants())
 
     lines = []
     for line in PAGE.read_text().splitlines():
         cells = line.removeprefix("| ").removesuffix(" |").split(" | ")
+        # Copy prose and table headers unchanged. Each row of a limit has five cells.
         if len(cells) != 5 or cells[3] == "Flag":
             lines.append(line)
             continue

@@ -9,6 +9,7 @@ DOCS = ROOT / "docs"
 SUMMARY = DOCS / "SUMMARY.md"
 # Matches the relative path in a link or image, without the fragment.
 LINK = re.compile(r"(?<=\]\()(?!\w+:)[^)#\s]+(?=[)#])")
+# Matches a fenced code block, and captures the three fields of `Block`.
 BLOCK = re.compile(r"^(?:<!-- test: ([^\n]+) -->\n)?```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
@@ -30,6 +31,7 @@ def blocks(page):
 
 def prose(text):
     """Converts plain text to one line of Markdown, escaping everything except `code` spans."""
+    # Group 1 matches a code span, which stays unchanged. Any other match is a special character.
     escape = lambda match: match[1] or "\\" + match[0]
     return re.sub(r"(`[^`]*`)|[<*\[~]", escape, " ".join(text.split()))
 
@@ -40,5 +42,6 @@ def link(heading):
 
 def table(headings, rows):
     """Formats a Markdown table, omitting empty columns."""
+    # Transpose the rows into columns to drop the empty ones, and then transpose them back into lines.
     columns = [(heading, "---", *cells) for heading, *cells in zip(headings, *rows) if any(cells)]
     return "\n".join("| " + " | ".join(cell.replace("|", r"\|") for cell in line) + " |" for line in zip(*columns))

@@ -1,4 +1,4 @@
-"""Renders docs/internals/NAME.svg from the table that follows it in NAME.md. Run it after changing such a table."""
+"""Renders docs/internals/NAME.svg from the table below that image in NAME.md. Run it after changing such a table."""
 
 from pages import DOCS
 
@@ -13,6 +13,7 @@ BAR_COLOR = "#b8b8b8"
 
 
 def read_table(plot):
+    """Returns the headings and rows of the Markdown table between the plot's image link and the next paragraph."""
     lines = plot.with_suffix(".md").read_text().partition(f"({plot.name})\n\n")[2].partition("\n\n")[0].splitlines()
     headings, _, *rows = [[cell.strip(" *") for cell in line.strip("|").split("|")] for line in lines]
     return headings, rows

@@ -38,7 +38,7 @@ def free_addresses(count):
 
 @contextlib.contextmanager
 def server(data, grpc, shard, http):
-    """Runs `omma serve` at these addresses."""
+    """Runs `omma serve` with the data folder `data`. The other arguments are the addresses that it listens on."""
     flags = ["--data", data, "--listen", grpc, "--shard-listen", shard, "--http", http, "--log", "warn", "--exit-on-stdin-eof"]
     with subprocess.Popen([OMMA, "serve", *flags], stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=ENVIRONMENT) as process:
         if not process.stdout.readline():

@@ -12,7 +12,8 @@ OPTION = re.compile(r"^ {2,6}([-<\[].*)((?:\n {10}.*|\n$)*)", re.MULTILINE)
 
 
 def parse_options(text):
-    # In short help, the description is on the same line as the option.
+    # In short help, the description is on the same line as the option. Move it to an indented line of its own, as in
+    # long help, so that OPTION matches both formats.
     text = re.sub(r"(?m)^( {2,6}[-<\[].*?) {2,}", r"\1\n" + " " * 10, text)
     return [(name, description.strip()) for name, description in OPTION.findall(text)]
 
@@ -24,6 +25,7 @@ def definition(name, description):
 
 
 def describe(command, global_options):
+    # `sections` alternates between a heading and the text below it.
     head, *sections = HEADING.split(help_text(*command))
     description, _, usage = head.partition("Usage: ")
     yield f"{'###' if len(command) > 1 else '##'} {' '.join(['omma', *command])}"

@@ -46,6 +46,7 @@ def field_table(schema):
 
 
 def bodies(title, body):
+    """Yields one paragraph for each media type of a request or response body."""
     for media_type, content in body.get("content", {}).items():
         schema = content.get("schema", {"format": "binary"})
         yield f"**{title}** as `{media_type}`: " + (f"\n\n{field_table(schema)}" if schema.get("properties") else format_type(schema))

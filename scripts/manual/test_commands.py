@@ -1,4 +1,8 @@
-"""Runs the commands on each page against a server with an indexed folder. See directives.sh for the directives."""
+"""Runs the commands on each page of the manual against a server with an indexed folder.
+
+A directive is a comment before a code block, such as `<!-- test: prints TEXT -->`. It names the shell function in
+directives.sh that runs and checks the block.
+"""
 
 import contextlib
 import os
@@ -28,6 +32,7 @@ class Network:
         self.grpc, self.shard, self.http = (f"{self.host}:{port}" for port in (7700, 7701, 8080))
 
     def adapt(self, script):
+        """Rewrites a script to use this page's loopback addresses instead of the addresses in the manual."""
         serve = f"omma serve --listen {self.grpc} --shard-listen {self.shard} --http {self.http} "
         script = script.replace("127.0.0.1", self.host).replace("10.0.0.", self.prefix).replace("omma serve ", serve)
         return f"export OMMA_ENDPOINT=http://{self.grpc}\n{script}"

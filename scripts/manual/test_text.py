@@ -30,7 +30,7 @@ def unknown_flags(arguments):
     while words and subcommands(*command) and re.fullmatch(r"[a-z][a-z-]*", words[0]):
         command.append(words.pop(0))
     known = FLAG.findall(" ".join(re.findall(r"^ {2,6}((?:-\w, )?-[\w-]+)", help_text(*command), re.MULTILINE)))
-    # A word such as -taken is a value.
+    # One dash followed by several letters is not a flag but a value, such as the descending sort key `-taken`.
     return [flag for flag in FLAG.findall(arguments) if flag not in known and (flag.startswith("--") or len(flag) == 2)]
 
 
@@ -43,8 +43,9 @@ def test_omma_has_the_commands_and_flags(page):
 
 @each_page
 def test_the_chart_has_the_values(page):
+    # Every Helm value that the page sets must exist in the chart's schema.
     values = json.loads((ROOT / "helm/values.schema.json").read_text())
-    # `omma update` has a --set, too.
+    # Only Helm's --set flag is checked. Skip `omma` commands, because `omma update` has a flag of the same name.
     lines = [line for line in code_lines(page) if not line.startswith("omma ")]
     for key in re.findall(r"--set(?:-\w+)? ([\w.]+)", "\n".join(lines)):
         schema = values
@@ -56,6 +57,7 @@ def test_the_chart_has_the_values(page):
 
 @each_page
 def test_the_repository_has_the_files(page):
+    # Every repository path that the page mentions must exist.
     folders = r"\.ci|cli|client|common|coordinator|deploy|docs|helm|integration-tests|proto|scripts|shard"
     paths = re.findall(rf"(?<!\S)(?:{folders})/[a-z0-9_./-]+", "\n".join(code_lines(page)))
     assert not [path for path in paths if not (ROOT / path).exists()]
@@ -66,6 +68,7 @@ def test_the_limits_page_is_current():
 
 
 def test_the_table_has_all_reasons():
+    # The manual has a generated table of the API's error reasons, which must be up to date.
     assert reasons.PAGE.read_text() == reasons.render_page(), "run scripts/manual/reasons.py"
 
 
@@ -81,4 +84,5 @@ def test_every_page_is_in_the_summary():
 
 @pytest.mark.parametrize("plot", plots.PLOTS, ids=lambda plot: plot.name)
 def test_the_plot_shows_its_table(plot):
+    # Each plot is generated from a table of measurements, and must be up to date.
     assert plot.read_text() == plots.render(plot), "run scripts/manual/plots.py"

@@ -41,7 +41,7 @@ def dist(tmp_path, monkeypatch) -> Path:
 
 @pytest.fixture
 def checkout(tmp_path) -> Path:
-    """Creates a minimal checkout whose changelog is ready for the tag."""
+    """Creates a minimal checkout whose changelog has a section for the current version."""
     for name in (".ci/tools", "scripts/release/common", "scripts/release/notes", "Cargo.toml", "helm/Chart.yaml"):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, tmp_path / name)
@@ -82,7 +82,7 @@ def registry():
             server.kill()
 
 
-def test_the_notes_are_the_section_of_the_tag(checkout):
+def test_release_notes_are_the_changelog_section_of_the_tagged_version(checkout):
     assert run(checkout / "scripts/release/notes", f"v{VERSION}") == "### Added\nnow\n"
 
 
@@ -96,7 +96,7 @@ def test_a_tag_is_rejected_if_one_version_differs(checkout, name, prefix):
     assert name in run_failing(checkout / "scripts/release/notes", f"v{VERSION}")
 
 
-def test_wheels_have_the_version_of_cargo_and_one_builder():
+def test_wheels_use_the_cargo_version_and_all_builds_pin_the_same_maturin():
     assert "version" in tomllib.loads((ROOT / "client/python/pyproject.toml").read_text())["project"]["dynamic"]
     maturin = re.search(r"maturin==(\S+)", (ROOT / "client/python/wheel").read_text())[1]
     assert f"maturin-version: v{maturin}\n" in (ROOT / ".github/workflows/release.yml").read_text()
@@ -139,7 +139,7 @@ def test_a_release_needs_every_platform(files):
     assert not (files / "SHA256SUMS").exists()
 
 
-def test_nothing_is_pushed_to_another_registry_or_after_damage(files, images, registry):
+def test_push_rejects_a_different_registry_and_corrupt_artifacts(files, images, registry):
     run(SCRIPTS / "assemble", registry)
     assert "another registry" in run_failing(SCRIPTS / "push", f"{registry}/other")
     wheel = next(files.glob("*.whl"))

@@ -1,6 +1,6 @@
 //! Monitors free disk space, and decides which writes are still allowed.
 //!
-//! `--min-free_bytes-disk` sets a reserve with three thresholds:
+//! `--min-free-disk` sets a reserve with three thresholds:
 //!
 //! - Below the full reserve, the node rejects new images. The Raft log and the key-value store may still grow.
 //! - Below half of the reserve, the node stops writing checkpoints, the copies of its indexes that speed up a restart.
@@ -141,6 +141,7 @@ mod tests {
                 disk.check_room_for_log().is_ok(),
             ]
         };
+        // The order is: images, an optional file, the Raft log.
         assert_eq!(allowed_writes(400), [true, true, true]);
         assert_eq!(allowed_writes(399), [false, true, true]);
         assert_eq!(allowed_writes(249), [false, false, true]);

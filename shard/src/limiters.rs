@@ -87,7 +87,8 @@ impl ProposalLimiters {
     }
 }
 
-/// The limiters for concurrent job steps, by kind of job. One tenant can hold half of a [`FairSemaphore`]'s permits.
+/// The limiters for concurrent job steps, by kind of job. A step is one batch of a background job's work. One tenant
+/// can hold at most half of a [`FairSemaphore`]'s permits.
 pub(crate) struct JobLimiters {
     /// Backfills. A tenant gets two permits, so that one step keeps the encoders busy while another reads the store.
     pub(crate) backfills: FairSemaphore,

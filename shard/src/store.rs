@@ -191,6 +191,7 @@ impl Store {
             snapshot_tracker: Mutex::default(),
         }));
 
+        // This call also makes the first write to the opened store, to persist the new sequence number.
         let first_write = recovery::skip_used_sequence_numbers(path, &store.0.database);
         if matches!(first_write, Err(fjall::Error::Poisoned)) {
             // fjall poisons the store if a background compaction fails, which may be due to damage. Look for damage, to
@@ -347,8 +348,12 @@ impl Table {
         let TableView { keyspace, store, .. } = &self.0;
         let mut write_batch = store.database.batch();
 
-        // `record_write` returns the views whose fjall snapshots it has released. Keep them in a variable, so that they
-        // are not dropped while the tracker is still locked.
+        // A fjall snapshot keeps all later writes in memory. The tracker therefore counts the bytes written, and
+        // releases the fjall snapshots of old views. Such a view stays readable, because it also holds the memtables
+        // and SSTables from when it was created.
+        //
+        // `record_write` returns these views. Dropping a view may free its memtables and SSTables, so keep the views in
+        // a variable until the tracker has been unlocked.
         let batch_bytes = batch.memtable_bytes();
         let _released_views = store.snapshot_tracker.lock().record_write(batch_bytes);
 

@@ -141,6 +141,7 @@ impl GeneratorConfig {
 struct SplitMix64(u64);
 
 impl SplitMix64 {
+    /// Starts the random stream number `index` of `seed`.
     fn new(seed: u64, index: u64) -> Self {
         let mut seeds = Self(seed);
         Self(seeds.next() ^ index.wrapping_mul(0xD134_2543_DE82_EF95))
@@ -229,6 +230,7 @@ mod tests {
             assert!((dot(dataset.row(i), dataset.row(i)) - 1.0).abs() < 1e-5);
         }
 
+        // Rows are assigned to the 5 clusters in turn, so rows that are 5 apart share a cluster.
         let mean_score = |row_offset: usize| {
             (0..50)
                 .map(|i| dot(dataset.row(i), dataset.row(i + row_offset)))

@@ -106,8 +106,8 @@ fn prepare_queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<RecallTracke
         accuracy: args.accuracy,
         ..query
     };
-    let (dataset, vectors) = match args.data.load()? {
-        (Dataset::Vectors(dataset), vectors) => (dataset, vectors),
+    let (dataset, query_vectors) = match args.data.load()? {
+        (Dataset::Vectors(dataset), query_vectors) => (dataset, query_vectors),
         (Dataset::Images(images), _) => {
             let queries = images
                 .into_iter()
@@ -129,10 +129,10 @@ fn prepare_queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<RecallTracke
 
     let query = |i| Query {
         filter: filter.clone(),
-        ..query::embedding(vectors.row(i).to_vec(), args.k)
+        ..query::embedding(query_vectors.row(i).to_vec(), args.k)
     };
-    let queries = (0..vectors.len()).map(query).map(with_accuracy).collect();
-    let recall = (!args.no_recall).then(|| RecallTracker::new(dataset, allowed_rows, vectors, args.k as usize));
+    let queries = (0..query_vectors.len()).map(query).map(with_accuracy).collect();
+    let recall = (!args.no_recall).then(|| RecallTracker::new(dataset, allowed_rows, query_vectors, args.k as usize));
     Ok((queries, recall))
 }
 

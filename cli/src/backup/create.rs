@@ -134,8 +134,8 @@ pub(super) async fn back_up_collection(
         groups,
     };
 
-    // Rotation with --keep assumes that a backup with a manifest is complete. Before writing the manifest, check that
-    // no part was deleted or overwritten while the backup ran.
+    // When --keep deletes old backups, it assumes that every backup with a manifest is complete. Before writing the
+    // manifest, check that no part was deleted or overwritten while the backup ran.
     for part in root_manifest.parts() {
         part::check_size(store, part).await?;
     }

@@ -55,8 +55,9 @@ pub(super) async fn resolve_models(
         match cluster_models.iter().find(|model| is_compatible(model)) {
             Some(model) => field.model.clone_from(&model.name),
             None => {
-                // The cluster has no compatible model, so clients must supply this field's embeddings from now on. A
-                // regions field (embeddings of parts of an image) keeps its source, which is what marks it as one.
+                // The cluster has no compatible model, so clients must supply this field's embeddings from now on.
+                // A regions field (embeddings of parts of an image) keeps the source `REGIONS`, because that source
+                // is how such a field is recognized.
                 let source = if saved_field.is_regions() {
                     source::REGIONS
                 } else {

@@ -71,6 +71,7 @@ pub(super) async fn restore_images(
         )));
     }
 
+    // Count all images of the collection, with no filter and no facets.
     let max_facet_values = 0;
     let stored_count = omma
         .count_images(&target.name, None, Vec::new(), max_facet_values)

@@ -37,10 +37,10 @@ impl BackupOrigin {
         }
     }
 
-    pub(super) fn for_collection(snapshots: &BeginBackupResponse) -> Self {
-        let uid = collection_or_empty(snapshots.metadata.as_ref()).uid;
+    pub(super) fn for_collection(response: &BeginBackupResponse) -> Self {
+        let uid = collection_or_empty(response.metadata.as_ref()).uid;
         Self {
-            cluster_id: snapshots.cluster_id.clone(),
+            cluster_id: response.cluster_id.clone(),
             collection_uid: Some(uid),
         }
     }

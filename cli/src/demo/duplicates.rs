@@ -41,6 +41,7 @@ pub(super) async fn detect_altered_copies(
     // Return an error if the job has failed or was cancelled. The description of a successful job is not needed.
     describe_job_result(omma, &job).await?;
 
+    // `Unspecified` selects the default kinds of duplicates: copies and crops.
     let groups = list_groups(omma, collection, DuplicateKind::Unspecified).await?;
     let contains = |group: &DuplicateGroup, id: &String| group.images.iter().any(|image| image.id == *id);
     let match_count = copy_and_original_ids

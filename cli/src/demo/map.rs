@@ -28,6 +28,7 @@ pub(super) async fn compute_and_print(omma: &Omma, collection: &str, output: Out
         .collection
         .and_then(|mut collection| collection.fields.pop())
         .unwrap_or_default();
+    // A map field classifies each image by its cluster, so its class names are the names of the clusters.
     let names = map_field.class_names().join(", ");
     output.print_status(format!(
         "\nThe web UI shows all images under Map, in these clusters: {names}."

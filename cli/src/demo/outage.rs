@@ -185,6 +185,7 @@ async fn kill_and_measure(
     let writer = Omma::builder(&cluster.endpoint)
         .timeout(ELECTION_TIMEOUT)
         .connect_lazily()?;
+    // The shutdown channels serve as plain one-time signals: one stops the searches, and the other starts the writes.
     let (stop, stop_signal) = shutdown::channel();
     let (start_writes, start_signal) = shutdown::channel();
     let kill_and_await_leaders = async {

@@ -67,11 +67,13 @@ pub(super) async fn search_by_text(
         );
         output.print_status(format!("\n\"{text}\", {title}\n{}  {timings}", hits_table(&response)))?;
         results.json.push(json!({ "text": text, "response": response }));
+        // Add a row to the contact sheet, which shows each query next to the images of its hits.
+        let highlighted_id = None;
         results.rows.push(Row {
             title: title.into(),
             note: timings,
             query: Query::Text(text.into()),
-            hits: build_hit_tiles(&response, None, stored_files).await,
+            hits: build_hit_tiles(&response, highlighted_id, stored_files).await,
         });
     }
     Ok(results)

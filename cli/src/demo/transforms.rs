@@ -27,7 +27,8 @@ const fn transform(label: &'static str, quality: u8, alter: fn(&DynamicImage) ->
 
 pub(super) static TRANSFORMS: [Transform; 8] = [
     transform("cropped to the middle 70 %", HIGH_JPEG_QUALITY, |image| {
-        crop(image, 70, |full_length, _| full_length * 15 / 100)
+        let margin_of_15_percent = |full_length: u32, _crop_length: u32| full_length * 15 / 100;
+        crop(image, 70, margin_of_15_percent)
     }),
     transform("recompressed as JPEG of quality 25", 25, DynamicImage::clone),
     transform("mirrored", HIGH_JPEG_QUALITY, DynamicImage::fliph),

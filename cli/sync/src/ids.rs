@@ -1,6 +1,7 @@
 //! Derives image IDs from file paths.
 //!
-//! A *container* is a video, an archive or a multi-page file, and the images in it are its *parts*.
+//! A *container* is a file with several images: a video, an archive or a multi-page file. Parameters named `relative`
+//! hold a file's path relative to the folder that is being indexed.
 
 use std::path::Path;
 

@@ -92,7 +92,8 @@ pub(crate) fn is_unsupported_archive(name: &Path) -> bool {
     ["7z", "bz2", "cbr", "rar", "xz", "zst"].contains(&extension(name).as_str())
 }
 
-/// Returns whether the file may be a TIFF, PDF or DICOM file. Most DICOM files have no extension.
+/// Returns whether the file may be a TIFF, PDF or DICOM file. Most DICOM files have no extension, so any file
+/// without a known extension counts too.
 pub(crate) fn may_have_pages(name: &Path) -> bool {
     let extension = extension(name);
     ["tif", "tiff", "pdf", "dcm", "dicom"].contains(&extension.as_str()) || classify_extension(&extension).is_none()
@@ -115,8 +116,8 @@ pub(crate) fn classify_name(name: &Path) -> FileKind {
     })
 }
 
-/// Classifies a file by its extension, or by its first bytes if the extension is inconclusive. `path` is the file's
-/// canonical path.
+/// Classifies a file by its extension, or by its first bytes if the extension is inconclusive. The extension is
+/// taken from `name`, and the bytes are read from `path`, the file's canonical path.
 pub(super) fn classify_file(name: &Path, path: &Path) -> std::io::Result<FileKind> {
     classify_reader(name, || std::fs::File::open(path), &mut Vec::new())
 }

@@ -1,4 +1,4 @@
-//! Limits and helpers for looking up stored images.
+//! Limits and helpers for lookups: requests with which folder indexing fetches stored images from the server.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,5 @@
-//! Progress reporting for a run.
+//! Progress reporting for a run of `omma index`, which syncs files into a collection. A run makes one pass over the
+//! files, or repeated passes with `--watch`.
 
 use std::error::Error;
 use std::fmt::Debug;
@@ -31,8 +32,8 @@ pub trait Observer: Debug + Send + Sync {
 pub enum Event<'a> {
     /// The collection with this name was created.
     CollectionCreated(&'a str),
-    /// An attribute has different types in the attribute file and in the collection. `difference` describes the
-    /// mismatch, and `example` is a value from the collection.
+    /// An attribute has different types in the user's file of per-image attributes and in the collection. `difference`
+    /// describes the mismatch, and `example` is a value from the collection.
     MixedTypes {
         difference: &'a str,
         example: &'a AttributeValue,

@@ -103,7 +103,7 @@ pub struct PassResults {
     pub deleted_parts: Vec<String>,
     /// Images that are no longer in their archives, but were kept because `--prune` is not set.
     pub missing_members: CountWithExample,
-    /// The IDs of the files that were not stored because the ID may belong to another folder.
+    /// The IDs of the files that were not stored because a different image, possibly from another folder, has that ID.
     pub conflicts: Vec<String>,
     /// The number of images that were already up to date.
     pub unchanged_count: u64,
@@ -139,7 +139,7 @@ pub struct PassResults {
     pub missing_images: MissingImages,
     /// The number of images that were pruned, or `None` without `--prune`.
     pub deleted_count: Option<u64>,
-    /// Values in the attribute file that were skipped because they have the wrong type.
+    /// Values in the attribute file (`--attributes`) that were skipped because they have the wrong type.
     pub invalid_values: CountWithExample,
     /// The file names in the attribute file, if none of them matches an image.
     pub unmatched_names: CountWithExample,

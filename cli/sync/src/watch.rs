@@ -146,6 +146,7 @@ impl FolderHistory {
 }
 
 fn uncertain_folders(listing: &Listing) -> Vec<String> {
+    // `unknown_prefixes` holds the ID prefixes of the folders that could not be read.
     [listing.empty_folders.as_slice(), &listing.unknown_prefixes].concat()
 }
 

@@ -54,5 +54,6 @@ def extract_boxes(attributes: Any) -> list[pb.BoundingBox] | None:
 
 def stored_boxes(image: pb.Image) -> list[pb.BoundingBox]:
     """Returns the boxes that were supplied when the image was stored."""
+    # Each box is stored as the string "left,top,width,height".
     encoded_boxes = image.file_attributes.get("boxes", pb.AttributeValue()).string_list_value.values
     return [pb.BoundingBox(**dict(zip(Box._fields, map(float, text.split(",")), strict=True))) for text in encoded_boxes]

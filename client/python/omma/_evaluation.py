@@ -47,7 +47,7 @@ class Evaluation:
 
     k: int
     fields: tuple[str, ...]
-    """The fields that were compared."""
+    """The names of the collection's fields that the searches used to rank the images."""
     warnings: tuple[str, ...]
     """Problems that may bias the metrics."""
     _queries: list[QueryMetrics]

@@ -59,6 +59,7 @@ def _pack_weights(embeddings: list[Any]) -> bytes:
     try:
         rows = np.array(embeddings, np.float32)
     except (TypeError, ValueError):
+        # Substitute an empty array, which the check below rejects with a helpful message.
         rows = np.zeros(0, np.float32)
     if rows.ndim != 2 or not np.isfinite(rows).all() or not rows.any(axis=1).all():
         raise invalid_argument("a dict of tags needs an embedding for each, all of one dimension: see embed_many(texts=…)")

@@ -61,7 +61,8 @@ class Export:
         self.count = 0
         self._other_embedding_fields: set[str] = set()
         self._kinds_by_attribute: dict[str, set[str]] = defaultdict(set)
-        # Attributes that need nanosecond precision. Other timestamps use microseconds, whose range extends past 2262.
+        # Attributes that need nanosecond precision. Other timestamps use microseconds, because 64-bit nanoseconds
+        # overflow in the year 2262.
         self._nanosecond_attributes: set[str] = set()
         self._embedding_field = ""
 
@@ -147,7 +148,7 @@ class Export:
 
 
 def _attributes(image: pb.Image) -> dict[str, pb.AttributeValue]:
-    """Merges the attributes with the file metadata. An import has no image file from which to read that metadata."""
+    """Merges the attributes with the file metadata, which a later import could not recover without the image files."""
     return {**image.file_attributes, **image.attributes}
 
 

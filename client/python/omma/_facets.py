@@ -20,7 +20,7 @@ _PERIODS = {None: pb.PERIOD_UNSPECIFIED, "day": pb.PERIOD_DAY, "month": pb.PERIO
 
 
 def period_to_proto(period: Period | None) -> pb.Period:
-    """Converts the argument of `facet`."""
+    """Converts the `period` argument of a collection's `facet` method to its protobuf enum."""
     if period not in _PERIODS:
         raise invalid_argument(f"period= must be 'day', 'month' or 'year', not {period!r:.60}")
     return _PERIODS[period]
@@ -36,6 +36,7 @@ class Facet(list[tuple[Value, int]]):
         """Returns the columns `value` and `count`. Warns if the attribute has more values. Requires pandas."""
         if self.truncated:
             warnings.warn(f"these are only the {len(self):,} most frequent values: see limit=", stacklevel=2)
+        # `to_frame` takes each row's columns grouped by namespace. Built-in columns belong to BASE_NAMESPACE.
         return to_frame(({BASE_NAMESPACE: {"value": value, "count": count}} for value, count in self), ["value", "count"])
 
     @staticmethod

@@ -26,7 +26,7 @@ class Condition:
         second = to_filter_keeping_empty(other)
         if first is None or second is None:
             return Condition(first or second)
-        # Flatten chains, because the server limits the nesting depth.
+        # If `first` is already an `all_of`, extend its list, because the server limits the nesting depth.
         return Condition(pb.Filter(all_of=pb.FilterList(filters=[*(first.all_of.filters or [first]), second])))
 
     def __or__(self, other: Filter) -> Condition:
@@ -93,6 +93,7 @@ def _require_non_empty(filter: Filter) -> pb.Filter:
 
 
 def _is_list(value: Any) -> bool:
+    # A zero-dimensional NumPy array (`ndim` is 0) claims to be iterable, but holds a single value.
     return isinstance(value, Iterable) and not isinstance(value, (str, bytes, Mapping)) and getattr(value, "ndim", 1) > 0
 
 
@@ -135,6 +136,7 @@ def _dict_entry_to_filter(name: str, value: Any) -> pb.Filter:
         return _equality_filter(name, value)
 
     conditions = [_equality_filter(name, item) for item in value]
+    # A date becomes a range that covers the whole day, and an `in` condition cannot hold ranges.
     if any(map(_is_date_without_time, value)):
         return pb.Filter(any_of=pb.FilterList(filters=conditions))
     return _filter_from_oneof("in", pb.InCondition(attribute=name, values=[item.equals.value for item in conditions]))

@@ -85,6 +85,7 @@ class Ingest:
         self._replace_attributes = replace_attributes
         self._reencode = reencode
         self._find_duplicates = find_duplicates
+        # IDs that are derived from file names may collide with those of another folder, so they need `replace=True`.
         self._may_replace = replace or not self._source.has_derived_ids
         self._drop_content = drop_content
         self._report = Report(skipped=self._source.skipped_count)
@@ -176,7 +177,7 @@ class Ingest:
             image.find_duplicates = self._find_duplicates
             image.drop_content = self._drop_content and not image.content
         except ValueError as error:
-            # InvalidArgumentError is a ValueError, too. protobuf raises others for IDs that are not valid UTF-8.
+            # InvalidArgumentError is a ValueError, too. protobuf raises a ValueError if an ID is not valid UTF-8.
             return self._add_failure(image_id.encode(errors="replace").decode(), error)
 
         has_attributes = item.attributes is not None or self._attributes is not None
@@ -256,6 +257,7 @@ class Ingest:
                 for name in set(stored.attributes) - set(image.attributes):
                     image.attributes[name].CopyFrom(stored.attributes[name])
 
+            # Make the write conditional, because another client may change the image after the lookup.
             image.if_match = stored.etag if stored else ""
             image.if_absent = not stored
             has_same_attributes = stored and dict(image.attributes) == dict(stored.attributes)

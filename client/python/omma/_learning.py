@@ -42,7 +42,7 @@ class LearnResult:
     method: ProjectionMethod
     """The best method."""
     known_classes: dict[ProjectionMethod, RankingMetrics]
-    """The metrics of each method on held-out images of the training classes. Empty if there are too few."""
+    """The metrics of each method on held-out images of the training classes. Empty if too few images exist."""
     new_classes: dict[ProjectionMethod, RankingMetrics]
     """The metrics of each method on held-out classes."""
     images: int
@@ -89,7 +89,7 @@ class LearnResult:
 
 @dataclass(frozen=True)
 class Subscription:
-    """A stored query. See `Subscriptions`."""
+    """A stored query, which records an `Event` for each newly written image that matches it. See `Subscriptions`."""
 
     name: str
     text: str

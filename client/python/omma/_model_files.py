@@ -148,6 +148,7 @@ def _has_digest(path: Path, digest: str) -> bool:
     """Verifies a Hugging Face digest: SHA-256 for large files, or the git object ID for small files."""
     hasher = hashlib.sha256()
     size = path.stat().st_size
+    # The digest has two hex digits per byte. If its length is not that of SHA-256, it is a git object ID.
     if len(digest) != 2 * hasher.digest_size:
         hasher = hashlib.sha1(b"blob %d\0" % size, usedforsecurity=False)
     for offset in range(0, size, CHUNK_BYTES):

@@ -1,4 +1,4 @@
-"""The retry policy of `ingest`."""
+"""The retry policy of `ingest`, which uploads images in bulk over a gRPC stream."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ MAX_OUTAGE_SECONDS = 120.0
 INITIAL_CONNECT_SECONDS = 2.0
 # Seconds until an outage is logged.
 _WARNING_DELAY = 3.0
-# Seconds without a response after which a stream is considered broken. Also limits the retries of a rejected image.
+# Seconds without a response after which a stream is considered broken. This is also how long an image that the
+# server rejects with a transient error keeps being resent.
 RESPONSE_TIMEOUT = 60.0
 
 _MIN_RESEND_DELAY_SECONDS = 0.01

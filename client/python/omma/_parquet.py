@@ -65,7 +65,8 @@ def read_rows(path: str | os.PathLike[str]) -> Iterator[tuple[dict[str, Any], di
             embeddings = []
             for field, column in zip(batch.schema, batch.columns, strict=True):
                 if name := (field.metadata or {}).get(ATTRIBUTE_NAME_KEY, b"").decode():
-                    # Convert empty lists now, so that they are not mistaken for an empty list of bounding boxes.
+                    # Convert an empty list to a protobuf string list now. Later code would mistake a plain `[]` for an
+                    # empty list of bounding boxes.
                     values = [value_to_proto(name, []) if value == [] else value for value in _column_values(column)]
                     attributes.append((name, values))
                 elif field.name == "embeddings" and pa.types.is_struct(field.type):

@@ -121,6 +121,7 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
     if len(targets) > 1 or targets[0].weight != 1:
         query.targets.extend(targets)
         return query
+    # A single unweighted target goes directly into the query's fields of the same names, instead of into `targets`.
     if targets[0].HasField("box"):
         query.box.CopyFrom(targets[0].box)
 
@@ -159,6 +160,7 @@ def _collect_targets(options: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     less = check_ids(options.get("less", ()))
     direct_targets = {name: {name: options[name]} for name in _TARGET_KEYS if name in options}
     if "box" in options:
+        # Exactly one of the two must be present, so that it is clear which image the box refers to.
         if ("image" in direct_targets) == ("image_id" in direct_targets):
             raise invalid_argument("box= needs either an image or image_id=; each entry of targets= can have a separate box")
         direct_targets["image" if "image" in direct_targets else "image_id"]["box"] = options["box"]

@@ -190,6 +190,7 @@ def groups_to_frame(groups: Iterable[DuplicateGroup]) -> pandas.DataFrame:
     """Returns a row for each image of these groups."""
 
     def row(group: DuplicateGroup, image: DuplicateImage) -> dict[str, Mapping[str, Any]]:
+        # `relation` and `file_attributes` are cleared, because each of their entries gets a column of its own.
         cells = {"group": group.id, **vars(image), "relation": None, "file_attributes": None}
         return {BASE_NAMESPACE: cells | (vars(image.relation) if image.relation else {}), "file": image.file_attributes}
 

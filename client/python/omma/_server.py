@@ -30,6 +30,7 @@ _STOP_TIMEOUT = 30.0
 _LOCK_TIMEOUT = 5.0
 # Fragments of the server's log messages.
 _LOCKED_MESSAGE = "in use by another process"
+# The server logs that it will "not become ready" if its model differs from the one that its data was created with.
 _WRONG_MODEL_MESSAGE = "not become ready"
 _DISK_FULL_MESSAGE = "the node starts when there is room on the disk"
 _MAX_LOG_BYTES = 1 << 20
@@ -156,6 +157,7 @@ class Server:
 
             # Another program may have taken a port in the meantime, or the previous server may still hold the folder.
             log = self._read_log()
+            # "listen on" is part of the server's error message for a port that it cannot bind.
             is_temporary = _LOCKED_MESSAGE in log or "listen on" in log
             if time.monotonic() > deadline or not is_temporary:
                 break
@@ -255,7 +257,7 @@ class Server:
 
         self._is_stopped = True
         if not self._lock.acquire(timeout=_STOP_TIMEOUT):
-            # Another thread still waits for it to start.
+            # Another thread holds the lock while waiting for the server to start. Killing the server ends that wait.
             self._process.kill()
             self._lock.acquire()
         try:

@@ -26,6 +26,7 @@ class Session:
         """Adds the token of a write."""
         value = token.value
         with self._lock:
+            # In the known format, the length is one version byte plus a whole number of pairs.
             if value[:1] == bytes([_FORMAT_VERSION]) and len(value) % _GROUP_AND_INDEX.size == 1:
                 for group, index in _GROUP_AND_INDEX.iter_unpack(value[1:]):
                     self._log_index_by_group[group] = max(index, self._log_index_by_group.get(group, 0))

@@ -195,6 +195,7 @@ class RetryState:
 
         # Retry until the deadline if the server is overloaded, or if it was reachable before and may be restarting.
         is_restarting = has_responded and error.reason == errors.CONNECTION_FAILED
+        # Only the remaining errors count against the limit on retries.
         if error.reason not in _BUSY_REASONS and not is_restarting:
             self._retries_left -= 1
 

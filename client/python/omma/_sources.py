@@ -43,8 +43,9 @@ Source: TypeAlias = str | os.PathLike[str] | Table | Array | Iterable[_Entry]
   `embeddings` is a struct. For an iterable, default IDs include the path: `part-1.parquet#0`.
 
 Dicts, tables and datasets need a column `image`, `path`, `file`, `filename` or `embedding`. The column `id` has
-the ID; if it is missing, the ID is the path or the row number. All other columns become attributes, except for
-`embeddings` with dicts and `boxes` with lists of rectangles: see `CollectionWrites.upsert`."""
+the ID; if it is missing, the ID is the path or the row number. All other columns become attributes, except for a
+column `embeddings` that holds dicts and a column `boxes` that holds lists of rectangles: see
+`CollectionWrites.upsert`."""
 
 _IMAGE_COLUMNS = ("image", "embedding", "path", "file", "filename")
 _TABLE_EXTENSIONS = (".csv", ".tsv", ".json", ".jsonl", ".xlsx")
@@ -108,6 +109,7 @@ def open_source(source: Any, ids: Iterable[str | int] | None = None) -> Items:
         raise file_not_found_error(
             source, "for a pattern, pass the paths: Path('.').glob(…)" if "*" in str(source) else None
         )
+    # Recognize pandas DataFrames and Hugging Face datasets by their methods, without importing these libraries.
     if hasattr(source, "itertuples") and hasattr(source, "columns"):
         return _read_table(source)
     if hasattr(source, "features") and hasattr(source, "cast_column"):
@@ -225,7 +227,10 @@ def _read_parquet(path: str | os.PathLike[str], id_prefix: str = "") -> Items:
             if embeddings:
                 row["embeddings"] = embeddings
             item = _row_to_item(f"{id_prefix}{row_number}", row, image_column)
+            # `_row_to_item` has put the embeddings among the attributes. Clear that entry, because they are passed
+            # separately. Then add the columns that the file's metadata explicitly marks as attributes.
             attributes = {**(item.attributes or {}), **({"embeddings": None} if embeddings else {}), **attributes}
+            # A vector in the column `embedding` only ends up among the attributes if the row also has an image.
             if isinstance(attributes.get("embedding"), memoryview):
                 yield Item(
                     item.id,

@@ -27,6 +27,7 @@ def to_frame(records: Iterable[Mapping[str, Mapping[str, Any]]], required_column
     except ImportError as error:
         raise ImportError("to_pandas needs pandas: pip install 'omma[pandas]'") from error
 
+    # Maps a namespace, then a column name, then a row number to the value of that cell.
     namespaces: dict[str, dict[str, dict[int, Any]]] = {BASE_NAMESPACE: {name: {} for name in required_columns}}
     rows = [*records]
     for row, record in enumerate(rows):
@@ -41,6 +42,7 @@ def to_frame(records: Iterable[Mapping[str, Mapping[str, Any]]], required_column
     for namespace, cells_by_name in namespaces.items():
         for name, cells in cells_by_name.items():
             column = f"{namespace}_{name}" if name in columns else name
+            # The prefixed name may be taken too. Append underscores until it is unique.
             while column != name and (column in names or column in columns):
                 column += "_"
 

@@ -55,6 +55,7 @@ def read_updates(source: Any, remove_missing: bool, report: Report) -> Iterator[
 
 
 def _rows(source: Any) -> Iterable[Any]:
+    """Returns (ID, attributes) pairs from a pandas Series, a DataFrame, a dict, or an iterable of such pairs."""
     if hasattr(source, "to_frame"):
         if source.name is None:
             raise invalid_argument("a Series needs the attribute's name: series.rename('cluster')")

@@ -102,7 +102,8 @@ def value_to_proto(name: str, value: Any) -> pb.AttributeValue:
 def _from_numpy(value: Any) -> Any:
     """Converts a NumPy value to a built-in type, or returns it unchanged if there is no equivalent.
 
-    NumPy's `tolist` is not enough: it turns durations into integers, and also timestamps that `datetime` cannot represent.
+    NumPy's `tolist` is not enough: it returns plain integers for durations, and for timestamps that `datetime` cannot
+    represent.
     """
     kind = getattr(getattr(value, "dtype", None), "kind", None)
     # NumPy's kind "M" is datetime64, and "m" is timedelta64.

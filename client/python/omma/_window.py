@@ -53,6 +53,7 @@ class Window:
         self.unacknowledged: dict[int, Entry] = {}
         """Queued and sent images that await a response, by sequence number."""
         self._send_queue: deque[int] = deque()
+        # A min-heap of (time when the retry is due, sequence number).
         self._retry_queue: list[tuple[float, int]] = []
 
     def is_empty(self) -> bool:
@@ -124,6 +125,7 @@ class Window:
         del self.unacknowledged[request.sequence]
         self._in_flight_ids.remove(image.id)
 
+        # Remove the attributes that the previous lookup copied from the stored image, because they may be outdated.
         for name in set(image.attributes) - entry.supplied_attributes:
             del image.attributes[name]
 

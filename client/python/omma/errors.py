@@ -98,6 +98,7 @@ _CONNECTION_ADVICE = (
         "check that the server uses TLS and has a trusted certificate; for a private CA, pass connect(ca=FILE)",
     ),
     ("SSL", "check that the server uses TLS and has a trusted certificate; for a private CA, pass connect(ca=FILE)"),
+    # The fallback: the empty string occurs in every message.
     ("", "check the address and the port, 7700 by default; the server may need TLS (https://)"),
 )
 
@@ -229,7 +230,7 @@ class UnavailableError(OmmaError):
     """The server cannot be reached, or is temporarily unavailable.
 
     - `CONNECTION_FAILED`: no Omma server responded.
-    - `SERVER_STOPPED`: the clients of `omma.local` were closed, and so its server was stopped.
+    - `SERVER_STOPPED`: the server that `omma.local` started has stopped, because all its clients were closed.
     - `GROUP_UNAVAILABLE`, `NODE_UNREACHABLE`, `NOT_LEADER`, `UNKNOWN_GROUP`, `SLOTS_MOVED`: a part of the cluster does
       not respond, or data is being moved. This usually resolves within seconds.
     - `PARTIAL_RESULT`: some shard groups did not respond, and the search did not have `allow_partial=True`.

@@ -196,7 +196,8 @@ export class Collection {
     // The first request does not wait for events. It obtains a cursor, from which later retries can resume.
     let query = { ...from, wait: 0 };
     for (;;) {
-      // Allow for a full long poll both before and after an outage.
+      // An outage can interrupt a long poll just before it ends, and the retry can then wait for just as long. Extend
+      // the timeout by both waits, so that they do not count as part of the outage.
       const longPollMs = 1000 * query.wait;
       const timeout = (options.timeout ?? this.#transport.timeout) + 2 * longPollMs;
       const page = await responseBody(

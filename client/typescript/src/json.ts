@@ -10,6 +10,7 @@ export async function toJson<T>(input: NoInfer<Input<T>>): Promise<T> {
   return (await convert(input, "the request")) as T;
 }
 
+/** Converts a value recursively. `name` is the key under which the value appears in its parent object. */
 async function convert(value: unknown, name: string): Promise<unknown> {
   if (typeof value === "bigint") throw invalidArgument(`${name} is a BigInt: use a number or a string`);
   if (typeof value === "number" && !Number.isFinite(value)) throw invalidArgument(`${name} is ${value}`);
@@ -31,10 +32,12 @@ async function convert(value: unknown, name: string): Promise<unknown> {
     throw invalidArgument(`${name} is a ${value.constructor.name}: use a plain object, an array or bytes`);
   }
 
+  // `set` holds the attributes that an update assigns. JSON would silently drop those whose value is undefined.
   const undefinedEntry = name === "set" && Object.entries(value).find(([, item]) => item === undefined);
   if (undefinedEntry) throw invalidArgument(`set.${undefinedEntry[0]} is undefined: leave it out, or name it in remove`);
 
-  // `set` and `attributes` hold user-defined attributes, in which `if_match` is an ordinary name.
+  // `if_match` is the etag precondition of a write. Inside `set` and `attributes`, however, all keys are user-defined
+  // attribute names, so the check does not apply there.
   if (name !== "set" && name !== "attributes" && "if_match" in value && !value.if_match) {
     throw invalidArgument("if_match is empty, which would make the write unconditional");
   }

@@ -67,7 +67,8 @@ pub fn find_extra_data<'a>(
         lost_names.extend(UNCOMPARED_CONTENT.into_iter().filter(|name| copy.has_trait(name)));
     }
 
-    // Other metadata is compared by its `NAME=DIGEST` entries. Report the name of each entry that the kept file lacks.
+    // Every other item of metadata is stored only as a hash of its value, in a string of the form `NAME=DIGEST`.
+    // Report the name of each item that the kept file lacks, or has with a different value.
     for digest in metadata_digests(copy) {
         if !metadata_digests(kept).any(|kept_digest| kept_digest == digest) {
             lost_names.push(digest.rsplit_once('=').map_or(digest.as_str(), |(name, _)| name));
@@ -121,8 +122,8 @@ fn loses_capture_time(copy: FileAttributesView<'_>, kept: FileAttributesView<'_>
     if copy.string(TAKEN_SOURCE) == Some(SOURCE_UTC) {
         return !differ_only_by_time_zone(copy_time.seconds, kept_time.seconds);
     }
-    // The other sources are a file's creation time and a date in its name. Unless such a time is earlier than the kept
-    // file's time, it only says when the copy was made.
+    // Any other `TAKEN_SOURCE` means that the time is the file's creation time, or a date in its name. Unless such a
+    // time is earlier than the kept file's time, it only says when the copy was made.
     if copy.string(TAKEN_SOURCE).is_some() && copy_time.seconds >= kept_time.seconds {
         return false;
     }

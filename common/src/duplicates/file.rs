@@ -96,8 +96,8 @@ impl<'a> FileAttributesView<'a> {
         EDITORS.iter().any(|editor| software.contains(editor))
     }
 
-    /// Whether the image is the second or a later page of a document, or such a frame of a video. Each page or frame is
-    /// stored as a separate image, and the first of them stands for the file as a whole.
+    /// Whether the image is a document page or a video frame other than the first. Each page or frame is stored as a
+    /// separate image, and the first one represents the whole file.
     pub fn is_later_page(self) -> bool {
         self.integer("page").is_some_and(|page| page > 1)
     }

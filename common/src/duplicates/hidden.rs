@@ -227,15 +227,15 @@ mod tests {
     }
 
     #[test]
-    fn a_restricted_condition_leaves_out_the_orphans() {
-        let mut restricted = filter("a = 1 or not (HIDDEN)");
-        for hidden in hidden_conditions(&mut restricted) {
+    fn a_rewritten_hidden_condition_excludes_orphaned_keys() {
+        let mut rewritten = filter("a = 1 or not (HIDDEN)");
+        for hidden in hidden_conditions(&mut rewritten) {
             OrphanedKeys::default().exclude_orphans_from(hidden.condition);
             OrphanedKeys([2, 4].into()).exclude_orphans_from(hidden.condition);
         }
 
         let expected = "a = 1 or not (HIDDEN and not (omma.duplicates.kept_copy in (2, 4)))";
-        assert_eq!(restricted, filter(expected));
+        assert_eq!(rewritten, filter(expected));
     }
 
     #[test]

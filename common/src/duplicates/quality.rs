@@ -61,6 +61,7 @@ impl FileQuality {
         let is_video_frame = id.contains("#t=");
 
         // The "evidence.*" attributes are internal measurements that serve to tell an original from its copies.
+        // "evidence.upright" is present if the image needs its orientation tag to be displayed upright.
         Self {
             is_intact: !file.flag(MISSING_FLAG) && !file.has_trait("damage"),
             is_whole_file: file.integer("page").is_none() && !is_video_frame,

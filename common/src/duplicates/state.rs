@@ -69,6 +69,7 @@ pub fn encode_state(state: &DuplicateState) -> Bytes {
     if let Some(membership) = &state.membership {
         // `relation` says how the image relates to the representative, so it is `None` for the representative itself.
         match &membership.relation {
+            // An image with the same bytes as a higher-ranked member counts as identical, whatever its relation is.
             Some(_) if membership.has_identical_copy => {
                 add(KIND_ATTRIBUTE, string(kind_name(DuplicateKind::Identical)))
             }

@@ -70,7 +70,8 @@ pub fn parse(text: &str) -> Result<Filter, ParseError> {
     parse_with(text, &Filter::default())
 }
 
-/// Like [`parse`], but replaces each `$name` with a value or a list from the parameters of `bindings`.
+/// Like [`parse`], but replaces each `$name` with a value or a list from the parameters of `bindings`. That
+/// filter only carries the parameters: its condition is ignored.
 ///
 /// # Errors
 /// Fails like [`parse`], or if a parameter is missing or defined twice.
@@ -482,6 +483,7 @@ impl Parser {
     }
 
     fn parse_list(&mut self) -> Result<Vec<Literal>, SyntaxError> {
+        // The lexer turns a list parameter (`$name`) into a single `List` token.
         if let Token::List(values) = &mut self.tokens[self.next].1 {
             self.next += 1;
             return Ok(values.drain(..).map(|value| (value, None)).collect());

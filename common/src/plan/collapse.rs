@@ -82,7 +82,7 @@ impl Collapser {
         self.counts.get(value).is_some_and(|count| *count >= self.max_per_value)
     }
 
-    /// Returns the values of a hit that have reached the limit.
+    /// Given a hit's attribute, returns those of its values for which no more hits are admitted.
     pub fn values_at_limit(&self, value: Option<&AttributeValue>) -> Vec<AttributeValue> {
         distinct_values(value)
             .into_iter()

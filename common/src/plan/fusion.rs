@@ -12,8 +12,8 @@
 use omma_proto::internal::v1::{Fusion, Signal, SignalInput};
 use omma_proto::v1::BoundingBox;
 
-/// The weight of a region's score above the baseline. Regions are discounted because one of them often matches by
-/// chance, such as a patch of floor or sky. docs/guides/region-search.md has the measurement.
+/// Scales the amount by which a region's score exceeds the baseline. Regions are discounted because one of them often
+/// matches by chance, such as a patch of floor or sky. docs/guides/region-search.md has the measurement.
 const REGION_FACTOR: f32 = 0.7;
 /// Scales down the score of an image that does not satisfy the boost condition. In tests with queries such as "red
 /// dress", where the condition is the color, factors from 0.3 to 0.6 worked equally well. A higher factor favors a blue
@@ -85,7 +85,7 @@ pub fn evaluate_signal(signal: &Signal, scores: &[Option<Score>]) -> Option<Scor
 
 /// Returns the final score of an image. Its region is taken from the first signal that has one.
 pub fn fuse(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
-    let visual = visual_score(fusion, scores);
+    let visual = score_without_bonus(fusion, scores);
     let keyword_score = fusion.bonus.and_then(|bonus| *scores.get(bonus.retriever as usize)?);
     let Some(keyword_score) = keyword_score else {
         return visual;
@@ -110,7 +110,7 @@ pub fn add_keyword_bonus(fusion: &Fusion, visual: f32, keyword: f32) -> f32 {
 }
 
 /// Returns the visual score of an image, which excludes the keyword bonus.
-pub fn visual_score(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
+pub fn score_without_bonus(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
     let mut fused = Score {
         value: 0.0,
         region: None,

@@ -61,6 +61,7 @@ pub fn single_retriever_query(retriever: Retriever, limit: usize) -> GroupQuery 
     let retriever_index = 0;
     let signal = Signal {
         weight: 1.0,
+        // The score of an image that the retriever does not score.
         baseline: 0.0,
         inputs: vec![fusion::whole_image_input(retriever_index)],
     };

@@ -118,7 +118,8 @@ pub fn is_in_rename_token(field: FieldView) -> bool {
     field.id != ATTRIBUTES && is_inherited(field.origin(), Transition::Renamed)
 }
 
-/// Returns the contents of `Image.fields`: the scalar fields, and the attributes of user-defined fields.
+/// Returns the contents of `Image.fields`: the value of each scalar field, and the named values (attributes) of fields
+/// that have several, such as `map.x` and `map.y`.
 pub fn scalar_field_values(schema: Schema, values: &Values) -> Attributes {
     let mut scalars = Attributes::new();
     for field in schema.all_fields().filter(|field| field.is_scalar()) {

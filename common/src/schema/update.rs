@@ -68,8 +68,12 @@ pub fn apply_update(
     }
 
     let mut new_values = old.values.clone();
-    new_values.insert(ATTRIBUTES, values::encode_attributes(attributes, Bytes::new()));
+    new_values.insert(
+        ATTRIBUTES,
+        values::encode_attributes(attributes, /* payload */ Bytes::new()),
+    );
     if !update.file_attributes.is_empty() {
+        // Only an image that was upserted with a file (its "content") has a digest.
         if old.record.content_digest.is_empty() {
             return Err(RecordProblem::NoContent);
         }

@@ -47,7 +47,7 @@ impl ConnectInfo {
     }
 }
 
-/// A connection that closes itself when it reaches its maximum age or is evicted.
+/// A connection that closes itself when it reaches its hard maximum age or is evicted.
 pub struct Connection {
     stream: MaybeTlsStream,
     info: ConnectInfo,
@@ -90,8 +90,8 @@ impl Connection {
         self.expiry.is_terminated() || self.expiry.poll_unpin(cx).is_ready()
     }
 
-    /// Returns `result`, or an error if the write is blocked and the connection has expired. The server stops reading
-    /// from a client that does not read, so `poll_read` alone would never notice the expiry.
+    /// Returns `result`, or an error if the write is blocked and the connection has expired. If a client stops reading
+    /// responses, the server blocks on writing and no longer calls `poll_read`, so writes must check the expiry too.
     fn abort_if_expired<T>(
         &mut self,
         cx: &mut Context<'_>,

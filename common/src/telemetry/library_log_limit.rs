@@ -38,15 +38,15 @@ mod tests {
 
     #[test]
     fn only_warnings_of_libraries_are_limited() {
-        static WRITTEN: AtomicUsize = AtomicUsize::new(0);
+        static LINE_COUNT: AtomicUsize = AtomicUsize::new(0);
         let write = || {
-            WRITTEN.fetch_add(1, Ordering::Relaxed);
+            LINE_COUNT.fetch_add(1, Ordering::Relaxed);
             std::io::sink()
         };
         let subscriber = tracing_subscriber::fmt()
             .with_writer(write.with_filter(should_log))
             .finish();
-        let take_line_count = || WRITTEN.swap(0, Ordering::Relaxed);
+        let take_line_count = || LINE_COUNT.swap(0, Ordering::Relaxed);
         tracing::subscriber::with_default(subscriber, || {
             for n in 0..1000 {
                 tracing::warn!(target: "h2::proto::ping_pong", n, "never sent");

@@ -33,8 +33,8 @@ impl PlaintextPolicy {
     pub fn check(self, description: &str, address: &str, flags: &str) -> Result<(), SecurityError> {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let ip = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
-        let is_local = host.eq_ignore_ascii_case("localhost") || ip.is_ok_and(|ip| self.allows(ip));
-        if is_local || self == Self::Anywhere {
+        let is_allowed_host = host.eq_ignore_ascii_case("localhost") || ip.is_ok_and(|ip| self.allows(ip));
+        if is_allowed_host || self == Self::Anywhere {
             return Ok(());
         }
 

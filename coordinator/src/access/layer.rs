@@ -154,8 +154,8 @@ where
                     return Ok(timeout.add_limit_to_error(error).to_status().into_http());
                 };
 
-                // The handler is done with the decoded request, so release the permits for its protobuf fields. The
-                // memory stays reserved until the response has been sent.
+                // A semaphore limits how many decoded protobuf fields requests hold at once. The handler is done with
+                // this request, so release its permits. Its memory stays reserved until the response has been sent.
                 memory.set_field_permits(None);
                 let mut response = hold_until_sent(response?, memory);
                 response

@@ -1,7 +1,10 @@
 //! Creates all limiters that the coordinator's requests share. Each of them keeps one client from starving the others.
 //!
-//! A client is a tenant, or otherwise an API key, a token's subject or a network address. *Field permits* limit the CPU
-//! cost of a client's requests: a request takes one permit for each protobuf field in its message before it is decoded.
+//! A client is identified by its tenant. If it has no tenant, it is identified by its API key, the subject of its
+//! access token, or its network address.
+//!
+//! *Field permits* limit the CPU cost of a client's requests: before a request is decoded, it takes one permit for each
+//! protobuf field in its message.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -43,8 +46,8 @@ pub(crate) struct Limiters {
     pub(crate) rejections: RejectionThrottle,
     /// Limits how many requests of one client compete for the CPU.
     pub(crate) scheduler: FairScheduler,
-    /// Requests that train a projection or the 2D layout of an image map. Each uses a core for seconds, and hundreds
-    /// of megabytes.
+    /// Requests that train on embeddings: they learn a linear projection from labels, or lay images out on a 2D map.
+    /// Each uses a core for seconds, and hundreds of megabytes.
     pub(crate) training: FairSemaphore,
     /// Requests that decode and resize an original image file.
     pub(crate) renders: FairSemaphore,

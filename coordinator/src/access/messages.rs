@@ -2,7 +2,8 @@
 //!
 //! Memory for a message is reserved as soon as its length is known. However, the cost of decoding and processing it
 //! depends on its number of protobuf fields rather than on its length. A message therefore stays encoded until its
-//! client has acquired a permit for each field.
+//! client has acquired one semaphore permit for each field, which limits the decoded fields that a client has in
+//! flight. Messages of up to `MIN_COUNTED_BYTES` need no memory reservation.
 
 use std::sync::Arc;
 
@@ -204,7 +205,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_largest_message_counts_for_any_frame_sizes(
+        fn memory_is_reserved_for_the_largest_message_regardless_of_frame_size(
             sizes in prop::collection::vec(prop_oneof![0usize..9, MIN_COUNTED_BYTES + 1..99_999], 1..9),
             frame_size in 1usize..70_000,
         ) {
@@ -265,7 +266,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn messages_with_many_fields_only_wait_for_the_same_client() {
+    async fn a_client_that_exhausts_its_field_permits_does_not_block_other_clients() {
         let limiters = limiters();
         // Each pair of bytes encodes one empty entry of `images`: the field's tag, and a length of 0.
         let empty_images = [0x12, 0].repeat(8192);

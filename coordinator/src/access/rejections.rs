@@ -17,8 +17,9 @@ const MAX_CLIENTS: usize = 4096;
 const REJECTED_BYTES_PER_SECOND: f64 = 16.0 * 1024.0 * 1024.0;
 /// Rejected requests below this size cause no delay.
 const MIN_COUNTED_BYTES: usize = 256 << 10;
-/// The maximum delay of a rejection. Growing delays spread out a burst of rejections, but all rejections that reach
-/// this cap are sent, and then retried, at about the same time. The cap must therefore be high.
+/// The maximum delay of a rejection. In a burst of rejections, each response is delayed longer than the previous one,
+/// which spreads out the client's retries. Responses whose delay is capped are all sent at about the same time, and
+/// cause a new burst of retries. The cap is high so that this rarely happens.
 const MAX_DELAY: Duration = Duration::from_secs(10);
 
 /// The penalty for a rejected request. It determines how long the client's next rejection is delayed.

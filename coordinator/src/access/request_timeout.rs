@@ -28,7 +28,7 @@ impl RequestTimeout {
         }
     }
 
-    /// Returns the timeout of `request`, or the default if the request has not passed the admission layer.
+    /// Returns the timeout of `request`, or the default if no middleware has stored a timeout in its extensions.
     pub(crate) fn from_request<T>(request: &tonic::Request<T>) -> Self {
         request
             .extensions()

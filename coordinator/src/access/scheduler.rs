@@ -37,7 +37,7 @@ pub(crate) struct FairScheduler {
 #[derive(Debug, Default)]
 struct Activity {
     last_client: Option<u64>,
-    /// When two consecutive requests last came from different clients.
+    /// The time of the most recent request whose client differed from that of the preceding request.
     last_client_change: Option<Instant>,
 }
 
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn tasks_only_wait_for_the_same_client_while_workers_are_saturated() {
+    async fn slow_tasks_block_only_their_own_client_and_only_while_workers_are_saturated() {
         let scheduler = scheduler_with_two_clients();
         let quick_task = |client, work| Box::pin(scheduler.run(client, work, || ready(())));
         let mut stuck_tasks = join_all((0..2).map(|_| scheduler.run(1, WorkKind::Read, pending::<()>)));

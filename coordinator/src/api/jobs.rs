@@ -98,8 +98,8 @@ pub(super) async fn list_skipped(
         collection: &collection,
         read_consistency: &ReadConsistency::linearizable(),
     };
-    // Ask the shard groups for the images that the job has already passed without computing the field. A part's cursor
-    // tells how far the job has progressed in that group.
+    // Ask the shard groups for the images that the job has visited, but that still lack the field. A part's
+    // cursor tells how far the job has progressed in that group.
     let cursors = job.parts.iter().map(|part| (part.group_id, part.cursor)).collect();
     let skipped_by = Some(SkippedBy { field_id, cursors });
     let list_request = ListGroupRequest {
@@ -212,7 +212,7 @@ async fn set_state(
 }
 
 /// Converts a job to its public form, and sums the progress of its parts. `all_jobs` and `epoch` must come from the
-/// same cluster map as the job.
+/// same cluster map (snapshot of the cluster metadata) as the job. `epoch` is the version of that map.
 fn to_public(job: &JobEntry, all_jobs: &[JobEntry], epoch: u64) -> pb::Job {
     // A read that passes this session token sees all changes that the job has reported so far.
     let mut session = Session::default();

@@ -209,8 +209,10 @@ fn add_cluster_rpcs(table: &mut RpcTable) {
         .json_route(DELETE, "/v1/cluster/nodes/{node}");
 }
 
-/// RPCs that change a collection do not resolve aliases. Otherwise, a request that was authorized for an alias could
-/// reach a collection that has just been created with the same name.
+/// Adds the RPCs for collections and aliases.
+///
+/// RPCs that change a collection do not resolve aliases. Otherwise, access could be checked for the collection that
+/// the alias `x` points to, while the change is applied to a collection named `x` that was created in the meantime.
 fn add_collection_rpcs(table: &mut RpcTable) {
     table
         .unary(Read, collections::list, |_| Deferred)

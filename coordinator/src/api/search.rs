@@ -169,19 +169,23 @@ async fn plan_all(reader: GroupReader<'_>, queries: &[pb::Query]) -> Result<Vec<
             filter_value_count += filter::list_value_count(query_filter);
             filter_bytes += query_filter.encoded_len();
         }
-        validate::at_most(
+        validate::check_limit(
             "queries",
-            ["have filters with at least", "values"],
             filter_value_count,
-            "batch filter values",
-            MAX_BATCH_FILTER_VALUES,
+            validate::NamedLimit {
+                name: "batch filter values",
+                max: MAX_BATCH_FILTER_VALUES,
+            },
+            |count| format!("have filters with at least {count} values"),
         )?;
-        validate::at_most(
+        validate::check_limit(
             "queries",
-            ["have filters of at least", "bytes"],
             filter_bytes,
-            "batch filter bytes",
-            MAX_BATCH_FILTER_BYTES,
+            validate::NamedLimit {
+                name: "batch filter bytes",
+                max: MAX_BATCH_FILTER_BYTES,
+            },
+            |count| format!("have filters of at least {count} bytes"),
         )?;
         plans.push(plan);
     }
@@ -268,6 +272,7 @@ pub(super) async fn embed(
         .zip(&results)
         .map(|(input, result)| (input.encoded_len(), result.error.as_ref()))
         .collect();
+    // Throttle clients that send large invalid inputs, by delaying the response.
     context.delay_rejected_items(items.into_iter()).await;
     Ok(pb::EmbedResponse { results, field })
 }

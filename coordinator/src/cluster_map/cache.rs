@@ -38,9 +38,9 @@ const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
 /// that overloaded shard nodes do not take coordinators out of service.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The minimum difference between the score from which images match (`match_threshold`) and the typical score of
-/// unrelated images (`unrelated_score`), for a projection: a learned linear transformation of embeddings. Calibration
-/// divides by this difference, so a projection with a smaller difference counts as uncalibrated.
+/// The smallest score range for which a projection (a learned linear transformation of embeddings) counts as
+/// calibrated. The range extends from the typical score of unrelated images (`unrelated_score`) to the lowest score of
+/// matching images (`match_threshold`). Converting a score to a relevance divides by this range.
 const MIN_CALIBRATION_RANGE: f32 = 1e-4;
 
 /// The newest known cluster map and leaders.
@@ -128,7 +128,8 @@ impl ClusterCache {
         if !field.has_model() {
             return None;
         }
-        // A model has a second vector space for uncropped images, but its properties are stored under the base space.
+        // A vector space ID identifies a model and its preprocessing. Each model has a base ID, and a variant of that
+        // ID for uncropped images. `traits` is keyed by the base ID.
         self.traits.lock().get(base_space_id(field.space_id())).copied()
     }
 
@@ -139,8 +140,8 @@ impl ClusterCache {
             .unwrap_or_default()
     }
 
-    /// Reads all metadata from the metadata leader. Subscription embeddings are only included for the collection whose
-    /// UID is `backup_collection_uid`.
+    /// Reads all metadata from the metadata leader. The embeddings of subscriptions (stored queries) are only included
+    /// for the collection that is being backed up, whose UID is `backup_collection_uid`.
     pub(crate) async fn read_metadata(
         &self,
         backup_collection_uid: Option<u64>,
@@ -380,8 +381,8 @@ impl ClusterCache {
     }
 }
 
-fn disconnected_reason(has_map: bool, map_age: Option<Duration>) -> Option<String> {
-    match map_age {
+fn disconnected_reason(has_map: bool, time_since_last_contact: Option<Duration>) -> Option<String> {
+    match time_since_last_contact {
         Some(age) if has_map => {
             (age > DISCONNECT_TIMEOUT).then(|| format!("no shard node has responded for {} s", age.as_secs()))
         }

@@ -109,6 +109,7 @@ impl Attempts {
         };
         let message = format!("the request to shard group {group} {outcome}: {cause}");
         let error = ApiError::new(reason, message).with_metadata("group_id", group);
+        // If resharding has moved the images to another group, tell the caller to retry with a newer cluster map.
         if slots_moved {
             error.with_metadata(SLOTS_MOVED_KEY, true)
         } else {
@@ -155,6 +156,7 @@ pub(crate) async fn send_to_leader<R: NodeRequest>(
             }
         }
 
+        // `wait_for_new_map` returns false if there is no time left to retry.
         if step == Step::RetryLater && cluster.wait_for_new_map(&mut backoff, deadline).await {
             attempts.begin_round(replicas);
         } else if step != Step::RetryNow {

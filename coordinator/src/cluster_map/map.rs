@@ -28,7 +28,7 @@ pub(crate) struct ClusterMap {
     pub(crate) collections: BTreeMap<String, Arc<Collection>>,
     /// Maps each alias to a collection name. Aliases and collections share one namespace.
     pub(crate) aliases: BTreeMap<String, String>,
-    /// The vector space of the model that the shard nodes were started with.
+    /// The vector space (the ID and dimension of the embeddings) of the model that the shard nodes were started with.
     pub(crate) encoder_space: Option<VectorSpace>,
     /// The saved queries that new images are matched against, sorted by collection UID and subscription ID. Their
     /// embeddings are only included if the map was read for a backup.

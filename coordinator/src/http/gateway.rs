@@ -40,7 +40,8 @@ const FORWARDED_HEADERS: [&str; 4] = ["authorization", TIMEOUT_HEADER, "tracepar
 const MAX_INLINE_BODY_BYTES: usize = 32 << 10;
 /// The approximate ratio of a response's size in memory to its encoded size.
 const DECODED_SIZE_FACTOR: usize = 4;
-/// A response's reservation is capped at the memory budget divided by this number, so that huge responses still fit.
+/// A response reserves at most the memory budget divided by this number, even if it is larger. Without this cap, a huge
+/// response could never get its reservation.
 const RESPONSE_BUDGET_DIVISOR: usize = 4;
 
 /// Forwards REST requests to the gRPC services, and applies the per-client memory and CPU limits to their bodies.

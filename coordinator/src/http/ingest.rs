@@ -69,6 +69,8 @@ struct IngestResult {
 impl IngestResult {
     fn from_error(error: impl Into<RestError>) -> Self {
         Self {
+            // The gRPC request nests the image in a field `image`, but an input line is the image itself. Remove that
+            // prefix from the field paths in the error.
             error: Some(error.into().to_json_without_prefix("image.")),
             ..Self::default()
         }

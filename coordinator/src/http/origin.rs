@@ -62,6 +62,7 @@ pub(super) fn check_host_and_origin(headers: &HeaderMap, config: &HttpArgs) -> R
     };
     let name = host.host().trim_start_matches('[').trim_end_matches(']');
     let matches_host = |candidate: &str| name.eq_ignore_ascii_case(candidate);
+    // DNS rebinding needs a domain that the attacker controls, so IP addresses and localhost are always allowed.
     if name.parse::<IpAddr>().is_err()
         && !matches_host("localhost")
         && !config.http_host.iter().any(|host| matches_host(host))

@@ -185,12 +185,14 @@ pub(super) fn check_json_complexity(path: &str, json: &[u8]) -> Result<(), ApiEr
             _ => {}
         }
     }
-    crate::validate::at_most(
+    crate::validate::check_limit(
         path,
-        ["has", "strings and objects"],
         element_count,
-        "JSON parts",
-        MAX_ELEMENTS,
+        crate::validate::NamedLimit {
+            name: "JSON parts",
+            max: MAX_ELEMENTS,
+        },
+        |count| format!("has {count} strings and objects"),
     )
 }
 

@@ -88,6 +88,7 @@ async fn handle_request(
         headers: parts.headers,
         ..Default::default()
     };
+    // Reject unknown query parameters, unless the route stores them as image attributes.
     if !route.endpoint.has_attributes_in_query {
         rest_request.check_parameter_names()?;
     }

@@ -80,7 +80,8 @@ async fn count_in_groups(
     period: pb::Period,
     max_values: usize,
 ) -> Result<pb::CountImagesResponse, ApiError> {
-    // Conditions on hidden duplicates depend on images in other shard groups, so the coordinator resolves them first.
+    // A duplicate only counts as hidden while the copy that was kept in its place exists. That copy may be in another
+    // shard group, so the coordinator looks up the kept copies first, and rewrites the filter accordingly.
     let filter = hidden::rewrite_filter(reader, filter.cloned(), &node::GetKeptCopiesRequest::default()).await?;
     let request = node::CountGroupRequest {
         filter,
@@ -90,6 +91,7 @@ async fn count_in_groups(
     };
     let counts = reader.scatter_or_fail(&request).await?;
 
+    // For each computed field, sum up the images that have no value for it yet.
     let mut missing_totals = MissingCounts::default();
     for group in &counts {
         missing_totals.add(&group.missing_counts);

@@ -1,4 +1,4 @@
-//! Reads stored images by ID.
+//! Reads stored images by ID from their shard groups, the Raft groups that each hold one partition of the images.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -50,9 +50,9 @@ pub(crate) async fn rewrite_filter(
             request.filter = (!conditions.is_empty()).then(|| all_of(conditions));
         }
 
-        let orphans = Box::pin(find_orphans(reader, &request)).await?;
-        reader.context.memory.reserve(orphans.filter_bytes())?;
-        orphans.exclude_orphans_from(occurrence.condition);
+        let missing_kept_copies = Box::pin(find_missing_kept_copies(reader, &request)).await?;
+        reader.context.memory.reserve(missing_kept_copies.filter_bytes())?;
+        missing_kept_copies.exclude_orphans_from(occurrence.condition);
     }
     Ok(Some(filter))
 }
@@ -69,7 +69,10 @@ async fn has_marked_images(reader: GroupReader<'_>) -> Result<bool, ApiError> {
 
 /// Finds the kept copies that marked images refer to, but that do not exist or do not satisfy `request`. Each kept copy
 /// is identified by a key, which is a hash of its content.
-async fn find_orphans(reader: GroupReader<'_>, request: &GetKeptCopiesRequest) -> Result<OrphanedKeys, ApiError> {
+async fn find_missing_kept_copies(
+    reader: GroupReader<'_>,
+    request: &GetKeptCopiesRequest,
+) -> Result<OrphanedKeys, ApiError> {
     let responses = reader.scatter_or_fail(request).await?;
     reader
         .context

@@ -1,4 +1,4 @@
-//! Lists images by filter.
+//! Lists images by filter. Each *group* (a shard with its replicas) returns a sorted page, and these pages are merged.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

@@ -37,6 +37,7 @@ pub(crate) fn decoding_overhead(values: &Values) -> usize {
     /// The protobuf tag that starts each attribute name and each string. Counting the bytes with this value estimates
     /// the number of strings without decoding them.
     const STRING_TAG: u8 = 0x0A;
+    /// The extra bytes that each string counts toward the page limit. This is only part of its size in memory.
     const BYTES_PER_STRING: usize = 16;
     let encoded_values = [ATTRIBUTES, FILE_ATTRIBUTES]
         .into_iter()

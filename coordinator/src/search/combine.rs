@@ -59,9 +59,12 @@ pub(super) fn weighted_sum(
     let norm = dot(&sum, &sum).sqrt();
     vector::normalize(&mut sum, dimension).ok()?;
 
-    // The score against the sum is linear in the scores against the targets. The combined threshold is therefore the
-    // weighted sum of the scores, measured in spans, that a barely matching image is expected to have for each target.
-    // Each target adds its absolute weight to the combined span. Dividing by `norm` accounts for the normalization.
+    // Derive the scale of the sum. An image's score against the sum is the total of `weight * score / span` over all
+    // targets, divided by `norm`. The match threshold is this score for an image that barely matches the query. Against
+    // each target, such an image is expected to score `unrelated_score + expected_similarity * span`.
+    //
+    // Changing the score against one target by its span changes the total by its weight. The span of the sum is
+    // therefore the total of the absolute weights, divided by `norm`.
     let scale = scales.map(|scales| {
         let mut threshold = 0.0;
         let mut total_weight = 0.0;

@@ -1,8 +1,9 @@
 //! Implements the `Embed` RPC, which embeds images and text exactly as a search would.
 //!
-//! Each input is treated as the only target of a query, which is the image or text to search with. A vector field
-//! determines the model. A projection field stores a learned linear transform of the embeddings in another field, its
-//! base field. Any other vector field is its own base field.
+//! A query's *target* is the image or text to search with. Each input is embedded as a query with a single target.
+//!
+//! The model is chosen by choosing a vector field. A *projection field* stores a learned linear transform of the
+//! embeddings in another field, its *base field*. Any other vector field is its own base field.
 
 use futures::StreamExt;
 use omma_common::error::{ApiError, Reason};

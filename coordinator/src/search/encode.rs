@@ -36,7 +36,8 @@ pub(super) struct EncodedQuery<'a> {
     pub(super) weight: f32,
     /// The embedding as packed floats. `None` if the query consists only of colors and unknown words.
     pub(super) embedding: Option<Bytes>,
-    /// Converts scores to relevance. `None` if the model is not calibrated for the query.
+    /// Converts raw similarity scores to relevance, which is comparable between models. `None` if the model has no
+    /// calibration for this kind of query (text or image).
     pub(super) scale: Option<ScoreScale>,
     /// Set if the query is a single image whose hits can be verified geometrically.
     pub(super) image: Option<QueryImage>,
@@ -183,6 +184,7 @@ impl<'a> QueryEncoder<'a> {
         }
         merged_details.boost = (!boosts.is_empty()).then(|| all_of(boosts));
 
+        // Both are `None` if there are no embeddings, as for a query of color words only, or if they cancel out.
         let (sum, scale) = combine::weighted_sum(&embeddings, calibration, self.field.dimension()).unzip();
         Ok(EncodedQuery {
             field: self.field,

@@ -53,7 +53,8 @@ pub(crate) async fn execute(
         .try_collect()
         .await?;
 
-    // An empty result may be due to a misspelled or mistyped attribute in the filter. If so, tell the client.
+    // A result may be empty because the filter misspells an attribute's name, or compares the attribute with a value of
+    // the wrong type. If so, tell the client.
     if report.all_groups_responded() && results.iter().any(|result| result.hits.is_empty()) {
         Box::pin(response::add_hints_to_empty_results(reader, plans, &mut results)).await;
     }

@@ -90,7 +90,8 @@ impl KeywordQuery {
 
     /// Returns a plan for keyword search only.
     pub(super) fn into_plan(self) -> Plan {
-        // As in hybrid search, a perfect keyword match (a score of 1) is `PERFECT_MATCH_BONUS` spans above no match.
+        // Keyword scores range from 0 to 1. Choose the threshold so that a perfect score is `PERFECT_MATCH_BONUS` times
+        // the span, as it is in hybrid search.
         let scale = Some(ScoreScale {
             unrelated_score: 0.0,
             match_threshold: 1.0 / PERFECT_MATCH_BONUS,

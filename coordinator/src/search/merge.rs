@@ -76,8 +76,9 @@ impl Merge {
         }
 
         if self.query.collapse.is_none() {
-            // A reranker may ask for the best images of a single retriever (`extra_hits`), whatever their fused score.
-            // The hits beyond the limit may include such images, so they are kept as extra candidates.
+            // A retriever is one sub-query, such as a vector or keyword search, and the scores of all retrievers are
+            // fused. With `extra_hits`, a reranker also asks for one retriever's best images, whatever their fused
+            // score. The hits beyond the limit may include such images, so they are kept as extra candidates.
             let needs_extra_candidates = self.query.retrievers.iter().any(|retriever| retriever.extra_hits > 0);
             self.ranking.hits = plan::merge(candidates, if needs_extra_candidates { usize::MAX } else { limit });
             extra_candidates.extend(self.ranking.hits.drain(limit.min(self.ranking.hits.len())..));

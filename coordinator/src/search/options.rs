@@ -33,12 +33,13 @@ impl<'a> SearchOptions<'a> {
         attribute_names: &'a [String],
         include_thumbnail: bool,
     ) -> Result<Self, ApiError> {
-        validate::at_most(
+        validate::check_entry_count(
             "attribute_names",
-            ["has", "entries"],
             attribute_names.len(),
-            "attribute names",
-            MAX_ATTRIBUTES,
+            validate::NamedLimit {
+                name: "attribute names",
+                max: MAX_ATTRIBUTES,
+            },
         )?;
         for (i, name) in attribute_names.iter().enumerate() {
             validate::attribute_name(&format!("attribute_names[{i}]"), name)?;

@@ -17,8 +17,8 @@ use crate::router::GroupReader;
 #[derive(Debug, Clone)]
 pub(super) struct PageHit {
     pub(super) hit: pb::Hit,
-    /// In a search with `group_by`, the concatenated hashes of the hit's values of that attribute. The page token lists
-    /// them, so that the limit of hits per value applies across pages.
+    /// In a search with `group_by`, a hash of each value that the hit has for the grouping attribute, concatenated. The
+    /// page token lists these hashes, so that the limit on hits per value applies across pages.
     pub(super) collapse_fingerprints: Bytes,
     /// The encoded attributes and fields, which are only decoded if the hit fits on the page.
     pub(super) values: Values,
@@ -69,7 +69,7 @@ impl PlanResult {
                 if page_bytes > *remaining_bytes {
                     break;
                 }
-                // Decoded attributes take more memory than encoded ones, which also counts toward the size limit.
+                // Attributes take more memory once they are decoded. Count that extra memory toward the size limit.
                 page_bytes += pages::reserve_decoding_overhead(reader.context, values)?;
                 let (attributes, file_attributes) = user_and_file_attributes(values);
                 hit.attributes = options.select_attributes(attributes);

@@ -26,7 +26,7 @@ pub(crate) struct Plan {
     pub(super) stages: Vec<Box<dyn Stage>>,
     /// The maximum number of hits in the response. With 0, no group is queried.
     pub(super) k: usize,
-    /// Converts scores to relevance. `None` if the model is not calibrated for the query.
+    /// Converts model-specific scores to a relevance from 0 to 1. `None` if the model is not calibrated for the query.
     pub(crate) scale: Option<ScoreScale>,
     /// The words of the query that the model does not know.
     pub(crate) unknown_words: Vec<String>,
@@ -72,8 +72,8 @@ impl Plan {
         signals.filter_map(|signal| Some((signal, self.knn(signal.inputs.first()?.retriever)?)))
     }
 
-    /// Returns the conditions, other than the filter, under which this plan can find an image: its keywords and vector
-    /// fields.
+    /// Returns the keywords and the vector fields that this plan searches. Together with the filter, they are the
+    /// conditions that decide whether the search can find an image.
     ///
     /// Deduplication keeps one copy of an image visible (the kept copy), and marks the other copies as hidden. A search
     /// only drops a hidden copy if the kept copy meets these conditions, and can thus be returned instead.

@@ -2,6 +2,7 @@
 //!
 //! A query's targets are the weighted images, texts or embeddings to search with. A plan consists of retrievers, which
 //! find and score images on each shard group, and of stages, which rerank or drop the merged hits on the coordinator.
+//! A hit's relevance is its score, calibrated to the range from 0 to 1.
 
 use futures::future::join_all;
 use omma_common::error::{ApiError, Reason};
@@ -126,6 +127,8 @@ async fn build_plan(
     let fields = select_fields(path, reader.collection, &query.fields, &targets, supports_text)?;
     let encodings = encode(reader, path, &fields, &targets, with_regions).await;
 
+    // The query words that a text encoder considers everyday vocabulary. Keyword search scores them lower in file
+    // names, and allows no typos in them.
     let common_words: Vec<_> = encodings
         .iter()
         .flatten()
@@ -160,7 +163,8 @@ async fn build_plan(
             "cannot be used: the model is not calibrated for such a query",
         )
     })?;
-    let primary_field = encodings.first().map_or(fields[0].0, |encoding| encoding.field);
+    let (first_field, _weight) = fields[0];
+    let primary_field = encodings.first().map_or(first_field, |encoding| encoding.field);
     let diversify = Diversify::new(primary_field, k, diversity);
     let stages = [
         drop_hidden,

@@ -145,13 +145,15 @@ pub(crate) async fn recommend(
 /// Checks the number and format of the liked and disliked IDs, and that no image is both liked and disliked.
 fn validate_likes_and_dislikes(request: &pb::RecommendRequest) -> Result<(), ApiError> {
     validate::list_length("likes", request.likes.len(), "ids", MAX_IDS)?;
-    validate::at_most(
+    validate::check_limit(
         "dislikes",
-        // The message reads "dislikes and likes have N entries".
-        ["and likes have", "entries"],
         request.likes.len() + request.dislikes.len(),
-        "ids",
-        MAX_IDS,
+        validate::NamedLimit {
+            name: "ids",
+            max: MAX_IDS,
+        },
+        // The message reads "dislikes and likes have N entries".
+        |count| format!("and likes have {count} entries"),
     )?;
     for (field, ids) in [("likes", &request.likes), ("dislikes", &request.dislikes)] {
         for (i, id) in ids.iter().enumerate() {
@@ -210,12 +212,12 @@ fn build_interests(
 ) -> (Vec<Interest>, Vec<InterestQuery>) {
     let scale = calibration.image_queries;
     let dimension = likes.embeddings[0].len();
-    // Likes are merged if their similarity is three quarters of the way from the match threshold to 1. The match
-    // threshold itself would be too low: two kinds of fruit match each other, but are separate interests.
+    // Likes join the same interest if their similarity is at least three quarters of the way from the match threshold
+    // to 1. The match threshold itself would be too low: two kinds of fruit match, but are separate interests.
     let merge_threshold = scale.map(|scale| 1.0 - (1.0 - scale.match_threshold) / 4.0);
     let interests = omma_learn::cluster_interests(&likes.embeddings, MAX_INTERESTS.min(k), merge_threshold);
 
-    let to_target = |mut embedding: Vec<f32>, weight| {
+    let to_weighted_embedding = |mut embedding: Vec<f32>, weight| {
         normalize(&mut embedding, dimension).ok().map(|()| WeightedEmbedding {
             embedding,
             weight,
@@ -241,13 +243,13 @@ fn build_interests(
             }
         }
 
-        let targets: Vec<_> = to_target(interest.embedding_sum.clone(), 1.0)
+        let summands: Vec<_> = to_weighted_embedding(interest.embedding_sum.clone(), 1.0)
             .into_iter()
-            .chain(to_target(dislike_sum, -DISLIKE_WEIGHT))
+            .chain(to_weighted_embedding(dislike_sum, -DISLIKE_WEIGHT))
             .collect();
         // If the embeddings cancel each other out, search with the interest's first liked image instead.
         let first_like = || (likes.embeddings[interest.likes[0]].clone(), scale);
-        combine::weighted_sum(&targets, calibration, dimension).unwrap_or_else(first_like)
+        combine::weighted_sum(&summands, calibration, dimension).unwrap_or_else(first_like)
     };
     let queries = interests.iter().map(build_query).collect();
     (interests, queries)

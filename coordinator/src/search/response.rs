@@ -120,8 +120,8 @@ fn timings(plan: &Plan, ranking: &Ranking, report: &FanOutReport, options: Searc
     }
 }
 
-/// For each filtered plan whose first page is empty, adds hints about misspelled or mistyped attributes to its
-/// response.
+/// For each filtered plan whose first page is empty, lists the likely causes in its response: filter attributes that
+/// no image has (`unknown`), and those that are compared with a value of the wrong type (`mistyped`).
 pub(super) async fn add_hints_to_empty_results(reader: GroupReader<'_>, plans: &[Plan], results: &mut [PlanResult]) {
     let mut empty_results = Vec::new();
     for (plan, result) in plans.iter().zip(results) {

@@ -13,7 +13,9 @@ use omma_proto::internal::v1::{Fusion, GroupQuery, Retriever, ScoreScale, Signal
 use super::Plan;
 use super::encode::{EncodedQuery, slowest_timings};
 
-/// Builds the plan for semantic search from the query's encoding for each field. `encodings` must not be empty.
+/// Builds the plan for semantic search. `encodings` holds the query as embedded by the model of each searched field,
+/// and must not be empty.
+///
 /// If `with_regions` is set, the plan also searches regions: parts of the stored images that have their own embeddings.
 pub(super) fn semantic_plan(encodings: &[EncodedQuery], with_regions: bool) -> Plan {
     let details = || encodings.iter().map(|encoding| &encoding.details);
@@ -96,7 +98,7 @@ pub(super) fn add_knn(query: &mut GroupQuery, field: FieldView, embedding: &Byte
 }
 
 /// Returns the normalized weight of each field in the fused score, given its requested weight and its scale. Also
-/// returns the scale of the fused score if all fields are calibrated.
+/// returns the scale of the fused score if every field has a scale.
 fn fusion_weights(fields: &[(f32, Option<ScoreScale>)]) -> (Vec<f32>, Option<ScoreScale>) {
     let scales: Option<Vec<ScoreScale>> = fields.iter().map(|(_, scale)| *scale).collect();
     let span = |index: usize| {

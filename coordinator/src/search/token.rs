@@ -121,6 +121,8 @@ impl PageToken {
     /// Returns the encoded token of the page after `hits`. At the pagination limit, it returns a token that will be
     /// rejected, because an empty one would wrongly signal the end of the results.
     pub(super) fn next_token(self, hits: &[PageHit]) -> String {
+        // Both buffers hold concatenated fingerprints: `ids` those of the hits' IDs, and `values` those of the hits'
+        // `group_by` values, which each hit provides in `collapse_fingerprints`.
         let PreviousPages { ids, values } = self.previous_pages.unwrap_or_default();
         let mut ids = Vec::from(ids);
         let mut values = Vec::from(values);

@@ -10,7 +10,7 @@ use omma_common::schema::{Schema, built_in};
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 
-use super::at_most;
+use super::{NamedLimit, check_entry_count, check_limit};
 use crate::cluster_map::Collection;
 use crate::config::Limits;
 
@@ -62,20 +62,23 @@ pub(super) fn check_attributes(
     attributes: &BTreeMap<String, AttributeValue>,
     limits: &Limits,
 ) -> Result<(), ApiError> {
-    at_most(
+    check_entry_count(
         path,
-        ["has", "entries"],
         attributes.len(),
-        "max-attributes",
-        limits.max_attributes,
+        NamedLimit {
+            name: "max-attributes",
+            max: limits.max_attributes,
+        },
     )?;
     let bytes = byte_count(attributes);
-    at_most(
+    check_limit(
         path,
-        ["is", "bytes long"],
         bytes,
-        "max-attribute-bytes",
-        limits.max_attribute_bytes,
+        NamedLimit {
+            name: "max-attribute-bytes",
+            max: limits.max_attribute_bytes,
+        },
+        |count| format!("is {count} bytes long"),
     )?;
 
     for (name, value) in attributes {
@@ -91,20 +94,23 @@ pub(super) fn check_attributes(
 
 /// Checks the file metadata of an image.
 pub(super) fn check_file_attributes(path: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
-    at_most(
+    check_entry_count(
         path,
-        ["has", "entries"],
         attributes.len(),
-        "file attributes",
-        MAX_ATTRIBUTES,
+        NamedLimit {
+            name: "file attributes",
+            max: MAX_ATTRIBUTES,
+        },
     )?;
     let bytes = byte_count(attributes);
-    at_most(
+    check_limit(
         path,
-        ["is", "bytes long"],
         bytes,
-        "file attribute bytes",
-        file_attributes::MAX_BYTES,
+        NamedLimit {
+            name: "file attribute bytes",
+            max: file_attributes::MAX_BYTES,
+        },
+        |count| format!("is {count} bytes long"),
     )?;
 
     for (name, value) in attributes {
@@ -122,12 +128,14 @@ pub(super) fn check_list_strings(
     limits: &Limits,
 ) -> Result<(), ApiError> {
     let strings = list_string_count(attributes);
-    at_most(
+    check_limit(
         path,
-        ["has", "strings in its lists"],
         strings,
-        "max-list-strings",
-        limits.max_list_strings,
+        NamedLimit {
+            name: "max-list-strings",
+            max: limits.max_list_strings,
+        },
+        |count| format!("has {count} strings in its lists"),
     )
 }
 
@@ -135,12 +143,14 @@ pub(super) fn check_list_strings(
 /// limit was introduced.
 pub(super) fn check_name_lengths(path: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
     let max_length = attributes.keys().map(String::len).max().unwrap_or(0);
-    at_most(
+    check_limit(
         path,
-        ["has a name of", "bytes"],
         max_length,
-        "attribute name bytes",
-        MAX_ATTRIBUTE_NAME_BYTES,
+        NamedLimit {
+            name: "attribute name bytes",
+            max: MAX_ATTRIBUTE_NAME_BYTES,
+        },
+        |count| format!("has a name of {count} bytes"),
     )
 }
 

@@ -17,7 +17,7 @@ use omma_proto::internal::v1::FieldSource;
 use omma_proto::v1::Field;
 
 use super::fields::check_settings_match_source;
-use super::{at_most, attribute_name, bytes_at_most, min_score, projection};
+use super::{NamedLimit, attribute_name, bytes_at_most, check_entry_count, min_score, projection};
 
 /// Validates the settings in `requested_field` that apply to `field_source`, and copies them into `field`.
 pub(super) fn apply_settings(
@@ -65,6 +65,8 @@ fn validate_weights(weights_path: &str, field: &mut Field, schema: Schema) -> Re
         .map_or(0, |weights| weights.data.len() / size_of::<f32>());
     let has_valid_shape = !field.class_names().is_empty() && schema.view(field).is_valid_weight_count(float_count);
 
+    // When a field is added to an existing collection, the coordinator computes missing weights before this check.
+    // When a collection is created, the request must supply them.
     let Some(weights) = field.weights_mut() else {
         return Err(ApiError::invalid_field(
             weights_path,
@@ -96,12 +98,13 @@ fn resolve_input<'a>(path: &str, requested_field: &Field, schema: Schema<'a>) ->
 pub(super) fn check_name_sizes(path: &str, requested_field: &Field) -> Result<(), ApiError> {
     let check_list = |name: &str, entries: &[String], max_entries, max_bytes| -> Result<(), ApiError> {
         let list_path = format!("{path}{name}");
-        at_most(
+        check_entry_count(
             &list_path,
-            ["has", "entries"],
             entries.len(),
-            "entries of a field",
-            max_entries,
+            NamedLimit {
+                name: "entries of a field",
+                max: max_entries,
+            },
         )?;
         for entry in entries {
             bytes_at_most(&list_path, entry.len(), "entry bytes", max_bytes)?;

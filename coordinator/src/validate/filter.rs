@@ -133,12 +133,14 @@ impl FilterValidator<'_> {
         let parsed_filter = self.visit(self.root_path, filter, 1)?;
 
         let hidden_conditions = parsed_filter.as_ref().map_or(0, count_hidden_conditions);
-        validate::at_most(
+        validate::check_limit(
             self.root_path,
-            ["has", "conditions on being hidden"],
             hidden_conditions,
-            "conditions on being hidden",
-            MAX_HIDDEN_CONDITIONS,
+            validate::NamedLimit {
+                name: "conditions on being hidden",
+                max: MAX_HIDDEN_CONDITIONS,
+            },
+            |count| format!("has {count} conditions on being hidden"),
         )?;
         Ok(parsed_filter)
     }
@@ -148,8 +150,8 @@ impl FilterValidator<'_> {
             .map_err(|error| error.with_metadata("actual", bytes))
     }
 
-    /// Validates a subtree of the filter, whose root has a `depth` of 1. Returns `None` if the subtree consists only of
-    /// empty expressions.
+    /// Validates a subtree of the filter. `depth` is its nesting level, which is 1 for the whole filter. Returns `None`
+    /// if the subtree consists only of empty expressions.
     fn visit(&mut self, path: &str, filter: &Filter, depth: usize) -> Result<Option<Filter>, ApiError> {
         if depth > MAX_FILTER_DEPTH {
             let problem = format!("is deeper than {MAX_FILTER_DEPTH} levels");
@@ -168,12 +170,14 @@ impl FilterValidator<'_> {
         }
 
         self.condition_count += 1;
-        validate::at_most(
+        validate::check_limit(
             self.root_path,
-            ["has at least", "conditions"],
             self.condition_count,
-            "filter conditions",
-            MAX_FILTER_CONDITIONS,
+            validate::NamedLimit {
+                name: "filter conditions",
+                max: MAX_FILTER_CONDITIONS,
+            },
+            |count| format!("has at least {count} conditions"),
         )?;
 
         let child_path = |name: &str| format!("{path}.{name}");
@@ -276,12 +280,14 @@ impl FilterValidator<'_> {
         check: impl Fn(&str, &T) -> Result<(), ApiError>,
     ) -> Result<(), ApiError> {
         self.value_count += entries.len();
-        validate::at_most(
+        validate::check_limit(
             path,
-            ["brings the filter to", "values"],
             self.value_count,
-            "filter values",
-            MAX_FILTER_VALUES,
+            validate::NamedLimit {
+                name: "filter values",
+                max: MAX_FILTER_VALUES,
+            },
+            |count| format!("brings the filter to {count} values"),
         )?;
         if entries.is_empty() {
             self.check_empty_is_allowed(path)?;
@@ -308,14 +314,24 @@ impl FilterValidator<'_> {
 /// Checks the number and use of a filter's parameters. Their values are checked after substitution.
 fn check_parameters(path: &str, filter: &Filter) -> Result<(), ApiError> {
     let count = filter.parameters.len() + filter.list_parameters.len();
-    validate::at_most(path, ["has", "parameters"], count, "filter parameters", MAX_PARAMETERS)?;
-    let value_count = filter.list_parameters.values().map(|list| list.values.len()).sum();
-    validate::at_most(
+    validate::check_limit(
         path,
-        ["has", "values in its parameters"],
+        count,
+        validate::NamedLimit {
+            name: "filter parameters",
+            max: MAX_PARAMETERS,
+        },
+        |count| format!("has {count} parameters"),
+    )?;
+    let value_count = filter.list_parameters.values().map(|list| list.values.len()).sum();
+    validate::check_limit(
+        path,
         value_count,
-        "filter values",
-        MAX_FILTER_VALUES,
+        validate::NamedLimit {
+            name: "filter values",
+            max: MAX_FILTER_VALUES,
+        },
+        |count| format!("has {count} values in its parameters"),
     )?;
 
     // Reject parameters inside quotes. They are not substituted, so `brand != '$brand'` would match all images.
@@ -406,7 +422,15 @@ fn check_has_words(path: &str, TextCondition { attribute, text }: &TextCondition
             path,
             "has no word: only letters and digits are compared",
         )),
-        count => validate::at_most(&path, ["has", "words"], count, "filter words", MAX_WORDS),
+        count => validate::check_limit(
+            &path,
+            count,
+            validate::NamedLimit {
+                name: "filter words",
+                max: MAX_WORDS,
+            },
+            |count| format!("has {count} words"),
+        ),
     }
 }
 

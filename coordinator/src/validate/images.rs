@@ -16,7 +16,8 @@ use omma_proto::v1::new_image::Data;
 use super::attributes::{check_file_attributes, check_user_attributes};
 use super::values::check_rename_token;
 use super::{
-    at_most, bytes_at_most, check_has_model, collect_errors, image_id, list_length, map_name_error, resource_name,
+    NamedLimit, bytes_at_most, check_entry_count, check_has_model, collect_errors, image_id, list_length,
+    map_name_error, resource_name,
 };
 use crate::cluster_map::Collection;
 use crate::config::Limits;
@@ -103,7 +104,14 @@ pub(crate) fn image(
 
 /// Checks the bounding boxes that the client supplies. Each box is embedded as a searchable region of the image.
 fn check_boxes(path: &str, image: &NewImage, collection: &Collection) -> Result<(), ApiError> {
-    at_most(path, ["has", "entries"], image.boxes.len(), "boxes", MAX_BOXES)?;
+    check_entry_count(
+        path,
+        image.boxes.len(),
+        NamedLimit {
+            name: "boxes",
+            max: MAX_BOXES,
+        },
+    )?;
     for (i, bounding_box) in image.boxes.iter().enumerate() {
         boxes::check(*bounding_box).map_err(|problem| ApiError::invalid_field(format!("{path}[{i}]"), problem))?;
     }
@@ -123,7 +131,14 @@ fn check_boxes(path: &str, image: &NewImage, collection: &Collection) -> Result<
 
 /// Checks and normalizes the embeddings that are keyed by field name.
 fn check_named_embeddings(path: &str, image: &mut NewImage, collection: &Collection) -> Result<(), ApiError> {
-    at_most(path, ["has", "entries"], image.embeddings.len(), "fields", MAX_FIELDS)?;
+    check_entry_count(
+        path,
+        image.embeddings.len(),
+        NamedLimit {
+            name: "fields",
+            max: MAX_FIELDS,
+        },
+    )?;
     for (name, supplied_embedding) in &mut image.embeddings {
         resource_name(path, name)?;
         let field = collection.vector_field(path, name)?;
@@ -159,7 +174,14 @@ fn check_update_mask(path: &str, image: &NewImage, collection: &Collection) -> R
         return Ok(());
     }
 
-    at_most(path, ["has", "entries"], mask.len(), "fields", MAX_FIELDS)?;
+    check_entry_count(
+        path,
+        mask.len(),
+        NamedLimit {
+            name: "fields",
+            max: MAX_FIELDS,
+        },
+    )?;
     if image.if_absent || matches!(image.data, Some(Data::Content(_))) {
         return Err(ApiError::invalid_field(
             path,
@@ -196,7 +218,14 @@ fn check_update_mask(path: &str, image: &NewImage, collection: &Collection) -> R
 
 /// Checks the `if_match` conditions of a deletion. `ids` must be sorted.
 pub(crate) fn etags(etags: &BTreeMap<String, String>, ids: &[String]) -> Result<(), ApiError> {
-    at_most("if_match", ["has", "entries"], etags.len(), "ids", ids.len())?;
+    check_entry_count(
+        "if_match",
+        etags.len(),
+        NamedLimit {
+            name: "ids",
+            max: ids.len(),
+        },
+    )?;
     for (id, etag) in etags {
         image_id("if_match", id)?;
         bytes_at_most("if_match", etag.len(), "etag bytes", MAX_ETAG_BYTES)?;

@@ -60,7 +60,7 @@ impl ValueType {
 /// because of a type mismatch.
 pub(crate) fn negated_type_checks(filter: &Filter) -> Vec<(String, Filter)> {
     let mut checks = Vec::new();
-    // The operand of text conditions. Only its type matters.
+    // `HasWords` and `BeginsWith` always compare with a string. Only the type matters here, so any string will do.
     let any_string = string("");
     for (leaf, _) in leaf_conditions(filter)
         .into_iter()
@@ -90,7 +90,7 @@ pub(crate) fn negated_type_checks(filter: &Filter) -> Vec<(String, Filter)> {
         let type_filters = types.into_iter().map(|value_type| value_type.filter(name));
         // Find the images whose attribute has none of the types that the condition compares it with.
         checks.push((name.clone(), all_of([exists(name), not(any_of(type_filters))])));
-        // Also find the images that have a compared value in another type, such as 5 instead of "5".
+        // Also find the images that store the condition's value as another type, such as 5 instead of "5".
         if let Some(retyped_check) = retyped_condition(leaf) {
             checks.push(retyped_check);
         }

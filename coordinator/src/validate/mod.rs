@@ -76,12 +76,13 @@ pub(crate) fn image_url(path: &str, url: &str) -> Result<(), ApiError> {
 
 /// Checks the names of the additional attributes that keyword search covers.
 pub(crate) fn text_attributes(path: &str, names: &[String]) -> Result<(), ApiError> {
-    at_most(
+    check_entry_count(
         path,
-        ["has", "entries"],
         names.len(),
-        "text attributes",
-        MAX_TEXT_ATTRIBUTES,
+        NamedLimit {
+            name: "text attributes",
+            max: MAX_TEXT_ATTRIBUTES,
+        },
     )?;
 
     for (i, name) in names.iter().enumerate() {
@@ -139,33 +140,47 @@ pub(crate) fn image_id(path: &str, id: &str) -> Result<(), ApiError> {
     map_name_error(path, "id bytes", check_image_id(id))
 }
 
-/// Checks that `actual` does not exceed `max`. `wording` is the verb and the unit for the error message, as in "has 7
-/// entries".
-pub(crate) fn at_most(
+/// An upper bound on a count or a size in a request.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct NamedLimit {
+    /// Identifies the limit in the error's metadata. A configurable limit has the name of its command-line flag.
+    pub(crate) name: &'static str,
+    pub(crate) max: usize,
+}
+
+/// Checks that `count` does not exceed `limit`. `describe_count` returns the part of the error message that follows
+/// the field's `path`, such as "has 7 words".
+pub(crate) fn check_limit(
     path: &str,
-    wording: [&str; 2],
-    actual: usize,
-    limit_name: &'static str,
-    max: usize,
+    count: usize,
+    limit: NamedLimit,
+    describe_count: impl FnOnce(usize) -> String,
 ) -> Result<(), ApiError> {
-    if actual <= max {
+    let NamedLimit { name, max } = limit;
+    if count <= max {
         return Ok(());
     }
-    let [verb, unit] = wording;
-    let problem = format!("{verb} {actual} {unit}; at most {max} are allowed");
-    Err(ApiError::invalid_field(path, problem).with_limit(limit_name, max))
+    let problem = format!("{}; at most {max} are allowed", describe_count(count));
+    Err(ApiError::invalid_field(path, problem).with_limit(name, max))
+}
+
+/// Checks that the number of entries in a list or a map does not exceed `limit`.
+pub(crate) fn check_entry_count(path: &str, count: usize, limit: NamedLimit) -> Result<(), ApiError> {
+    check_limit(path, count, limit, |count| format!("has {count} entries"))
 }
 
 /// Checks that a field is at most `max` bytes long.
 pub(crate) fn bytes_at_most(path: &str, bytes: usize, limit_name: &'static str, max: usize) -> Result<(), ApiError> {
-    at_most(path, ["is", "bytes long"], bytes, limit_name, max)
+    check_limit(path, bytes, NamedLimit { name: limit_name, max }, |count| {
+        format!("is {count} bytes long")
+    })
 }
 
 /// Checks that a list has between 1 and `max` entries.
 pub(crate) fn list_length(path: &str, count: usize, limit_name: &'static str, max: usize) -> Result<(), ApiError> {
     match count {
         0 => Err(ApiError::invalid_field(path, "must not be empty")),
-        count => at_most(path, ["has", "entries"], count, limit_name, max)
+        count => check_entry_count(path, count, NamedLimit { name: limit_name, max })
             .map_err(|error| error.with_metadata("actual", count)),
     }
 }

@@ -17,7 +17,7 @@ use omma_common::schema::{FieldView, Schema, source};
 use omma_common::vector;
 use omma_proto::v1::{Field, FieldKind, VectorSpace, Weights};
 
-use super::{at_most, bytes_at_most, min_score};
+use super::{NamedLimit, bytes_at_most, check_limit, min_score};
 
 /// The size of the largest possible projection: a square matrix and a center.
 const MAX_WEIGHTS_BYTES: usize =
@@ -31,12 +31,14 @@ pub(super) fn define_field(path: &str, definition: Field, schema: Schema) -> Res
         return Err(ApiError::invalid_field(format!("{path}projection"), "must be set"));
     };
     let input = input_field(path, &definition.input, schema)?;
-    at_most(
+    check_limit(
         &format!("{path}input"),
-        ["has", "dimensions"],
         input.dimension(),
-        "projected dimension",
-        MAX_PROJECTION_INPUT_DIMENSION,
+        NamedLimit {
+            name: "projected dimension",
+            max: MAX_PROJECTION_INPUT_DIMENSION,
+        },
+        |count| format!("has {count} dimensions"),
     )?;
     // Both settings are similarity scores, so they have the same valid range as a query's `min_score`.
     min_score(

@@ -7,7 +7,7 @@ use omma_common::limits::DEFAULT_K;
 use omma_common::session::Session;
 use omma_proto::v1::{Consistency, GroupBy, SessionToken};
 
-use super::{at_most, attribute_name, bytes_at_most, list_length};
+use super::{NamedLimit, attribute_name, bytes_at_most, check_entry_count, list_length};
 use crate::config::Limits;
 use crate::scatter::read_consistency::ReadConsistency;
 
@@ -88,6 +88,7 @@ pub(crate) fn group_by(path: &str, grouping: Option<GroupBy>, limits: &Limits) -
         return Ok(None);
     };
     attribute_name(&format!("{path}.attribute"), &attribute)?;
+    // `max_hits` has the same upper limit as `k`. Zero means that it is unset.
     let max_hits = k(&format!("{path}.max_hits"), max_hits.max(1), limits)? as u32;
     Ok(Some(GroupBy { attribute, max_hits }))
 }
@@ -102,12 +103,13 @@ pub(crate) fn read_consistency(consistency: i32, tokens: &[SessionToken]) -> Res
         )
     })?;
 
-    at_most(
+    check_entry_count(
         "session_tokens",
-        ["has", "entries"],
         tokens.len(),
-        "session tokens",
-        MAX_SESSION_TOKENS,
+        NamedLimit {
+            name: "session tokens",
+            max: MAX_SESSION_TOKENS,
+        },
     )?;
     let bytes = tokens.iter().map(|token| token.value.len()).sum();
     bytes_at_most("session_tokens", bytes, "session token bytes", MAX_SESSION_TOKEN_BYTES)?;

@@ -7,7 +7,7 @@ use omma_common::limits::MAX_TARGETS;
 use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 
-use super::{at_most, image_file, image_id, list_length};
+use super::{NamedLimit, check_limit, image_file, image_id, list_length};
 use crate::config::Limits;
 
 /// The maximum length of query text that the text encoder accepts.
@@ -83,7 +83,15 @@ fn validate_target(path: &str, target: pb::WeightedTarget, limits: &Limits) -> R
     match &input {
         Target::Image(bytes) => image_file(&input_path, bytes, limits)?,
         Target::ImageId(id) => image_id(&input_path, id)?,
-        Target::Text(text) => at_most(&input_path, ["has", "bytes"], text.len(), "text bytes", MAX_TEXT_BYTES)?,
+        Target::Text(text) => check_limit(
+            &input_path,
+            text.len(),
+            NamedLimit {
+                name: "text bytes",
+                max: MAX_TEXT_BYTES,
+            },
+            |count| format!("has {count} bytes"),
+        )?,
         // An embedding is checked later, once the dimension of its field is known.
         Target::Embedding(_) => {}
     }

@@ -16,7 +16,10 @@ use prost::Message;
 
 use super::attributes::{check_file_attributes, check_reserved_name, check_user_attributes};
 use super::images::MAX_ETAG_BYTES;
-use super::{at_most, attribute_name, bytes_at_most, collect_errors, filter, image_id, list_length};
+use super::{
+    NamedLimit, attribute_name, bytes_at_most, check_entry_count, check_limit, collect_errors, filter, image_id,
+    list_length,
+};
 use crate::cluster_map::Collection;
 use crate::config::Limits;
 
@@ -46,12 +49,14 @@ pub(crate) fn validate(
         .flat_map(|update| &update.condition)
         .map(Message::encoded_len)
         .sum();
-    at_most(
+    check_limit(
         "updates",
-        ["has", "bytes of conditions"],
         condition_bytes,
-        "bytes of all conditions",
-        MAX_TOTAL_CONDITION_BYTES,
+        NamedLimit {
+            name: "bytes of all conditions",
+            max: MAX_TOTAL_CONDITION_BYTES,
+        },
+        |count| format!("has {count} bytes of conditions"),
     )?;
 
     let mut updates = Vec::with_capacity(raw_updates.len());
@@ -87,7 +92,8 @@ fn validate_update(
     image_id("id", &update.id)?;
     bytes_at_most("if_match", update.if_match.len(), "etag bytes", MAX_ETAG_BYTES)?;
     check_file_attributes("file_attributes", &update.file_attributes)?;
-    // This attribute lists bounding boxes, whose contents get their own embeddings. An update has no pixels to embed.
+    // The `BOXES` attribute lists the regions of the image that get their own embeddings. Computing these requires the
+    // image file, which an attribute update does not include.
     if update.file_attributes.contains_key(BOXES) {
         return Err(ApiError::invalid_field(
             "file_attributes",
@@ -148,7 +154,14 @@ pub(crate) fn check_changes(
         ..
     } = update;
     check_user_attributes("set", set, collection, limits)?;
-    at_most("remove", ["has", "entries"], remove.len(), "attributes", MAX_ATTRIBUTES)?;
+    check_entry_count(
+        "remove",
+        remove.len(),
+        NamedLimit {
+            name: "attributes",
+            max: MAX_ATTRIBUTES,
+        },
+    )?;
     for name in remove {
         attribute_name("remove", name)?;
         check_reserved_name("remove", name, collection.schema())?;

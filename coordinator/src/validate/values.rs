@@ -19,7 +19,7 @@ use prost::Message;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 
 use super::attributes::{check_attributes, check_file_attributes};
-use super::{at_most, bytes_at_most, image_id, resource_name};
+use super::{NamedLimit, bytes_at_most, check_entry_count, image_id, resource_name};
 use crate::cluster_map::Collection;
 use crate::config::Limits;
 
@@ -69,12 +69,13 @@ pub(crate) fn backup_image(
     let schema = collection.schema();
     let mut values = Values::new();
     // An image has at most one value for each user-defined field and each built-in field.
-    at_most(
+    check_entry_count(
         &format!("{path}.values"),
-        ["has", "entries"],
         image.values.len(),
-        "fields",
-        MAX_FIELDS + built_in::LAST_RESERVED_ID as usize,
+        NamedLimit {
+            name: "fields",
+            max: MAX_FIELDS + built_in::LAST_RESERVED_ID as usize,
+        },
     )?;
     for (i, BackupValue { field: name, value }) in image.values.iter().enumerate() {
         let path = format!("{path}.values[{i}]");
@@ -83,7 +84,8 @@ pub(crate) fn backup_image(
             &format!("{path}.field"),
             name.strip_prefix(built_in::PREFIX).unwrap_or(name),
         )?;
-        // Unlike `collection.field`, this also finds built-in fields. The fallback reports an unknown field.
+        // Search `all_fields`, which includes the built-in fields. If the name is not there, `collection.field` is
+        // called only to produce the error for an unknown field.
         let field = schema
             .all_fields()
             .find(|field| field.name == *name)

@@ -13,6 +13,7 @@ fn main() -> Result<()> {
     let out_dir = Path::new("src/generated");
     fs::create_dir_all(out_dir)?;
 
+    // The folder `details` holds a copy of Google's error details, `google/rpc/error_details.proto`.
     let mut compiler = protox::Compiler::new(["details", "."])?;
     compiler.include_imports(true).include_source_info(true);
     for folder in ["internal", "omma", "details"] {

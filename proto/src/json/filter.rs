@@ -92,7 +92,8 @@ impl<'de> Deserialize<'de> for Filter {
     }
 }
 
-/// The number of conditions and values parsed so far. Each takes far more memory than its JSON.
+/// The number of conditions and values parsed so far. It is limited because a parsed condition or value takes far more
+/// memory than its JSON text.
 type PartCounter<'a> = &'a Cell<usize>;
 
 /// Wraps a visitor, and counts its value toward [`MAX_PARTS`].
@@ -232,6 +233,7 @@ impl<'de> Visitor<'de> for ParameterVisitor<'_> {
         visit_str(&str)
     );
 
+    /// Parses a timestamp, `{"time": "…"}`, which is the only kind of value that is written as an object.
     fn visit_map<A: MapAccess<'de>>(self, time: A) -> Result<Parameter, A::Error> {
         AttributeVisitor.visit_map(time).map(Parameter::One)
     }

@@ -152,7 +152,8 @@ impl Comparer {
         tenant: u64,
         deadline: Deadline,
     ) -> BatchResult {
-        // The queue serves a tenant's urgent entries by earliest deadline, instead of in order of arrival.
+        // A flow is a tenant's sub-queue. Marking it as urgent makes the queue serve its requests by earliest deadline,
+        // instead of in order of arrival.
         let flow = Flow {
             tenant,
             is_urgent: true,
@@ -216,6 +217,7 @@ fn serve(queue: &FairQueue<Batch>, is_background: bool) {
 
 fn run(sandbox: &mut Sandbox<CompareWorker>, batch: &Batch) -> BatchResult {
     static FAILURE_LOG_LIMIT: LogLimit = LogLimit::new();
+    // The sandbox takes its untrusted input as one `file`, which here holds all the thumbnails.
     let (request, file) = Request::new(&batch.thumbnail, &batch.candidates, batch.mode);
     let task = Task {
         request: &request,
@@ -223,6 +225,7 @@ fn run(sandbox: &mut Sandbox<CompareWorker>, batch: &Batch) -> BatchResult {
         is_same_file: false,
         time_limit: CPU_TIME_LIMIT,
         deadline: batch.deadline.instant().into_std(),
+        // A comparison returns no binary payload, and may not reserve extra memory.
         max_payload_bytes: 0,
         reserve: &mut |_| None,
     };

@@ -238,8 +238,9 @@ impl Encoder {
     pub fn memory_needed(&self, source: &ModelSource) -> Result<u64, ApiError> {
         let config = &self.0.config;
         let footprint = Footprint::estimate(source, &self.0.config)?;
-        // If `source` is the default model, it is already loaded and needs no more memory. Only the digests can prove
-        // that, but reading a model to compute its digest takes memory, so first compare the sizes of the weights.
+        // If `source` is the default model, it is already loaded and needs no more memory. To be sure that it is,
+        // we must read and hash its files, which itself takes memory. So do that only if the weights of the two models
+        // have the same size.
         let may_be_default = Footprint::estimate(&config.model, config)
             .is_ok_and(|default| default.image_encoder_bytes == footprint.image_encoder_bytes);
         let is_default = may_be_default && Model::read(source)?.is_same_space(&self.default_model().inner.model);

@@ -190,8 +190,8 @@ impl Model {
         self.digest == blake3::hash(BUILT_IN_GRAPH)
     }
 
-    /// Fails if the text encoder refers to files outside its folder. The node's default model is not checked: if its
-    /// text encoder has this problem, the model loads with text search disabled.
+    /// Fails if the text encoder refers to files outside its folder. Callers skip this check for the node's default
+    /// model, which instead loads with text search disabled if its text encoder has this problem.
     pub(super) fn check_text_files(&self) -> Result<(), ApiError> {
         let text_files = self.directory.as_deref().and_then(layout::TextEncoderFiles::find);
         text_files.map_or(Ok(()), |text_files| weights::list_files(&text_files.graph).map(drop))

@@ -36,7 +36,7 @@ impl ReferenceEmbedding {
         preprocessing: &Preprocessing,
     ) -> Result<(Self, Duration), BoxError> {
         let (width, height) = preprocessing.output_size().unwrap_or_default();
-        let planes: Vec<_> = synthetic_image([3, height as usize, width as usize], 1).collect();
+        let planes: Vec<_> = synthetic_image([3, height as usize, width as usize], /* seed */ 1).collect();
         // Convert one plane of floats per channel to interleaved RGB bytes, mapping -1..=1 to 28..=228.
         let pixel_count = planes.len() / 3;
         let to_byte = |index: usize| {
@@ -48,7 +48,7 @@ impl ReferenceEmbedding {
         preprocessing.normalize(&pixels, &mut values);
 
         let start = Instant::now();
-        let embedding = session.run(&values, 1)?.pop().unwrap_or_default();
+        let embedding = session.run(&values, /* batch size */ 1)?.pop().unwrap_or_default();
         Ok((Self { pixels, embedding }, start.elapsed()))
     }
 }
@@ -67,6 +67,7 @@ impl LoadedModel {
         let pixels = self.inner.reference.pixels.clone();
         InferenceRequest {
             pixels,
+            // The flow identifies the tenant for fair queuing. The test belongs to no tenant.
             flow: Flow::DEFAULT,
             is_background: false,
             is_last_view: true,

@@ -4,8 +4,8 @@
 //!
 //! Each image takes one queue entry until it is finished. Its file size also counts against a byte limit until it is
 //! decoded. An image is rejected if its tenant has used up its share of either limit, or if the image is a query that
-//! cannot meet its deadline. Only a few decoded images wait for each model. The rest stay in the decode queue, where
-//! images for other models can overtake them.
+//! cannot meet its deadline. Only a few decoded images wait for each model. Further images for that model stay in the
+//! decode queue, where images for other models can overtake them.
 //!
 //! A tenant must leave one decode thread free, or two while other tenants are active, so that a tenant with a single
 //! image need not wait. If inference runs on the CPU, a tenant's images in inference count toward the same limit as its
@@ -128,8 +128,8 @@ pub(super) struct Pipeline {
 }
 
 impl Pipeline {
-    /// Starts `config.decode_threads + 1` decode threads. The caller must replace a `decode_threads` of 0 (automatic)
-    /// with the actual number.
+    /// Starts `config.decode_threads + 1` decode threads. The extra thread is the one that a tenant must leave free.
+    /// The caller must replace a `decode_threads` of 0 (automatic) with the actual number.
     pub(super) fn start(config: EncoderConfig, workload: Workload, budget: Arc<Budget>) -> Result<Self, ApiError> {
         let image_capacity = QueueCapacity::new(
             config.max_queued_images.max(1),
@@ -267,6 +267,7 @@ impl Pipeline {
         let _reservation = self.image_capacity.try_reserve(flow, 1)?;
         let _bytes_reservation = self.byte_capacity.try_reserve(flow, content.len())?;
         let (sender, receiver) = oneshot::channel();
+        // Each model counts the images that wait to be decoded for it. This image counts until the guards are dropped.
         let _undecoded_guards = models.iter().map(|model| model.track_undecoded(flow)).collect();
         let queued_at = Instant::now();
         let context = RequestContext {
@@ -342,6 +343,7 @@ impl Pipeline {
             queued_at: Instant::now(),
             _tenant_permit: None,
             is_local_only: true,
+            // The other node sends each view separately. Count the image only once, with its last view.
             increments_image_counter: is_last_view,
         });
         Ok(await_result(receiver, deadline)

@@ -43,7 +43,7 @@ pub(crate) enum Modality {
 }
 
 impl Transformer {
-    /// Opens the model in `folder`. Returns `None` if the folder has no safetensors weights. Blocks.
+    /// Opens the model in `folder`. Returns `None` if the folder has no safetensors weights. Does blocking I/O.
     ///
     /// # Errors
     /// Fails if the architecture is unknown, or a file is missing or damaged.
@@ -71,7 +71,7 @@ impl Transformer {
     }
 
     /// Returns a digest of an encoder's settings and weights, which is the same for every [`Precision`]. It excludes
-    /// the token embedding table, which is large and is only ever read a few rows at a time. Blocks.
+    /// the token embedding table, which is large and is only ever read a few rows at a time. Does blocking I/O.
     pub(crate) fn digest(&self, modality: Modality) -> Result<blake3::Hash, BoxError> {
         // In Hugging Face checkpoints, the text encoder's tensors begin with `text_`. The tensors that begin with
         // `logit_` only scale similarity scores, and belong to neither encoder. The rest is the image encoder.
@@ -99,7 +99,7 @@ impl Transformer {
         ]
     }
 
-    /// Reads the weights of an encoder, and builds its graph. Blocks.
+    /// Reads the weights of an encoder, and builds its graph. Does blocking I/O.
     ///
     /// # Errors
     /// Fails if a tensor is missing, or has a shape that does not fit the architecture.

@@ -1,4 +1,4 @@
-//! Parses the alphabet of a recognition model from its YAML configuration.
+//! Parses the alphabet of a text recognition (OCR) model from its YAML configuration.
 //!
 //! This is not a general YAML parser. It only reads the list `character_dict`, which has one item per line.
 

@@ -75,7 +75,8 @@ impl ProbabilityMap {
         let width = input_side(image.width());
         let height = input_side(image.height());
 
-        let input = to_input_tensor(image, (width, height), width, NORMALIZATION);
+        let padded_width = width;
+        let input = to_input_tensor(image, (width, height), padded_width, NORMALIZATION);
         let probabilities = detector.run([1, 3, height, width], &input, |_, output| output.to_vec())?;
         if probabilities.len() != width * height {
             return Err(unusable_model("its detector does not output one probability per pixel"));

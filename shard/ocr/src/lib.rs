@@ -117,8 +117,8 @@ impl OcrEngine {
     /// recognizer.
     pub fn load(graph_loader: GraphLoader, files: ModelFiles) -> Result<Self, ApiError> {
         let digest = files.digest().map_err(unusable_model)?;
-        // The semaphore gives a tenant at most half of its permits. Double them, so that one tenant can use all
-        // workers.
+        // A single tenant can hold at most half of a `FairSemaphore`'s permits. Create two permits per worker, so that
+        // one tenant can use all workers.
         let permit_count = 2 * Parallelism::for_this_machine().workers;
         let engine = Self {
             graph_loader,

@@ -57,9 +57,8 @@ impl TenantAccounts {
             .map(read)
     }
 
-    /// Returns the ID under which work on the collection `uid` waits in the node's fair queues, which share their
-    /// capacity among "clients". This is the ID of the collection's tenant. If the collection is unknown, it is `uid`
-    /// itself.
+    /// Returns the client ID for work on the collection `uid`. The node's work queues share their capacity fairly among
+    /// client IDs. All collections of a tenant use the tenant's ID, and an unknown collection uses its `uid`.
     pub(crate) fn client_id_for_collection(&self, uid: u64) -> u64 {
         self.with_collection(uid, |entry| tenant::id(tenant::for_collection(entry)))
             .unwrap_or(uid)

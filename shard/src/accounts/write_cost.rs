@@ -7,8 +7,8 @@
 use omma_proto::internal::v1::UpsertRecord;
 use omma_proto::internal::v1::image_command::Command;
 
-/// The total cost that a tenant may have in flight in one group. It fits a few batches of embeddings, so that one can
-/// be written while another is applied. A command that costs more runs alone.
+/// The total cost that a tenant may have in flight in one group. It allows a few batches of embeddings, so that one
+/// batch can be written to the log while another is applied. A command that exceeds the budget runs alone.
 pub(crate) const BUDGET: u32 = 8192;
 /// The base cost of every command. However small its commands are, a tenant can have at most `BUDGET / COMMAND_COST` of
 /// them in flight, which is a quarter of the capacity of the group's Raft proposal queue.

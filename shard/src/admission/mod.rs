@@ -185,6 +185,7 @@ mod tests {
             let outcome = wait_for_index(shrinking_backlog, 100, deadline).await;
             (outcome.err().map(|error| error.reason), polls.get())
         };
+        // `wait` returns the reason for a rejection, if any, and the number of polls. The backlog limit is 100.
         assert_eq!(
             [wait(100, 30_000).await, wait(102, 30_000).await],
             [(None, 1), (None, 3)]

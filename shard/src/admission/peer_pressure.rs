@@ -23,7 +23,8 @@ struct Report {
 }
 
 impl PeerPressure {
-    /// Records a peer's disk and memory state, which is piggybacked on the periodic comparison of replica digests.
+    /// Records a peer's disk and memory state. Nodes periodically request each other's replica checksums (digests) to
+    /// detect divergence, and each `response` also reports this state.
     pub(crate) fn record(&self, peer: NodeId, response: &GetDigestsResponse) {
         let report = Report {
             received_at: Instant::now(),

@@ -20,9 +20,9 @@ use crate::runtime::blocking;
 const PAGE_BYTES: usize = 4 << 20;
 
 impl ShardApi {
-    /// Returns the ID under which a backup's reads are queued and its memory is counted: the ID of the collection's
-    /// tenant. Returns 0 if the header is missing, in which case `begin_read` rejects the request.
-    fn backup_tenant_id(&self, header: Option<&GroupRequestHeader>) -> u64 {
+    /// Returns the client ID of the tenant that owns the collection. Fair queuing and memory accounting treat a backup
+    /// as a request of this client. Returns 0 if the header is missing, in which case `begin_read` rejects the request.
+    fn backup_client_id(&self, header: Option<&GroupRequestHeader>) -> u64 {
         header.map_or(0, |header| {
             self.node
                 .admission
@@ -37,7 +37,7 @@ impl ShardApi {
         request: BeginGroupBackupRequest,
         deadline: Deadline,
     ) -> ApiResult<BeginGroupBackupResponse> {
-        let client = self.backup_tenant_id(request.header.as_ref());
+        let client = self.backup_client_id(request.header.as_ref());
         let read = self
             .begin_read(request.header, Some(Barrier::Linearizable), client, deadline)
             .await?;
@@ -59,7 +59,7 @@ impl ShardApi {
         request: ReadGroupBackupRequest,
         deadline: Deadline,
     ) -> BudgetedResult<ReadGroupBackupResponse> {
-        let client = self.backup_tenant_id(request.header.as_ref());
+        let client = self.backup_client_id(request.header.as_ref());
         let read = self.begin_read(request.header, None, client, deadline).await?;
 
         let backup_id = request.backup_id;
@@ -82,6 +82,7 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<ImportRecordsResponse> {
         let (shard, header) = self.local_replica(request.header)?;
+        // Both checks cover disk space, memory and the indexing backlog. `check_can_store` adds the tenant's limits.
         if request.ignore_tenant_limits {
             self.node
                 .admission

@@ -36,7 +36,7 @@ impl ShardApi {
             header,
             content,
             images,
-            are_stored,
+            are_stored: are_from_this_collection,
             client,
         } = request;
         let node = &*self.node;
@@ -49,7 +49,7 @@ impl ShardApi {
             .collect();
         // The finder skips a stored image that has the query image's ID, so that no image is its own duplicate. If the
         // query images come from another collection, an equal ID does not mean the same image, so clear their IDs.
-        if !are_stored {
+        if !are_from_this_collection {
             for query_image in &mut query_images {
                 query_image.id.clear();
             }

@@ -44,7 +44,7 @@ impl ShardApi {
             .inspect_err(count_rejection)?;
 
         // If the text names colors, return a filter for the images with these colors, so that the search can rank them
-        // higher.
+        // higher (boost them).
         let boost = features::colors::color_filter(&colors);
         let common_words = omma_encoder::common_words(&request.text);
         let encoding = match embedding {

@@ -57,6 +57,7 @@ impl MetadataService for Node {
                 .saved_response_for
                 .and_then(|request| saved_responses::find(&metadata, &request)),
             leaders: self.leader_hints(),
+            // The score calibration of each loaded model, and whether the model supports text queries.
             model_traits: self.models.traits_by_vector_space(),
         }))
     }
@@ -122,8 +123,9 @@ impl MetadataService for Node {
     }
 }
 
-/// Returns the metadata without the large parts that only shard nodes need. The subscription embeddings of the
-/// collection `backup_uid` are kept, because its backup includes them.
+/// Returns the metadata without the large parts that only shard nodes need. These include the query embeddings of
+/// subscriptions (saved searches). The embeddings of the collection `backup_uid` are kept, because the coordinator
+/// needs them to back up that collection.
 fn trim_for_coordinators(metadata: &Metadata, backup_uid: u64) -> Metadata {
     let mut metadata = Metadata {
         recent_requests: Vec::new(),

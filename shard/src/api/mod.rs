@@ -102,6 +102,7 @@ pub(crate) async fn serve(
                 .max_encoding_message_size(MAX_MESSAGE_BYTES)
         };
     }
+    // The offload service hands inference work to encoder nodes, which run models but store no data.
     let offload = OffloadServiceServer::new(OffloadApi::new(node.clone(), shutdown.clone()));
     let routes = Routes::new(health_service)
         .add_service(offload.max_decoding_message_size(MAX_ENCODER_MESSAGE_BYTES))
@@ -210,7 +211,8 @@ impl ShardApi {
     }
 
     /// Returns the recent digests (hashes) of a replica's state, which peers compare to detect divergence. Peers call
-    /// this periodically, so the response also carries this node's resource shortages for their admission control.
+    /// this periodically, so the response also carries this node's resource shortages, which the peers need to
+    /// decide whether to accept new writes.
     async fn digest_history(&self, request: GetDigestsRequest, _: Deadline) -> ApiResult<GetDigestsResponse> {
         let history = self.node.cluster.digest_history(request.group_id).await;
         let history = history.ok_or_else(|| errors::unknown_group(request.group_id))?;

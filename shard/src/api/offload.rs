@@ -86,12 +86,14 @@ impl OffloadService for OffloadApi {
             .and_then(|info| info.peer_role);
         let node = self.node.clone();
         let shutdown = self.shutdown.clone();
-        // The response stream reads from the receiver. The task below shares it, to drain it when the connection ends.
+        // The receiver has two users. The response stream reads tasks from it, and the future that is spawned below
+        // drains it when the connection ends.
         let (tasks, task_receiver) = mpsc::channel(MAX_QUEUED_TASKS);
         let task_receiver = Arc::new(Mutex::new(task_receiver));
         let stream_receiver = task_receiver.clone();
 
         tokio::spawn(async move {
+            // The peer's role comes from its TLS certificate. Without a role, it could be either kind of node.
             let may_be_shard_node = peer_role != Some(PeerRole::Encoder);
             let link = RemoteEncoderLink {
                 models: &node.models,

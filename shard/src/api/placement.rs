@@ -27,6 +27,7 @@ fn local_replica(node: &Node, group: GroupId) -> ApiResult<LocalReplica> {
 
 #[tonic::async_trait]
 impl PlacementService for Node {
+    /// Reports the state of this node and its replicas, from which the metadata leader plans moves.
     async fn observe_node(&self, _: Request<ObserveNodeRequest>) -> RpcResult<ObserveNodeResponse> {
         Ok(Response::new(self.cluster.observe().await))
     }

@@ -66,7 +66,8 @@ impl ShardApi {
     }
 
     /// Waits until the replica passes `barrier`. Then checks that the replica's assignment of hash slots is at least as
-    /// recent as the one that the sender used for routing. Without a barrier, any state of the replica is acceptable.
+    /// recent as the one that the sender used for routing. (Image IDs hash to slots, which resharding moves between
+    /// groups.) Without a barrier, any state of the replica is acceptable.
     pub(super) async fn wait_for_barrier(
         &self,
         header: Option<GroupRequestHeader>,

@@ -1,5 +1,5 @@
-//! Replays the stored results when an upsert or update is retried. No image is encoded twice, and no limit rejects an
-//! image that was already stored.
+//! Replays the stored results when an upsert or update is retried. Images that an earlier attempt has stored are not
+//! embedded again, and are reported as successful even if a quota has been reached since.
 //!
 //! A retry is recognized by its request ID, together with a *fingerprint* (a digest) of what the client sent for each
 //! image. A request contains either images or attribute updates, but not both.
@@ -52,7 +52,8 @@ impl ShardApi {
                 self.update(request, updates, deadline).await
             };
             match result {
-                // Report this error for each image. Failing the whole request would imply that nothing was stored.
+                // An earlier attempt has stored some of the images, so report this error only for the remaining ones.
+                // Failing the whole request would imply that nothing was stored.
                 Err(error) if error.reason.code() == Code::ResourceExhausted && !stored_results.is_empty() => {
                     response.results = vec![
                         WriteResult {

@@ -50,9 +50,9 @@ impl ShardApi {
 }
 
 impl GroupRead {
-    /// Runs the validated queries of `request` on the images in `slots`. `min_scores` has an optional lower bound for
-    /// each query (see [`SearchOptions::min_score`]). `reserve_memory` is called with the hits of each query, and fails
-    /// if they do not fit into the response.
+    /// Runs the validated queries of `request` on the images in `slots`. `min_scores` has an optional minimum score
+    /// for each query (see [`SearchOptions::min_score`]). `reserve_memory` is called with the hits of each query, and
+    /// fails if they do not fit into the response.
     pub(super) fn search(
         &self,
         request: &SearchGroupRequest,
@@ -184,7 +184,7 @@ impl GroupRead {
             let embedding = vector::from_bytes(&knn.embedding).ok()?;
 
             // The coordinator uses only some of this group's hits: a group with a quarter of the hash slots contributes
-            // about a quarter of the top hits. The recall target applies to that many hits.
+            // about a quarter of the top hits. Recall is therefore measured only on that many of its hits.
             let slot_count = options.slots.map_or(SLOT_COUNT as usize, SlotSet::len);
             let k = (query.limit as usize * slot_count).div_ceil(SLOT_COUNT as usize);
             let hits = hits.iter().take(k).cloned().collect();

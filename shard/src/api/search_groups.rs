@@ -27,6 +27,7 @@ const IMAGES_PER_THREAD: u64 = 100_000;
 
 /// The results that the threads of one request share.
 struct SharedResults {
+    /// The response of each group that has been searched, by group ID.
     responses: BTreeMap<u32, SearchGroupResponse>,
     /// The top scores in `responses` for each query, in descending order.
     top_scores: Vec<Vec<f32>>,
@@ -120,7 +121,7 @@ impl ShardApi {
 }
 
 /// Searches the groups sequentially. A group that fails is omitted: the coordinator then queries it separately, and
-/// gets the error.
+/// gets the error. Each group is paired with the ranges of slots (hash partitions of the image IDs) to search in it.
 fn search(reads: &[(GroupRead, Vec<SlotRange>)], mut request: SearchGroupRequest, results: &Mutex<SharedResults>) {
     // All groups belong to the same collection, so it is enough to validate the queries against the first one.
     if reads

@@ -47,8 +47,8 @@ impl ShardApi {
         if !shard.state.are_ids_writable(&ids) {
             return Err(StateError::SlotsMoved.into());
         }
-        // Field IDs only increase, so a higher ID in the group means that the sender's schema lacks a new field. The
-        // state machine would reject such a stale schema too, but only after the images have been encoded.
+        // Field IDs only increase. If this replica knows a higher one than the coordinator sent, the coordinator's
+        // schema is stale. The state machine would reject the write too, but only after the images were embedded.
         if shard
             .state
             .collection(header.collection_uid)
@@ -57,7 +57,8 @@ impl ShardApi {
             return Err(rejection_error(ImageRejection::StaleSchema, header.collection_uid));
         }
 
-        // Queue the images with the client's writes in the encoder, rather than with its latency-sensitive queries.
+        // The encoder, which computes embeddings, queues work by *flow*: a client and a priority. Writes are not
+        // urgent, unlike the client's search queries.
         let flow = Flow {
             tenant: request.client,
             is_urgent: false,

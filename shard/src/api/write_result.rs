@@ -50,6 +50,7 @@ pub(super) fn from_error(id: String, error: &ApiError) -> WriteResult {
 fn record_error(record: &UpsertRecord, problem: RecordProblem) -> ApiError {
     let too_many = |items: &str, flag: &str| {
         let problem = format!("would give the image more {items} than --{flag} allows: remove some");
+        // `set` is the request field with the attributes that an update adds or overwrites.
         ApiError::invalid_field("set", problem).with_metadata("limit_name", flag)
     };
     match problem {

@@ -80,8 +80,8 @@ async fn finish_deletion(cluster: &Cluster, metadata: &Metadata, uid: u64) -> Re
     cluster.propose_command(Command::RemoveCollection(removal)).await
 }
 
-/// Builds a request header that includes the cluster ID. A replica's address may by now belong to a different cluster,
-/// which uses the same group IDs and collection UIDs.
+/// Builds a request header that includes the cluster ID. A replica's address may by now belong to a node of a different
+/// cluster, with the same group IDs and collection UIDs. The cluster ID makes such a node reject the request.
 fn header(metadata: &Metadata, group_id: GroupId, uid: u64) -> GroupRequestHeader {
     let epoch = metadata.epoch;
     let cluster_id = metadata.cluster_id.clone();

@@ -1,7 +1,8 @@
 //! Detects diverged replicas by comparing the digests of their states.
 //!
 //! The leader reports replicas that differ from it. A replica that differs from the majority marks itself as damaged,
-//! and is then rebuilt. The responses also tell admission control which peers are low on resources.
+//! and is then rebuilt. Along with its digests, each peer reports whether it is low on resources, and which quotas are
+//! exceeded. This module passes those reports on to admission control.
 //!
 //! A *digest history* lists the hashes of a replica's state at recent Raft log indexes. Two replicas can be compared at
 //! any index that both histories contain.

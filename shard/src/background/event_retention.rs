@@ -19,7 +19,8 @@ use crate::runtime::blocking;
 use crate::upsert::subscriptions::SubscriptionCache;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
-/// The maximum number of consecutive commands for one collection and group, so that other collections are not starved.
+/// The maximum number of delete commands for one collection and shard group in each sweep (a pass over all
+/// collections). The limit keeps other collections from being starved.
 const MAX_COMMANDS_PER_SWEEP: usize = 100;
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 const MICROS_PER_SECOND: i64 = 1_000_000;

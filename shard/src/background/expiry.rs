@@ -26,7 +26,8 @@ use crate::runtime::blocking;
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
 /// Images are deleted this long after they expire, in case this node's clock is ahead. Reads ignore expired images.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
-/// The maximum number of consecutive commands for one collection and group, so that other collections are not starved.
+/// The maximum number of delete commands that a sweep proposes for one collection in one shard group. The limit keeps
+/// other collections from being starved.
 const MAX_COMMANDS_PER_SWEEP: usize = 100;
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -48,6 +49,7 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, ad
             _ = ticks.tick() => {
                 let mut collections_by_tenant = BTreeMap::<u64, Vec<_>>::new();
                 for (uid, attribute) in expiring_collections(&metadata.current()) {
+                    // The client ID, which is the key for fair queuing, is the ID of the collection's tenant.
                     let tenant = admission.accounts.client_id_for_collection(uid);
                     collections_by_tenant.entry(tenant).or_default().push((uid, attribute));
                 }
@@ -103,7 +105,10 @@ async fn delete_in_group(shard: &LocalReplica, uid: u64, expiry: &Expiry) -> Res
         let expiry = expiry.clone();
         let find_expired = move || {
             if state.has_expired_images(uid, &expiry) {
-                state.prepare_delete_by_filter(uid, &expiry.filter(), &SlotSet::default())
+                // The deletion covers all hash slots that the group can currently write to. Slots that resharding has
+                // made unwritable are skipped without an error, because no slot is required to be writable.
+                let required_slots = SlotSet::default();
+                state.prepare_delete_by_filter(uid, &expiry.filter(), &required_slots)
             } else {
                 Ok(DeleteRecords::default())
             }

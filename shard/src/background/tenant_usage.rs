@@ -40,8 +40,9 @@ pub(crate) fn bytes_by_tenant<'a>(
 
 /// Aborts the backups that pin too much disk space. A backup's snapshot keeps obsolete files from being deleted.
 ///
-/// When the disk is nearly full (`--tenant-reserve-percent`), a tenant may pin only as many bytes as it may store. The
-/// tenant's fixed disk quota does not apply, because a snapshot also pins the files of other tenants.
+/// When the disk is nearly full (`--tenant-reserve-percent`), each tenant is limited to a share of the disk. This
+/// function applies the same limit to the bytes that a tenant's backups pin. It ignores the tenant's fixed disk quota,
+/// because a snapshot also pins the files of other tenants.
 fn abort_oversized_backups(disk: ResourceUsage, metadata: &Metadata, shards: &[LocalReplica]) {
     let violations = ResourceUsage {
         quota_mib: None,

@@ -156,6 +156,7 @@ fn initial_cluster_map(
     cluster: &Cluster,
     discovered_nodes: &BTreeMap<NodeId, DiscoverResponse>,
 ) -> Result<(Vec<internal::Node>, Vec<Group>), String> {
+    // A vector space identifies a model's weights and preprocessing, so comparing spaces compares the models.
     let local_space = cluster.default_vector_space();
     let has_different_model = |peer: &&DiscoverResponse| {
         peer.encoder.as_ref().and_then(|encoder| encoder.vector_space.as_ref()) != Some(&local_space)

@@ -220,8 +220,9 @@ async fn run_steps(
     groups: &BTreeMap<GroupId, GroupView>,
     steps: Vec<Step>,
 ) -> bool {
-    // The epoch is the version of the cluster map. A command is rejected unless it names the current epoch, and each
-    // accepted command increments the epoch.
+    // The epoch is the version of the placement. A command is rejected unless it names the current epoch, and each
+    // accepted command increments the epoch. A step is either such a command to the metadata group, or a Raft
+    // membership change, which is sent to the leader of the affected group.
     let mut epoch = metadata.epoch;
     let mut made_progress = false;
     let mut changes = Vec::new();

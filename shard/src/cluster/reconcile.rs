@@ -104,8 +104,8 @@ async fn start_and_initialize(
     Ok(())
 }
 
-/// Discards the damaged replicas of groups that other nodes lead, so that they are rebuilt from the leader. Must not
-/// run while replicas are being started.
+/// Discards this node's damaged replicas, so that each is rebuilt from its group's leader on another node. Must not run
+/// while replicas are being started.
 async fn discard_damaged_replicas(cluster: &Cluster, metadata: &Metadata) {
     let host = &cluster.replicas.storage.host;
     let damaged_groups = host.damaged_groups();

@@ -4,7 +4,7 @@
 //! The client reads images, and updates their *duplicate state*: which group of duplicates an image belongs to, and
 //! whether a user has hidden it from search results.
 //!
-//! Failed requests are not retried here: a job repeats its step, and a coordinator repeats its request.
+//! Failed requests are not retried here: the background job or the coordinator that started the operation retries it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ pub(crate) enum Requester {
         /// The ID under which the client's reads are queued.
         client: u64,
     },
-    /// A job queries one shard group at a time, which leaves the other cores to requests.
+    /// A job queries one shard group at a time, so that most of the cluster's CPU stays free for client requests.
     Job,
 }
 
@@ -134,7 +134,7 @@ impl<'a> RemoteCollection<'a> {
                     },
                 )
             });
-            let responses = self.send_all(requests.collect(), |mut client, request| async move {
+            let responses = self.send_to_leaders(requests.collect(), |mut client, request| async move {
                 client.search_group(request).await
             });
             let mut responses: Vec<_> = responses
@@ -181,7 +181,7 @@ impl<'a> RemoteCollection<'a> {
                     },
                 )
             });
-        let responses = self.send_all(requests.collect(), |mut client, request| async move {
+        let responses = self.send_to_leaders(requests.collect(), |mut client, request| async move {
             client.get_images(request).await
         });
         Ok(responses
@@ -223,7 +223,7 @@ impl<'a> RemoteCollection<'a> {
                     },
                 )
             });
-        self.send_all(requests.collect(), |mut client, request| async move {
+        self.send_to_leaders(requests.collect(), |mut client, request| async move {
             client.change_duplicates(request).await
         })
         .await
@@ -250,7 +250,7 @@ impl<'a> RemoteCollection<'a> {
             )
         });
         let responses = self
-            .send_all(requests.collect(), |mut client, request| async move {
+            .send_to_leaders(requests.collect(), |mut client, request| async move {
                 client.get_kept_copies(request).await
             })
             .await?;
@@ -303,7 +303,7 @@ impl<'a> RemoteCollection<'a> {
         Ok(batches)
     }
 
-    async fn send_all<Req: Clone + prost::Name, Res, F: Future<Output = Result<Response<Res>, Status>>>(
+    async fn send_to_leaders<Req: Clone + prost::Name, Res, F: Future<Output = Result<Response<Res>, Status>>>(
         &self,
         requests: Vec<(&Group, Req)>,
         send: impl Fn(ShardServiceClient<Channel>, tonic::Request<Req>) -> F + Copy,

@@ -44,7 +44,7 @@ const MAX_ROUND_DURATION: Duration = Duration::from_millis(500);
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// After a copy pass with at most this many changes, writes are blocked for the final pass.
 const CAUGHT_UP_MAX_CHANGES: usize = 256;
-/// After this many passes, writes are blocked regardless. At such a write rate, further passes would not get smaller.
+/// After this many passes, writes are blocked regardless. New writes are then arriving too fast to catch up.
 const MAX_PASSES: u32 = 10;
 
 /// Executes the pending slot moves whenever this node leads the metadata group. Never returns.
@@ -227,8 +227,9 @@ impl SlotMover {
                         .await;
                 }
 
-                // Only the target's `Accept` step uses this index. Before the target serves the slots, it must have
-                // imported the source's log up to the source's latest step, which blocked writes.
+                // Only the `Accept` step, which makes the target serve the slots, uses this index. At that point, it is
+                // the Raft log index at which the source blocked writes. The target must have imported all changes up
+                // to that index.
                 let imported_index = source.r#move.as_ref().map_or(0, |slot_move| slot_move.step_index);
                 let step = AdvanceSlotMove {
                     move_id,
@@ -357,6 +358,7 @@ impl SlotMover {
         if starts_pass {
             self.changes_in_pass = Some(0);
         }
+        // `outcomes` are the saved results of write requests, which the target needs to recognize retries.
         let batch_change_count = batch.removed_ids.len() + batch.records.len() + batch.outcomes.len();
         self.changes_in_pass = self.changes_in_pass.map(|changes| changes + batch_change_count);
 

@@ -69,7 +69,7 @@ impl Source {
         }
     }
 
-    /// Creates a source of numbers that users can add by name, without any settings.
+    /// Creates a source that computes one number per image. Users can add it by name, without any settings.
     pub(crate) const fn numeric(name: &'static str, description: &'static str, deriver: &'static dyn Deriver) -> Self {
         Self::new(name, deriver).user_addable(FieldKind::Number, description)
     }
@@ -151,7 +151,8 @@ pub(crate) fn encode_attributes<const N: usize>(
         .iter()
         .zip(attribute_values)
         .filter_map(|(name, value)| Some((name.clone(), value?)));
-    values::encode_attributes(attributes.collect(), Bytes::new())
+    let unindexed_payload = Bytes::new();
+    values::encode_attributes(attributes.collect(), unindexed_payload)
 }
 
 /// An image whose field values are being computed.
@@ -169,7 +170,7 @@ pub(crate) struct ImageContext<'a> {
     pub(crate) content: Bytes,
     /// The file attributes (metadata such as the capture time) that the client sent in the current request.
     pub(crate) sent_file_attributes: Attributes,
-    /// File attributes that callers supplied earlier, if the image is being re-encoded or renamed.
+    /// File attributes that a client sent in an earlier request, if the image is being re-encoded or renamed.
     pub(crate) inherited_file_attributes: Attributes,
     /// Whether the collection stores the GPS coordinates of images.
     pub(crate) keep_gps: bool,

@@ -246,6 +246,7 @@ impl<'a> RecordBuilder<'a> {
         })?;
 
         // Collect the embedding models that this node has loaded, so that they can all share one decoded image.
+        // `deriver.parts()` says which crops of the image the model embeds. It is `None` if there is no such model.
         let find_local_model = |(field, deriver): &FieldTask| {
             let model = self
                 .node
@@ -260,6 +261,7 @@ impl<'a> RecordBuilder<'a> {
                 .iter()
                 .any(|(field, deriver)| deriver.input() == input && !is_stored(*field))
         };
+        // An OCR field with a prefilter also needs the thumbnail: it skips OCR if the thumbnail shows no text.
         let needs_thumbnail = (needs_input(Input::Thumbnail)
             || tasks.iter().any(|(field, _)| field.has_ocr_prefilter()))
             && context.thumbnail().is_empty();

@@ -102,6 +102,7 @@ fn check_round_trip<M: Message + Default + Debug + PartialEq, T>(
 /// Decodes `bytes` as a raw log record. If they are a valid log entry, also checks that the entry round-trips through a
 /// record.
 fn check_log_record(bytes: &[u8]) {
+    // A vote has no log index, so its record uses the placeholder `METADATA_INDEX`.
     let _ = decode_record::<proto::RaftVote>(GROUP, RecordKind::Vote, METADATA_INDEX, bytes);
 
     let Ok(entry) = proto::RaftEntry::decode(bytes) else {

@@ -165,6 +165,7 @@ impl RaftHost {
         ));
         // A leader that is its group's only member needs no timer for heartbeats and elections.
         tokio::spawn(pause_ticks_while_alone(raft.clone()));
+        // `watch_leader` starts an election when this replica has not heard from its leader for too long.
         let leader_contact = LeaderContact::now();
         tokio::spawn(watch_leader(
             raft.clone(),

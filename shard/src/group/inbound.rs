@@ -205,6 +205,7 @@ impl RaftHost {
             let cause = "this replica is already receiving a snapshot";
             return Err(replica.unavailable_error(cause).into());
         };
+        // Receiving a snapshot requires the same reserve of free disk space as storing new images.
         self.disk_space.check_room_for_images().map_err(GroupError::from)?;
 
         let data_dir = self.data_dir.clone();

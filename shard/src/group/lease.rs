@@ -7,8 +7,8 @@
 //! of the Raft state that may lag. Lagging metrics show an earlier send time, which only makes the lease appear
 //! shorter. See section 6.4.1 of Ongaro, "Consensus: Bridging Theory and Practice".
 //!
-//! No such promise binds the leader itself. It must therefore stop serving lease reads, which means that
-//! [`Lease::read_index`] returns `None`, before it votes for another replica.
+//! The leader itself makes no such promise, so it could help to elect a new leader. Before it votes for another
+//! replica, it must therefore stop serving lease reads: [`Lease::read_index`] must return `None`.
 //!
 //! This module tracks the send times itself, in addition to openraft. The network layer knows exactly which request a
 //! response belongs to, whereas openraft infers that from log IDs and can credit a response to a later request.

@@ -60,6 +60,7 @@ impl Replica {
         }
         let remains_voter = future_voters.is_some_and(|voters| voters.contains(&metrics.id));
 
+        // A sole voter may serve reads without a leader lease. This change may add voters, so require a lease now.
         self.inner.lease.record_membership_change();
         let group = self.group();
         let retain_as_learners = group == METADATA_GROUP;

@@ -1,7 +1,8 @@
 //! The client side of `RaftService`: implements openraft's network traits with gRPC.
 //!
-//! Log entries are pipelined over a long-lived stream, and snapshots are streamed in chunks. Both use a peer's bulk
-//! connection. Heartbeats, votes and leadership transfers are unary RPCs on its control connection.
+//! Log entries are pipelined over a long-lived stream, and snapshots are streamed in chunks. There are two connections
+//! to each peer. These streams use the *bulk* connection. Heartbeats, votes and leadership transfers are unary RPCs on
+//! the *control* connection.
 //!
 //! Every AppendEntries request that a follower accepts is reported to the [`Lease`], with the time at which it was
 //! sent. From those times, the lease determines how long the leader may serve reads without contacting a quorum.

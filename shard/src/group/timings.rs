@@ -66,8 +66,8 @@ impl RaftTimings {
         openraft::Config {
             cluster_name: format!("group {group}"),
             heartbeat_interval: millis(self.heartbeat),
-            // Skip the heartbeat to a follower that has just responded. An idle group then sends only every second
-            // heartbeat, but retries a lost one after a single interval.
+            // Skip the heartbeat to a follower that has just responded. In an idle group, a responsive follower thus
+            // gets a heartbeat every two intervals, while an unanswered heartbeat is repeated after one interval.
             heartbeat_min_interval: Some(millis(self.heartbeat * 3 / 2)),
             election_timeout_min: millis(self.election_min),
             election_timeout_max: millis(self.election_max),

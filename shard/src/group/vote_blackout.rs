@@ -40,6 +40,7 @@ pub(super) async fn start(
         return Ok(Instant::now());
     }
 
+    // A leader lease never lasts longer than the maximum election timeout.
     let blackout_end = Instant::now() + timings.election_max;
     tokio::spawn(enable_elections_after(blackout_end, raft.clone(), log.clone()));
     Ok(blackout_end)

@@ -26,9 +26,11 @@ const CHECKED_UID_LIMIT: u64 = 4;
 pub fn snapshot(store: &Store, bytes: &[u8]) {
     let chunks = [Ok(Bytes::copy_from_slice(bytes))];
     let table = state_table(store, GROUP, GENERATION).unwrap_or_else(|error| panic!("{error}"));
-    let installed = snapshot::install(&table, &Bytes::new(), Box::new(chunks.into_iter()), &AtomicU64::new(0));
+    let raft_state = Bytes::new();
+    let progress = AtomicU64::new(0);
+    let install_result = snapshot::install(&table, &raft_state, Box::new(chunks.into_iter()), &progress);
 
-    if installed.is_ok() {
+    if install_result.is_ok() {
         for uid in 0..CHECKED_UID_LIMIT {
             let encoded = table
                 .get(keys::collection(uid))
@@ -39,7 +41,8 @@ pub fn snapshot(store: &Store, bytes: &[u8]) {
                 collection: &collection,
             };
             let fields: Vec<_> = images.all_fields().collect();
-            for document in images.scan(0, &fields) {
+            let first_doc_id = 0;
+            for document in images.scan(first_doc_id, &fields) {
                 if let Err(error) = document {
                     panic!("{error}");
                 }
@@ -48,8 +51,9 @@ pub fn snapshot(store: &Store, bytes: &[u8]) {
     }
 
     // Clear the table for the next input. The empty prefix matches every key.
+    let after_each_batch = || ();
     table
-        .remove_prefix(&[], || ())
+        .remove_prefix(&[], after_each_batch)
         .unwrap_or_else(|error| panic!("{error}"));
 }
 
@@ -61,12 +65,13 @@ pub fn stored(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else {
         return;
     };
+    let doc_id = 1;
     for value in [bytes.to_owned(), with_checksum(bytes)] {
         match kind % 6 {
             0 => drop(decode::<StoredRecord>(&value)),
             1 => drop(decode::<StoredCollection>(&value).map(|collection| digest::from_bytes(&collection.digest))),
             2 => drop(decode::<StoredOutcome>(&value)),
-            3 => drop(decode_value(1, &value).and_then(|value| decode_embeddings(&value.bytes))),
+            3 => drop(decode_value(doc_id, &value).and_then(|value| decode_embeddings(&value.bytes))),
             4 => drop(read_u64("number", &value)),
             _ => drop(decode::<CheckpointManifest>(&value)),
         }

@@ -10,7 +10,7 @@ use crate::group::state_machine::StateError;
 use crate::images::ImagesConfig;
 use crate::store::{Store, Table};
 
-/// Opens the table of the current generation of `group`.
+/// Opens the key-value table of the current generation of `group`.
 ///
 /// # Errors
 /// Fails if the store cannot be read.

@@ -112,9 +112,10 @@ impl ImageState {
 
         // The lock ensures that the applied index, the counts and the digest are consistent.
         let apply_lock = data.apply_lock.lock();
+        let no_pending_changes = HashMap::new();
         let mut stats = StateStats {
             applied_index: data.applied_index(),
-            digest: digest::to_bytes(data.collections.digest(&HashMap::new())).to_vec(),
+            digest: digest::to_bytes(data.collections.digest(&no_pending_changes)).to_vec(),
             slot_move: data.slots().current_move.clone(),
             collections: data.collections.live_collections(),
             ..StateStats::default()
@@ -132,6 +133,8 @@ impl ImageState {
         stats.checkpoint_age = self.replica.last_checkpoint_time.lock().map(|time| time.elapsed());
 
         let all_indexes = data.collections.all_indexes();
+        // `checkpoint_extent` says what a collection's latest checkpoint covers: the Raft log up to the position
+        // `watermark`, and `embedding_count` embeddings in its graphs.
         stats.checkpoint_log_index = all_indexes
             .iter()
             .map(|indexes| keys::log_index_of(indexes.checkpoint_extent.lock().watermark))
@@ -156,7 +159,8 @@ impl ImageState {
         // The lock ensures that the digest belongs to the applied index.
         let _apply_lock = data.apply_lock.lock();
         let mut digests: Vec<DigestAtIndex> = data.digest_history.lock().0.iter().cloned().collect();
-        let digest = digest::to_bytes(data.collections.digest(&HashMap::new()));
+        let no_pending_changes = HashMap::new();
+        let digest = digest::to_bytes(data.collections.digest(&no_pending_changes));
         digests.push(DigestAtIndex {
             applied_index: data.applied_index(),
             digest,
@@ -236,8 +240,8 @@ impl ImageState {
             .unwrap_or(0)
     }
 
-    /// Whether updates to a collection's attribute index are queued in memory, behind a slow read or the drop of a
-    /// field.
+    /// Whether updates to a collection's attribute index are queued in memory, because a slow read holds the index's
+    /// lock, or because a dropped field has yet to be removed from the index.
     pub(crate) fn has_blocked_index_updates(&self, uid: u64) -> bool {
         let data = self.data();
         data.collections.indexes(uid).is_some_and(|indexes| {

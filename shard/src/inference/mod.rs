@@ -53,7 +53,8 @@ impl Inference {
             boxes::check(*bounding_box).map_err(|problem| ApiError::invalid_field("box", problem))?;
         }
 
-        // Get the model, set up for the parts of the image that the request wants to embed, such as given boxes.
+        // A request can ask for embeddings of parts of the image, such as the bounding boxes in `request.boxes`. Get a
+        // variant of the model that crops and embeds these parts.
         let model = self
             .models
             .get_for_image_parts(&request.vector_space_id, request.parts(), &request.boxes)

@@ -1,4 +1,5 @@
-//! Backfills a field: each step computes and stores the values for a batch of existing images.
+//! Backfills a field: each step computes and stores the values for a batch of existing images. A field is a
+//! value that a collection stores per image, such as one model's embedding.
 //!
 //! The first pass runs from the newest image to the oldest, because recent images are searched most. A second pass runs
 //! forward from the oldest image. Images whose value cannot be computed in this pass are counted as skipped. The second
@@ -119,7 +120,8 @@ impl Step<'_> {
         } else {
             still_missing_count.min(progress.skipped_count + skipped_count + invalid_count)
         };
-        // An image that was replaced during this step may lack the field again, which only another step can detect.
+        // If an image was replaced during this step, its value was discarded, and is not in `done_count`. The new image
+        // may lack the field too, so the job needs another step to check.
         let all_processed = self.done_count + invalid_count == batch_size;
         progress.cursor = cursor;
         progress.finished = is_end && all_processed;
@@ -148,7 +150,8 @@ impl Step<'_> {
             cursor,
             last_doc: DocId::MAX,
             slots: self.slots.clone(),
-            // The first step, before any progress report, only counts, so that users immediately see the total work.
+            // Until progress has been reported once, process no images. The step then only counts the images that lack
+            // the field, so that users immediately see the total work.
             limit: if self.progress.report_time.is_none() {
                 0
             } else {
@@ -186,6 +189,7 @@ impl Step<'_> {
             .map(|document| compute(node, header, field, document, deadline))
             .collect();
         let concurrency = self.concurrency(field);
+        // The permit limits how many job steps run at once.
         let permit = self.permit.take();
         // Assume the worst case: an embedding for the whole image, and one for each region (a part of the image).
         let images_per_command =

@@ -1,4 +1,6 @@
 //! Deletes images by filter. The job needs no cursor, because deleted images no longer match.
+//!
+//! The job runs in short steps. Each step covers a set of hash slots (partitions of the image IDs) in one shard group.
 
 use std::time::{Duration, Instant};
 

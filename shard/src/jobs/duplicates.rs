@@ -29,7 +29,7 @@ use crate::runtime::blocking;
 
 const MIN_IMAGES_PER_STEP: usize = 16;
 const MAX_IMAGES_PER_STEP: usize = 2048;
-/// The timeout of a step. On a busy node, verification gets only a share of the CPU.
+/// The timeout of a step. It is long because a step compares many thumbnails, and gets little CPU time on a busy node.
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The state of the grouping phase, which is kept between steps.
@@ -70,6 +70,7 @@ impl<'a> Step<'a> {
         let (is_retry, batch) = blocking(move || {
             let skipped_batch = state.scan_marked_for_retry(uid, &retry_scan)?;
             let is_retry = !skipped_batch.is_end || !skipped_batch.documents.is_empty();
+            // New images wait until all retries are done, but they must be included in the remaining count.
             // While there are images to retry, a limit of 0 makes this scan only count the new images.
             let new_batch = state.collection_snapshot(uid)?.scan_for_backfill(&BackfillScan {
                 limit: if is_retry { 0 } else { scan.limit },
@@ -120,7 +121,7 @@ impl<'a> Step<'a> {
         let slots = self.slots.clone();
         let is_end = is_end && unprocessed.is_empty();
         self.progress.skipped_count =
-            blocking(move || state.count_unchecked_for_duplicates(uid, &slots, is_end)).await?;
+            blocking(move || state.count_unchecked_for_duplicates(uid, &slots, /* exact */ is_end)).await?;
 
         let cursor = match unprocessed.first() {
             // A scan starts after its cursor, so the next step begins with the first unprocessed document.
@@ -144,6 +145,8 @@ impl<'a> Step<'a> {
         result
     }
 
+    /// Returns the parameters of the scan for the next images to match. `field` is the vector field to search. The scan
+    /// is the same as for a backfill job, which also looks for images that lack a value in some field.
     fn next_matching_scan(&self, field: FieldId) -> BackfillScan {
         let images_per_step = (self.progress.images_per_second * TARGET_STEP_DURATION.as_secs_f64()) as usize;
         // The job ignores images that are written after its first step, so that it ends under any write load. Each log

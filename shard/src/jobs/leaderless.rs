@@ -10,7 +10,7 @@ use omma_proto::v1::JobState;
 use super::{PROPOSAL_TIMEOUT, progress, report};
 use crate::node::Node;
 
-/// How often jobs are checked within one `--job-progress-deadline`.
+/// The number of checks per `--job-progress-deadline`, which is how long a job may be stuck before it fails.
 const CHECKS_PER_DEADLINE: u32 = 10;
 
 /// Checks for stuck jobs whenever this node leads the metadata group. Never returns.

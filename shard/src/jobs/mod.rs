@@ -1,4 +1,5 @@
-//! Runs jobs: durable background work on a collection, such as a backfill or a deletion by filter.
+//! Runs jobs: durable background work on a collection, such as a deletion by filter, or a backfill, which computes a
+//! new field for the existing images.
 //!
 //! The leader of each shard group processes the group's images in short steps, and reports each step to the metadata
 //! group (`metadata/jobs.rs`). Steps are idempotent, so a new leader continues from the latest report.
@@ -8,7 +9,7 @@
 //! be processed at all is counted as skipped, and users can list it (`images/read/skipped.rs`).
 //!
 //! A job in the state `Waiting` is a backfill that has processed all current images, and waits for further writes.
-//! Duplicate detection first finds the copies of each image, and then clusters them in its *grouping* phase.
+//! Duplicate detection first finds the copies of each image, and then clusters them in its *grouping* stage.
 
 mod backfill;
 mod delete;
@@ -53,7 +54,7 @@ use crate::runtime::blocking;
 
 /// How long a step should take. Progress reports, pauses and cancellations take effect only between steps.
 const TARGET_STEP_DURATION: Duration = Duration::from_secs(2);
-/// How often a node checks for groups that it has begun to lead, and a waiting job checks for new documents.
+/// How often a node checks for groups that it has begun to lead, and a waiting job checks for new images.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How often a waiting job takes a step while its collection does not change.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
@@ -78,11 +79,11 @@ struct Step<'a> {
     done_count: u64,
     /// Whether the step has made progress that `done_count` does not show.
     made_progress: bool,
-    /// The collection's tenant.
+    /// The ID of the collection's tenant, which serves as the client ID for fair queuing.
     tenant: u64,
     /// The semaphore permit that limits concurrent steps. A step may release it once its expensive part is done.
     permit: Option<Permits>,
-    /// The state of a duplicate detection job's grouping phase, which is kept between steps.
+    /// The state of a duplicate detection job's grouping stage, which is kept between steps.
     grouping: &'a mut Option<Grouping>,
 }
 
@@ -232,10 +233,11 @@ fn job_with_work(node: &Node, job_id: u64, group: GroupId) -> Option<JobEntry> {
 /// How long a worker waits after a successful step that took `step_time`.
 fn delay_after_step(job: &JobEntry, progress: &JobPart, made_progress: bool, step_time: Duration) -> Duration {
     match job.work {
+        // Duplicate detection is advancing, and has more images to match or to cluster.
         Some(Work::FindDuplicates(_)) if made_progress && (!progress.finished || job.work == GROUPING_STAGE) => {
             Duration::ZERO
         }
-        // This group is done, and waits for the grouping phase to begin, or for another job's grouping phase to end.
+        // This shard group is done, and waits until the grouping stage begins, or another job's grouping stage ends.
         Some(Work::FindDuplicates(_)) if progress.finished => POLL_INTERVAL,
         Some(Work::FindDuplicates(_)) => (step_time * IDLE_SLEEP_RATIO).clamp(POLL_INTERVAL, TARGET_STEP_DURATION),
         _ if !progress.finished => Duration::ZERO,
@@ -300,7 +302,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Stores computed values of a field, and returns the number of documents that were changed.
+    /// Stores computed values of a field, and returns the number of images that were changed.
     async fn set_values(
         &mut self,
         field_id: FieldId,

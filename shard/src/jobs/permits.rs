@@ -1,4 +1,4 @@
-//! Limits the number of job steps that a node runs at once.
+//! Limits the number of job steps that a node runs at once. A step is a short unit of a background job's work.
 //!
 //! Each kind of job has its own semaphore. A tenant can hold at most half of a semaphore's permits, and releases each
 //! permit after one step. No matter how many jobs one tenant runs, other tenants therefore wait only a few steps.

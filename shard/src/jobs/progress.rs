@@ -42,8 +42,9 @@ pub(super) fn has_work(metadata: &Metadata, job: &JobEntry, group: GroupId) -> b
     is_runnable(job) && parts_overlapping(job, group_slots(metadata, group)).any(|part| is_backfill || !part.finished)
 }
 
-/// Returns the progress from which a new leader resumes. If some of the slots were moved here from another group, their
-/// images have new document IDs, so the job restarts from the beginning.
+/// Returns the progress from which a new leader resumes. A part's cursor is a document ID, which is only meaningful
+/// within one shard group. If some of the slots were moved here from another group, the job therefore restarts from the
+/// beginning.
 pub(super) fn resume_point(job: &JobEntry, group: GroupId, slots: &[SlotRange]) -> JobPart {
     let parts = parts_overlapping(job, slots);
     let are_cursors_valid = parts.clone().all(|part| part.group_id == group);
@@ -77,8 +78,8 @@ pub(super) fn update_throughput(part: &mut JobPart, done_count: u64, elapsed: Du
     };
 }
 
-/// Returns the job's stored report for the slots of `part`, unless `part` differs from it in a way that must be
-/// reported immediately.
+/// Finds a report in the metadata that covers the same slots as `part`, and has essentially the same status. `None`
+/// means that the status has changed, so `part` must be reported immediately.
 pub(super) fn equivalent_report<'a>(job: &'a JobEntry, part: &JobPart) -> Option<&'a JobPart> {
     let stalled_intervals = |part: &JobPart| (part.stalled_seconds / STALL_REPORT_SECONDS) as u64;
     job.parts.iter().find(|report| {

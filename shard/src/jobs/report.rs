@@ -1,4 +1,5 @@
-//! Reports the progress of a job to the metadata group. A [`JobPart`] is the progress in one shard group.
+//! Reports the progress of a job to the metadata group, the Raft group that replicates the cluster-wide state. A
+//! [`JobPart`] is the progress in one shard group, and its *cursor* is how far the job has got through the images.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -46,6 +47,7 @@ impl<'a> Reporter<'a> {
     pub(super) async fn record_step(&mut self, job: &JobEntry, part: &mut JobPart, done_count: u64) {
         self.done_count += done_count;
         let is_due = |interval| self.reported_at.is_none_or(|time| time.elapsed() >= interval);
+        // Look for an earlier report with the same status, which may differ from `part` in its counters and cursor.
         let should_report = match progress::equivalent_report(job, part) {
             Some(previous) if self.done_count > 0 || previous.remaining_count != part.remaining_count => {
                 is_due(MIN_INTERVAL)
@@ -70,8 +72,8 @@ impl<'a> Reporter<'a> {
         part.report_time = Some(SystemTime::now().into());
         self.reported_at = Some(Instant::now());
         let done_count = std::mem::take(&mut self.done_count);
-        // Ignore a failure. It only makes the job's count of processed images too low, because the next report contains
-        // the full position again.
+        // Ignore a failure. The next report contains the cursor and status again, so only this `done_count` is lost,
+        // which makes the job's count of processed images too low.
         let _ = propose(
             self.node,
             Command::ReportJob(ReportJob {

@@ -1,6 +1,7 @@
 //! The retry policy for failed job steps: when to show the error to users, and when to fail the job.
 //!
-//! A *stall* is a period in which all steps of a job fail without making progress.
+//! A *stall* is a period in which all steps of a job fail without making progress. The *progress deadline*
+//! (`--job-progress-deadline`) is how long a stall may normally last before the job fails.
 
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ const PERMANENT_DEADLINE_DIVISOR: u32 = 20;
 /// How likely it is that retrying a failed step will help.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Severity {
-    /// The error resolves itself, and is not shown to users.
+    /// The error is transient, such as an overload or a change of leader, and is not shown to users.
     Busy,
     /// The error may resolve itself.
     Recoverable,

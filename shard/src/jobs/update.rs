@@ -32,7 +32,8 @@ impl Step<'_> {
     pub(super) async fn update(&mut self, MatchingUpdate { update, limits }: MatchingUpdate) -> Result<(), ApiError> {
         let uid = self.uid;
         let mut update = update.unwrap_or_default();
-        // If the filter selects redundant duplicates, exclude images that have become the only remaining copy.
+        // A filter can select the images that are hidden because a better copy exists. Narrow such a filter, so that it
+        // excludes an image whose better copy has since been deleted.
         let filter = Arc::new(
             self.protect_last_copies(&update.condition.take().unwrap_or_default())
                 .await?,
@@ -108,8 +109,9 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Proposes the updates, and returns how many records were processed. The last records are left out if they would
-    /// generate too many subscription events.
+    /// Proposes the updates, and returns how many records were processed. An update generates an event for each
+    /// subscription (saved query) that its image matches. If the batch would generate too many events, its last records
+    /// are left out.
     async fn propose_updates(&mut self, upsert: Upsert<'_>) -> Result<usize, ApiError> {
         let (outcome, index) = self
             .node

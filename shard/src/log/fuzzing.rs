@@ -1,12 +1,12 @@
 //! The fuzz target for WAL segments, and helpers that it shares with the frame tests.
 //!
-//! A *frame* is one atomic write to a segment.
+//! A *frame* is one atomic write to a segment. The *index* ([`WalIndex`]) records where each log entry is stored.
 
 use super::change::{FrameContents, RecordHeader, decode_record_headers};
 use super::frame::{FRAME_HEADER_BYTES, Frame, FrameReader, align_up, encode_frame, header_checksum};
 use super::index::WalIndex;
 
-/// Salt of the generated segments.
+/// The value that is mixed into the frame header checksums of the generated segments.
 pub(super) const SALT: u32 = 77;
 /// Sequence number of the first frame in the generated segments.
 pub(super) const FIRST_FRAME: u64 = 5;

@@ -107,7 +107,7 @@ pub(crate) struct WalIndex {
     groups: BTreeMap<GroupId, GroupIndex>,
     /// Total size of the live entries in each segment. Segments without live entries are absent.
     live_bytes_by_segment: BTreeMap<u32, u64>,
-    /// The newest [`RecordHeader::OldestSegment`] marker in the WAL. All segments before it are obsolete.
+    /// The number of the oldest segment that is still needed, according to the latest [`RecordHeader::OldestSegment`].
     pub(super) oldest_segment: u32,
 }
 

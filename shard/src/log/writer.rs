@@ -312,8 +312,9 @@ impl Writer {
 
 /// Creates segment `number`, from the `preallocated` file if there is one.
 ///
-/// The segment's first frame holds all metadata, and gets the sequence number `first_frame`. The file is renamed to its
-/// final name only after that frame is durable, so recovery never sees a partially created segment.
+/// The segment's first frame repeats the metadata of all Raft groups, such as their votes, so that older segments can
+/// be deleted. That frame gets the sequence number `first_frame`. The file is renamed to its final name only after the
+/// frame is durable, so recovery never sees a partially created segment.
 fn create_segment(
     reader: &Reader,
     number: u32,

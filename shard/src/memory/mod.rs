@@ -1,4 +1,5 @@
-//! A node's memory: its [`limits`], the [`shares`] of its components, and admission checks against the free memory.
+//! Manages a node's memory: detects its [`limits`], divides it into [`shares`] for the node's components, and checks
+//! whether enough is free to accept new work.
 //!
 //! Indexes grow with the number of images, and a process that exceeds its limit is killed. A node therefore keeps a
 //! *reserve* of free memory, equal to 20% of its current usage, and rejects new images if less is free. The reserve

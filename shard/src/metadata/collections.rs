@@ -30,6 +30,7 @@ pub(super) fn create(metadata: &mut Metadata, requested: Option<Collection>) -> 
     if check_collection_name(&requested.name).is_err() || requested.fields.is_empty() {
         return Err(MetadataRejection::Invalid);
     }
+    // As in a binary search, `Err` means that the name is unused, and holds the position at which to insert it.
     let position = match collection_position(metadata, &requested.name) {
         Err(position) => position,
         Ok(position) if metadata.collections[position].deleting => return Err(MetadataRejection::CollectionDeleting),
@@ -119,7 +120,7 @@ fn subscribed_field_id(collection: &Collection, entry: &SubscriptionEntry) -> Re
     Ok(field.id)
 }
 
-/// Changes the settings that are present in `update`. `keep_gps` can only be turned on.
+/// Changes the settings that are present in `update`. `keep_gps` (store GPS coordinates) can only be turned on.
 ///
 /// # Errors
 /// Fails if the collection does not exist or is being deleted, or if the new default field is not one of its vector

@@ -227,6 +227,7 @@ pub(super) fn end_matching_jobs(
 pub(super) fn set_state(metadata: &mut Metadata, set: &SetJobState) -> ChangeResult {
     let job = job_mut(metadata, set.job_id)?;
     match (job.state(), set.state()) {
+        // `Ok(false)` means that the command succeeded without changing the metadata.
         (JobState::Cancelled, JobState::Cancelled) | (JobState::Failed, JobState::Paused) => return Ok(false),
         (JobState::Done | JobState::Cancelled, _) => return Err(MetadataRejection::JobEnded),
         (_, JobState::Cancelled) => {
@@ -284,8 +285,8 @@ pub(super) fn fail(metadata: &mut Metadata, fail: FailJob) -> ChangeResult {
     Ok(true)
 }
 
-/// Records the progress of a step, even if the job was paused or canceled meanwhile. A report without a part only asks
-/// whether a step may begin.
+/// Records the progress of a step, even if the job was paused or canceled meanwhile. A shard group can also send a
+/// report whose `part` is `None`. Such a report changes nothing, and succeeds only if the group may begin a step.
 ///
 /// # Errors
 /// Fails if the job does not exist, or if the report has no part and no step may begin.

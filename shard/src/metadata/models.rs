@@ -2,6 +2,8 @@
 //!
 //! A model's *vector space* identifies its embeddings: it has a dimension, and an ID that is a digest of the model's
 //! weights, graph and preprocessing.
+//!
+//! Each command returns `Ok(true)` if it changed the metadata, and `Ok(false)` if there was nothing to change.
 
 use omma_common::ids::check_collection_name;
 use omma_common::limits::{MAX_DIMENSION, MAX_MODELS};

@@ -2,7 +2,7 @@
 //! replicas of each shard group. A *move* transfers one replica from a source node to a target node.
 //!
 //! Each command carries the epoch (version) of the cluster map that it was planned for, so delayed and duplicated
-//! commands have no effect.
+//! commands have no effect. A result of `Ok(true)` means that the command has changed the map.
 
 use omma_proto::internal::v1::{BeginMove, EndMove, Metadata, MetadataRejection, PreferLeader};
 
@@ -155,7 +155,10 @@ mod tests {
     fn stale_and_invalid_commands_are_rejected() {
         let mut metadata = cluster();
         assert_eq!(begin_move(&mut metadata, 1, 4, 4), Err(MetadataRejection::StaleEpoch));
-        for (from, to) in [(1, 2), (4, 4), (1, 9)] {
+        let target_has_replica = (1, 2);
+        let source_has_no_replica = (4, 4);
+        let unknown_target = (1, 9);
+        for (from, to) in [target_has_replica, source_has_no_replica, unknown_target] {
             assert_eq!(
                 begin_move(&mut metadata, from, to, 5),
                 Err(MetadataRejection::Invalid),

@@ -90,7 +90,7 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> CommandResult {
         Some(Command::DeleteAlias(delete)) => aliases::delete(metadata, &delete),
         Some(Command::UpdateCollection(update)) => collections::update(metadata, update),
         Some(Command::SaveResponse(response)) => without_collection(saved_responses::store(metadata, response)),
-        // This command has no effect, except that its request ID is remembered.
+        // This command only exists so that its request ID is remembered. `false` means that it changes nothing else.
         Some(Command::RememberRequest(_)) => without_collection(Ok(false)),
         Some(Command::PutModel(model)) => without_collection(models::upsert(metadata, model)),
         Some(Command::DeleteModel(delete)) => without_collection(models::delete(metadata, &delete.name)),
@@ -136,6 +136,7 @@ fn form_cluster(metadata: &mut Metadata, form: FormCluster) -> ChangeResult {
         });
     }
     metadata.encoder_space = form.encoder_space;
+    // The epoch increases with each later change of the nodes or groups.
     metadata.epoch = 1;
     metadata.next_collection_uid = 1;
     feature_level::raise(metadata, form.feature_level);

@@ -1,7 +1,7 @@
 //! The files of the default model, which this node was started with.
 //!
-//! They are not copied into the model store. This node serves them from their original directory to encoder nodes,
-//! which run models for the cluster but store no images.
+//! Unlike models that are added later, the default model is not copied into the node's model store. This node serves
+//! its files from their original directory to encoder nodes, which run models for the cluster but store no images.
 
 use std::fs::File;
 use std::path::Path;

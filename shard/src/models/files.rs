@@ -4,9 +4,9 @@
 //! - `partial/` holds the files that are still being received from a client or a peer.
 //! - `folders/RANDOM/NAME` is the directory of a loaded model, which consists of symlinks into `files`.
 //!
-//! Only `files` survives a restart. The store also holds *weight files*: the projection matrices with which some fields
-//! of a collection derive their values from embeddings. A file is *registered* if a model or a field in the cluster
-//! metadata refers to it.
+//! Only `files` survives a restart. The store also holds *weight files*. Each contains a projection: a matrix that
+//! computes the values of a collection's field from the embeddings in another field. A file is *registered* if a model
+//! or a field in the cluster metadata refers to it. A *sweep* deletes the files that are no longer needed.
 
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};

@@ -120,7 +120,7 @@ impl Loader {
         self.download(file).await
     }
 
-    /// Loads a model whose files are on this node. A model without files is built in. Blocks.
+    /// Loads a model whose files are on this node. A model without files is built in. Performs blocking I/O.
     fn load(&self, Model { name, files, .. }: &Model) -> Result<InstalledModel, ApiError> {
         let directory = if files.is_empty() {
             None

@@ -102,8 +102,8 @@ impl Models {
         let model_space_id = base_space_id(space_id);
         let crop_mode = match parts {
             ImageParts::Regions => CropMode::from_regions(boxes),
-            // A model has a base vector space, which uses its default preprocessing, and a variant for uncropped
-            // images. The last two arms handle that variant.
+            // Each model has two vector spaces. Its base space (`model_space_id`) uses the model's own preprocessing,
+            // which may crop the image. The other space embeds uncropped images, and is handled by the last two arms.
             _ if model_space_id == space_id => CropMode::ModelDefault,
             ImageParts::Views => CropMode::WholeImageAndTiles,
             ImageParts::Unspecified => CropMode::WholeImage,
@@ -213,6 +213,7 @@ impl Models {
                 status.images_per_second = loaded.images_per_second();
                 status.images_encoded = loaded.counters().images;
             }
+            // `encoder_space` identifies the cluster's default model, which a node only loads through `--model`.
             _ if model.vector_space == metadata.encoder_space => {
                 status.error = "the node was started with another --model".to_owned();
             }
@@ -261,8 +262,8 @@ impl Models {
                     Some(Ok(loaded)) => return Ok(Some(loaded.space())),
                     Some(Err(error)) => {
                         entries.remove(position);
-                        // A failed download is retried: another peer may have the file, or it may have been uploaded
-                        // again.
+                        // `ModelNotReady` means that a download has failed. Retry it below: another peer may have the
+                        // file, or the file may have been uploaded again.
                         if error.reason != Reason::ModelNotReady {
                             return Err(error);
                         }

@@ -7,6 +7,8 @@ use crate::replicas::LocalReplica;
 
 /// Writes the metrics of each collection, summed over this node's replicas to keep the number of series low. Only
 /// leaders report stored data, so the sum over all nodes is the cluster total.
+///
+/// `shards` are this node's replicas of the shard groups, the Raft groups that each store one partition of the images.
 pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, shards: &[LocalReplica]) {
     let leaders: Vec<_> = shards.iter().filter(|shard| shard.replica.is_active_leader()).collect();
     for collection in metadata

@@ -30,8 +30,10 @@ impl Node {
             .is_some_and(|entry| entry.replicas.len() < 2)
     }
 
-    /// Records damage that a read has found, so that the replica is rebuilt. Returns `false`, and records nothing, if
-    /// the group has no other replica. Damage to the whole store is recorded by the store itself.
+    /// Records damage that a read has found, so that the replica is rebuilt from another replica. Returns whether the
+    /// group has another replica. If it has none, nothing is recorded.
+    ///
+    /// This covers only damage to one replica. The key-value store that all replicas share records its own damage.
     pub(crate) fn record_read_damage(&self, group: GroupId, error: &StateError) -> bool {
         let has_other_replicas = !self.is_only_copy(group);
         if has_other_replicas && matches!(error, StateError::Damaged { .. }) {

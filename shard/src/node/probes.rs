@@ -165,7 +165,8 @@ impl HealthSource for Node {
     }
 }
 
-/// If this node has rejoined under a new ID, reports how many of its former replicas still have to be rebuilt.
+/// A node that has lost its data rejoins at the same address under a new ID. For such a node, this reports how many of
+/// its former replicas still have to be rebuilt.
 ///
 /// The node reports that it is not ready until all of them are rebuilt. This keeps a rolling restart from stopping
 /// another node, which could cost a group its quorum or its last replica.

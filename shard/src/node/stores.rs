@@ -1,4 +1,5 @@
-//! Opens the stores of a node, and starts its metadata replica.
+//! Opens the two stores of a node: the Raft log, and the state store, which holds the applied data. Also starts the
+//! node's replica of the metadata group, the Raft group that holds the cluster's configuration.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! A node that only runs models. It stores no images, takes no part in Raft, accepts no requests, and may stop at any
-//! time.
+//! A node that only runs models. It stores no images, takes no part in Raft, and may stop at any time. It accepts no
+//! requests: instead, it connects to the shard nodes and fetches inference work from them.
 
 use std::fs::File;
 use std::path::PathBuf;

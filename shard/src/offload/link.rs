@@ -1,9 +1,9 @@
 //! A shard node's connection to a remote encoder, which is another node that runs models for it. The shard node
 //! validates the remote encoder with a test image, sends it inference tasks, and reassigns the tasks that time out.
 //!
-//! A remote encoder is either another shard node, or an *encoder node*, which only runs models. It opens the gRPC
-//! stream, so tasks are sent as `RunTasksResponse`, and results arrive as `RunTasksRequest`. Models are identified by
-//! the ID of their vector space.
+//! A remote encoder is either another shard node, or an *encoder node*, which only runs models. The remote encoder is
+//! the gRPC client, so tasks are sent as `RunTasksResponse`, and results arrive as `RunTasksRequest`. It also sends
+//! periodic *reports*, which list its models and their load. Models are identified by the ID of their vector space.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
@@ -147,6 +147,7 @@ impl Session<'_> {
                     self.send(test, Task::Test(space_id.clone()));
                     ModelState::Testing
                 }
+                // The model has passed its test, is already active, or runs on a shard node and needs no test.
                 state => ModelState::Active(self.register(state, &model, &offer)),
             };
             self.model_states.insert(space_id, state);

@@ -1,11 +1,13 @@
 //! Lets nodes run models for each other, so that one GPU can serve a whole cluster.
 //!
-//! A shard node always decodes its images itself. Every other shard node and every [`encoder_node`] acts as its remote
-//! encoder: it runs a [`worker`] that opens a stream to the shard node ([`link`]), and reports its load. The shard node
-//! sends each decoded image to the node that will finish first, and reassigns tasks that time out.
+//! A shard node always decodes its images itself. It can then leave the inference to a *remote encoder*, which is any
+//! other shard node or an [`encoder_node`]. Each remote encoder runs a [`worker`] that opens a stream to the shard node
+//! ([`link`]), and reports its load. The shard node sends each decoded image to the node that will finish first, and
+//! reassigns tasks that time out.
 //!
 //! Because the remote encoder is the gRPC client, a task is sent to it as a `RunTasksResponse`. Each task carries its
-//! `Flow`, the tenant and priority under which it waits in the fair queue.
+//! `Flow`, the tenant and priority under which it waits in the fair queue. The message calls the tenant `client`. An
+//! image may be embedded as several *views* (crops), with one task for each.
 
 pub(crate) mod encoder_node;
 pub(crate) mod link;

@@ -159,7 +159,8 @@ impl EncoderWorker<'_> {
                 Some(result) = running_tasks.next() => Message::Result(result),
                 _ = ticks.tick() => {
                     let report = self.report();
-                    // Reports also serve as heartbeats. Skip an unchanged report only if the next tick is soon enough.
+                    // Reports also serve as heartbeats. Skip an unchanged report only if the next tick comes before a
+                    // heartbeat is due.
                     if report == last_report && last_report_at.elapsed() + LOAD_CHECK_INTERVAL < HEARTBEAT_INTERVAL {
                         continue;
                     }

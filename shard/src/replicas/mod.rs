@@ -159,7 +159,7 @@ impl Replicas {
         self.storage.host.stop(group).await;
         if let Some(shard) = shard {
             self.stopped_states.lock().insert(group, shard.state.downgrade());
-            // Dropping the state joins its maintenance thread, which may be building a graph.
+            // Dropping the state joins its maintenance thread, which may be busy building an HNSW graph.
             tokio::task::spawn_blocking(move || drop(shard));
         }
     }
@@ -213,6 +213,7 @@ impl Replicas {
         true
     }
 
+    /// Durably records the state of a group's data on this node. `None` means that the node has no data of the group.
     async fn update_inventory(&self, group: GroupId, state: Option<DiskState>) -> Result<(), NodeError> {
         let inventory = self.storage.inventory.clone();
         Ok(blocking(move || inventory.write(group, state)).await?)

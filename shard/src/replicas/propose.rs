@@ -50,7 +50,7 @@ pub(crate) fn build_command(header: &GroupRequestHeader, request_id: &str, comma
     }
 }
 
-/// Builds an upsert of `records` that generates no subscription events.
+/// Builds an upsert of `records` that is not matched against subscriptions (saved queries that report new images).
 pub(crate) fn build_upsert(header: &GroupRequestHeader, records: Vec<UpsertRecord>) -> UpsertRecords {
     let schema = Some(stored::from_header(header));
     let expiry_attribute = header.expiry_attribute.clone();
@@ -170,9 +170,10 @@ impl LocalReplica {
         let uid = command.collection_uid;
         let bytes = command.encode_to_vec();
 
-        // The cost depends on the size of the stored images that the command changes, which is not known here. Their
-        // mean size would be too low in a collection with many small images and a few large ones, so assume at least
-        // the highest indexing cost of any stored value, which is also measured in bytes.
+        // The cost depends on the size of the stored images that the command changes, which is not known here. The
+        // collection's mean sizes serve as an estimate, but are too low if the command changes a few large images
+        // among many small ones. Both means are therefore raised to at least `max_indexing_cost`: the work of indexing
+        // the collection's most expensive stored value, expressed as a number of bytes.
         let (mean_attribute_bytes, mean_image_bytes) = self.state.mean_attribute_and_image_bytes(uid);
         let max_indexing_cost = self.state.max_indexing_cost(uid);
         let mut cost = write_cost::estimate(

@@ -19,20 +19,20 @@ use crate::runtime::blocking;
 /// The approximate limit on the total cost of the old and new attributes of the images in one command.
 const MAX_BYTES_PER_COMMAND: usize = 2 << 20;
 
-/// Splits `sizes` into consecutive chunks, and returns their lengths. Each chunk sums to at most
+/// Splits `costs` into consecutive chunks, and returns their lengths. Each chunk sums to at most
 /// [`MAX_BYTES_PER_COMMAND`] or has a single entry. There is always at least one chunk.
-fn chunk_lengths(sizes: impl IntoIterator<Item = usize>) -> Vec<usize> {
+fn chunk_lengths(costs: impl IntoIterator<Item = usize>) -> Vec<usize> {
     let mut lengths = Vec::new();
     let mut length = 0;
     let mut bytes = 0;
-    for size in sizes {
-        if length > 0 && bytes + size > MAX_BYTES_PER_COMMAND {
+    for cost in costs {
+        if length > 0 && bytes + cost > MAX_BYTES_PER_COMMAND {
             lengths.push(length);
             length = 0;
             bytes = 0;
         }
         length += 1;
-        bytes += size;
+        bytes += cost;
     }
     lengths.push(length);
     lengths
@@ -72,6 +72,7 @@ impl LocalReplica {
         uid: u64,
         images: Vec<(String, usize)>,
     ) -> Result<Vec<usize>, StateError> {
+        // The highest cost of any value that the collection has stored serves as a worst case for each stored image.
         let max_indexing_cost = self.state.max_indexing_cost(uid);
         if images
             .iter()
@@ -90,7 +91,7 @@ impl LocalReplica {
             .await;
         blocking(move || {
             let snapshot = state.collection_snapshot(uid)?;
-            let size = |(id, new_cost): &(String, usize)| {
+            let old_plus_new_cost = |(id, new_cost): &(String, usize)| {
                 let document =
                     snapshot.find_document(id, stored::filterable_field_ids(schema_of(snapshot.collection())))?;
                 Ok(document
@@ -102,7 +103,7 @@ impl LocalReplica {
             };
             images
                 .iter()
-                .map(size)
+                .map(old_plus_new_cost)
                 .collect::<Result<Vec<usize>, _>>()
                 .map(chunk_lengths)
         })
@@ -124,6 +125,7 @@ impl LocalReplica {
         for length in self.plan_command_sizes(request.collection_uid, images).await? {
             let part = DeleteRecords {
                 ids: delete.ids.drain(..length).collect(),
+                // Only a delete by filter has an expected version for each ID. Otherwise, `versions` is empty.
                 versions: delete.versions.drain(..length.min(delete.versions.len())).collect(),
                 expected_etags: delete.expected_etags.clone(),
                 is_partial: !delete.ids.is_empty(),

@@ -34,9 +34,11 @@ impl Search<'_> {
         Collapse { attribute, max_hits }: &Collapse,
     ) -> Result<Vec<Candidate>, StateError> {
         let mut collapser = Collapser::new(*max_hits as usize).with_previous_pages(self.query.previous_pages.as_ref());
+        // The scope is the set of images that may still become hits. It shrinks after each round.
         let mut scope = Cow::Borrowed(&self.filters.scope);
         let mut hits = Vec::new();
-        let limit = self.query.limit as usize;
+        let page_size = self.query.limit as usize;
+        // `self.limit` is the size of this page plus the number of hits on previous pages.
         let mut candidate_limit = self.limit;
         let started_at = Instant::now();
 
@@ -68,9 +70,9 @@ impl Search<'_> {
                 }
             }
 
-            if candidate_docs.len() < candidate_limit || hits.len() >= limit {
+            if candidate_docs.len() < candidate_limit || hits.len() >= page_size {
                 sort(&mut hits);
-                hits.truncate(limit);
+                hits.truncate(page_size);
                 return Ok(hits);
             }
 

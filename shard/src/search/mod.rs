@@ -34,12 +34,12 @@ pub struct SearchOptions<'a> {
     /// The fields whose values are returned with each hit.
     pub fields: &'a [FieldId],
     /// Hits below this score may be omitted, because other groups already have enough better ones. Ignored if the query
-    /// collapses its hits.
+    /// collapses its hits, that is, limits the number of hits for each value of an attribute.
     pub min_score: Option<f32>,
 }
 
-/// Returns the hits of a query, whose embeddings must have unit length. A collection that has never been written to has
-/// no hits.
+/// Returns the hits of a query. The query's embeddings must have unit length. A collection that has never been written
+/// to has no hits.
 ///
 /// # Errors
 /// Fails if the group does not serve all requested slots, if the collection or one of the fields has been dropped, or

@@ -39,7 +39,7 @@ pub(super) struct Candidate {
     /// The score from each retriever, in the order of the query's retrievers.
     pub(super) scores: Vec<Option<Score>>,
     pub(super) fused: Score,
-    /// The fingerprints of the attribute values by which the hit is collapsed.
+    /// Hashes of the image's group-by attribute values. Field collapsing limits the number of hits that share a hash.
     pub(super) collapse_fingerprints: Bytes,
 }
 
@@ -141,13 +141,14 @@ impl<'a> Search<'a> {
         let min_signal_score = threshold(&candidates)
             .map(|score| score - bonus.weight * next_keyword_score - SCORE_EPSILON)
             .filter(|score| *score > baseline);
-        let vector_hits = self.search_signals(scope, limit, min_signal_score)?;
-        // `visual_score` is the fused score without the keyword bonus. Given no scores, it uses the baselines.
-        let max_signal_score = vector_hits
+        let signal_hits = self.search_signals(scope, limit, min_signal_score)?;
+        // The signal score is the fused score without the keyword bonus. Missing scores default to the baselines.
+        let signal_score = |scores: &[Option<Score>]| fusion::score_without_bonus(&self.fusion, scores).value;
+        let max_signal_score = signal_hits
             .iter()
-            .map(|candidate| fusion::visual_score(&self.fusion, &candidate.scores).value)
-            .fold(fusion::visual_score(&self.fusion, &[]).value, f32::max);
-        merge(&mut candidates, vector_hits);
+            .map(|candidate| signal_score(&candidate.scores))
+            .fold(signal_score(&[]), f32::max);
+        merge(&mut candidates, signal_hits);
 
         // Search the remaining tiers, until even the best signal score plus a tier's bonus cannot reach the threshold.
         for (keyword_score, tier) in tiers {

@@ -22,7 +22,8 @@ pub(super) struct FilterResults {
     /// The documents that are eligible as hits.
     pub(super) scope: SearchScope,
     /// All documents, including those on the deny list. Field collapsing needs an allow list that it can narrow, so
-    /// this is set only if the query collapses its hits and `scope` has no allow list.
+    /// this is set only if the query collapses its hits and `scope` has no allow list. (Collapsing limits the number
+    /// of hits that share an attribute value.)
     all_docs: Option<Selection>,
     /// The results of each condition or keyword retriever, by its position in the query. The results are grouped into
     /// *tiers* of documents with the same score, best tier first.
@@ -49,7 +50,7 @@ impl FilterResults {
             allowed: query
                 .filter
                 .as_ref()
-                .map(|filter| evaluator.select_unrestricted(filter)),
+                .map(|filter| evaluator.select_ignoring_expiry_and_slots(filter)),
             max_ties: query.max_ties,
             ..SearchScope::default()
         };

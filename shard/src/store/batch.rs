@@ -49,7 +49,7 @@ pub(crate) trait Lookup {
     /// Returns the value of `key`, if it exists.
     ///
     /// # Errors
-    /// Fails on damage or an I/O error.
+    /// Fails on corrupt data or an I/O error.
     fn look_up(&self, key: &[u8]) -> Result<Option<Value>, StoreError>;
 }
 

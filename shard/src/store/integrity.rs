@@ -5,7 +5,7 @@
 //!
 //! This module parses fjall's files directly, so it depends on the on-disk format of the pinned fjall version:
 //!
-//! - `keyspaces/ID/vN` is a *manifest*: the list of a table's SSTables.
+//! - `keyspaces/ID/vN` is a *manifest*: the list of the SSTables of one *table* (which fjall calls a keyspace).
 //! - `keyspaces/ID/current` holds the number `N` of the current manifest, and its checksum.
 //! - `N.jnl` is a journal. It is a sequence of batches, followed by zeros. Each batch consists of a start marker, its
 //!   items, and an end marker with the checksum of the items. Each of these begins with a one-byte tag.

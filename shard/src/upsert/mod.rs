@@ -2,9 +2,9 @@
 //! finds the subscriptions (stored queries) that each image matches. Every match generates an event.
 //!
 //! Floating-point scores and distances can differ between machines, so the leader evaluates them before the proposal.
-//! The command lists the versions that the leader read, and is rejected if they have changed (optimistic concurrency
-//! control). The retry holds an exclusive lock on the collection in this shard group, so that other writes cannot
-//! starve it.
+//! The command lists the versions of the stored values that the leader read, and is rejected if they have changed
+//! (optimistic concurrency control). The leader then retries with an exclusive lock on the collection in this shard
+//! group, so that other writes cannot cause conflicts forever.
 
 pub(crate) mod subscriptions;
 
@@ -78,6 +78,7 @@ impl Upserter {
         let mut outcome = ImageOutcome::default();
         let mut last_log_index = 0;
 
+        // Split a large upsert into several Raft commands. `is_partial` marks a command that more records will follow.
         let costs = split::record_costs(&upsert.command, &remaining_records);
         for length in shard.plan_command_sizes(upsert.header.collection_uid, costs).await? {
             let mut part = upsert.clone();
@@ -167,6 +168,7 @@ impl Upserter {
             {
                 return Ok(result);
             }
+            // A stored value has changed since the evaluation read it.
             had_conflict = true;
         }
     }
@@ -264,6 +266,7 @@ impl Evaluation {
                 .unwrap_or_default();
 
             event_count += record.matches.len();
+            // The first record is exempt from the time limit, so that even a slow upsert makes progress.
             if event_count > self.max_events || (position > 0 && started_at.elapsed() > MAX_EVALUATION_TIME) {
                 upsert.is_partial = true;
                 upsert.records.truncate(position);

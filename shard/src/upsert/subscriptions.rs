@@ -50,7 +50,8 @@ impl Subscriptions {
 
     /// Returns the lock for the collection's upserts in `group`. Upserts use optimistic concurrency control, and
     /// normally share the lock. A retry after a version conflict holds it exclusively, to avoid another conflict.
-    /// Correctness does not depend on the lock, so it is harmless that a change of the subscriptions creates a new one.
+    /// Correctness does not depend on the lock, so it is harmless that the lock is replaced whenever the collection's
+    /// subscriptions change.
     pub(super) fn write_lock(&self, group: GroupId) -> Arc<RwLock<()>> {
         self.write_locks.lock().entry(group).or_default().clone()
     }
@@ -91,8 +92,8 @@ impl Subscriptions {
                 field.regions_field().filter(|_| subscription.text.is_empty()),
             ];
             let scores = fields.map(|field| best_embedding_score(query, embeddings.get(&field?.id)?));
-            // Combine the two scores with a `Signal`, as a search does. Its inputs 0 and 1 are positions in `scores`,
-            // and its baseline is the typical score of an unrelated image.
+            // Combine the two scores as a search does. A `Signal` describes how to merge several scores into one. Its
+            // inputs 0 and 1 are positions in `scores`, and its baseline is the typical score of an unrelated image.
             let signal = Signal {
                 weight: 1.0,
                 baseline: entry.baseline,
@@ -141,6 +142,7 @@ impl SubscriptionCache {
     /// Returns the subscriptions of a collection. First waits until the local metadata includes subscription `min_id`.
     pub(crate) async fn get(&self, uid: u64, min_id: u64, deadline: Deadline) -> Result<Arc<Subscriptions>, ApiError> {
         let mut changes = self.metadata.watch();
+        // `last_subscription_id` is `None` if the collection was deleted, in which case there is nothing to wait for.
         let includes_min_id =
             |metadata: &Arc<Metadata>| last_subscription_id(metadata, uid).is_none_or(|last| last >= min_id);
         deadline

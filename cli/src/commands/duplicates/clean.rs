@@ -1,4 +1,5 @@
-//! `omma duplicates clean`: shows which files would be moved, asks for confirmation, and has `omma-sync` move them.
+//! `omma duplicates clean`: shows which files would be moved, asks for confirmation, and moves them to the trash or
+//! to another folder. The crate `omma-sync` plans and performs the moves.
 //!
 //! The command removes the files of redundant duplicates. Each redundant image is paired with its kept copy, the
 //! duplicate that stays on disk. Sidecar files, such as XMP metadata, move together with their image file.
@@ -193,7 +194,8 @@ fn pair_with_kept_copy(
         kept_id: kept_id.clone(),
         // `FirstId` means that the copies are equally good, and the tie was broken by ID.
         is_interchangeable: !args.hidden && image.reason() == KeepReason::FirstId,
-        // If the user has hidden an image that the server does not consider redundant, pass on the server's reason.
+        // If the user has hidden an image that the server does not consider redundant, record the server's
+        // explanation of why the image may be worth keeping.
         review_reason: (!is_redundant).then(|| display::explain_verdict(image)),
         group: Arc::clone(group),
     })
@@ -245,6 +247,7 @@ fn describe_outcome(outcome: &Outcome, args: &CleanArgs) -> String {
         return format!("{reasons}Nothing was moved.");
     }
 
+    // The start of the sentence that tells the user for how long the move can be undone.
     let undo_period = match args.to {
         Some(_) => "While they are there",
         None => "Empty the trash to free the space. Until then",

@@ -303,6 +303,7 @@ impl<'a> DateTimeParts<'a> {
 /// `None` if it is invalid.
 fn parse_zone(text: &str) -> Option<Option<String>> {
     let digits = text.get(1..).unwrap_or_default();
+    // The lengths 2, 4 and 5 are those of "02", "0200" and "02:00".
     match (text, digits.len()) {
         ("", _) => Some(None),
         ("Z" | "z" | "UTC" | "GMT", _) => Some(Some("Z".into())),

@@ -21,7 +21,7 @@ pub fn read_column(
 ) -> Result<HashMap<String, String>, String> {
     let bytes = std::fs::read(path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
     text::decode(bytes)
-        .and_then(|(text, _)| parse_column(&text, column_name, default_names))
+        .and_then(|(text, _used_fallback_encoding)| parse_column(&text, column_name, default_names))
         .map_err(|reason| format!("{}: {reason}", path.display()))
 }
 
@@ -30,7 +30,7 @@ fn parse_column(
     column_name: Option<&str>,
     default_names: &[&str],
 ) -> Result<HashMap<String, String>, String> {
-    let (separator, _, text) = text::detect_separator(text, is_id_header);
+    let (separator, _separator_name, text) = text::detect_separator(text, is_id_header);
     let (headers, rows) = text::parse_records(text, separator)?;
     let id_column = find_id_column(&headers, &rows)?;
     let names = column_name.map_or_else(|| default_names.to_vec(), |name| vec![name]);

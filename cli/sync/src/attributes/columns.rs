@@ -157,6 +157,7 @@ fn explain_string_fallback(cells: &[(u64, &str)], format: CellFormat) -> Option<
 /// Comma-separated files are assumed to use the English convention.
 fn explain_ambiguous_separator(cells: &[(u64, &str)], format: CellFormat, column_separator: u8) -> Option<String> {
     let split_if_ambiguous = |cell: &str| {
+        // Splits "1.234" into "1" and "234". Returns `None` if the separator cannot be a thousands separator.
         let (whole, rest) = cell.trim_start_matches(['-', '+']).split_once(['.', ','])?;
         let all_digits = [whole, rest]
             .iter()

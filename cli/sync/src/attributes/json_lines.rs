@@ -12,7 +12,8 @@ use super::{AttributeTable, Attributes, StringColumns, push_row, split_name_and_
 
 /// Parses one image's attributes from each line. A key may declare its type, as in "price:float".
 ///
-/// `string_columns` names the attributes to read as strings if no type is declared, each with a reason for the user.
+/// `string_columns` names the attributes to read as strings if no type is declared. It maps each name to an
+/// explanation of why the attribute is read as a string, which the user sees in the summary of types.
 pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<AttributeTable, String> {
     let mut rows = Vec::new();
     let mut invalid_values = InvalidValues::default();

@@ -35,7 +35,7 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Attrib
     let (headers, mut rows) = parse_records(text, separator)?;
     fix_line_numbers(full_text, full_text.len() - text.len(), &mut rows);
 
-    // Spreadsheets also save rows that were emptied.
+    // Skip blank rows. Spreadsheet programs still export a row after the user has cleared all its cells.
     rows.retain(|row| row.iter().any(|cell| !cell.is_empty()));
     let has_extra_cells = |row: &&StringRecord| row.iter().skip(headers.len()).any(|cell| !cell.is_empty());
     if let Some(row) = rows.iter().find(has_extra_cells) {
@@ -91,6 +91,8 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Attrib
     }
 
     let mut summary = summarize_types(separator_name, &columns, unnamed_count, &placeholders);
+    // If the ID column has no standard header, it was recognized by its cells, so tell the user which column it is.
+    // If its header is itself an image file name, the file has no header line.
     if let Some(name) = headers.get(id_column).filter(|name| !is_id_header(name)) {
         if is_image_name(name) {
             return Err(format!(

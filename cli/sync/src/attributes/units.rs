@@ -1,4 +1,4 @@
-//! Handles units before or after a number, such as "5,99 €".
+//! Handles units before or after a number, such as "5,99 €", in the cells of a table of image attributes.
 
 /// The recognized units, matched case-insensitively.
 const UNITS: [&str; 14] = [

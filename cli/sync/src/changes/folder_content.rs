@@ -5,7 +5,8 @@
 //! in a place that was not listed, such as an unreadable subfolder, is neither.
 //!
 //! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed. A *container* is a
-//! video, an archive or a multi-page file.
+//! video, an archive or a multi-page file. The images in a container have IDs such as `a.mp4#t=2.0`, and
+//! `source_file_id` returns the part that identifies the file, here `a.mp4`.
 
 use std::collections::HashSet;
 

@@ -74,20 +74,25 @@ pub(crate) async fn find(
     let is_pending_rename = content.pending_rename_matcher(sync_state);
 
     let mut images = MissingImages::default();
+    // A missing file counts as lost if its content does not exist under any other name in the folder.
     let mut lost_files = HashSet::new();
     for id in missing_ids {
         let Some((stat, digest)) = sync_state.indexed.get(&id).map(|file| (file.stat, file.digest)) else {
             continue;
         };
         let keep_reason = if content.was_in_empty_folder(&id) {
+            // An empty folder may be the mount point of a disk that is not mounted.
             Some(KeepReason::EmptyFolder)
         } else if is_pending_rename(stat) {
+            // The file may have been renamed, and the new image has yet to inherit this image's attributes.
             Some(KeepReason::Renamed)
         } else if !digests_with_attributes.contains(&digest) || digests_of_copies_with_attributes.contains(&digest) {
+            // The image has no attributes, or a remaining copy has attributes too.
             None
         } else if present_digests.contains(&digest) {
             Some(KeepReason::UniqueAttributes)
         } else {
+            // If only a part of the folder was listed, the file may have moved to an unlisted subfolder.
             content.is_partial.then_some(KeepReason::PartialListing)
         };
         // The rename is complete if the content is indexed under another ID, and no attributes remain to be copied.
@@ -231,6 +236,7 @@ pub(crate) async fn delete(
             images.kept.retain(|keep_reason, _| {
                 ![KeepReason::OtherFolder, KeepReason::UniqueAttributes].contains(keep_reason)
             });
+            // Images whose files may only have been renamed or moved are still kept.
             let renamed_ids =
                 [KeepReason::Renamed, KeepReason::PartialListing].map(|keep_reason| images.kept.get(&keep_reason));
             let renamed_ids: HashSet<&String> = renamed_ids.into_iter().flatten().flatten().collect();

@@ -1,4 +1,4 @@
-//! Compares a listing with the sync state to find renamed and deleted files.
+//! Compares the files that exist now with the sync state to find renamed and deleted files.
 //!
 //! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 

@@ -27,7 +27,8 @@ const MAX_DESTINATIONS: usize = 8;
 pub(crate) struct RenameDetector {
     /// The tracked IDs, by the digest of their previous content.
     ids_by_old_digest: HashMap<blake3::Hash, Vec<String>>,
-    /// IDs whose content is now in another file. A file with such an ID is a different image, not an edited version.
+    /// IDs whose content has moved to another file. If a file still exists under such an ID, it is a different image
+    /// that took over the name, and not an edited version of the old image.
     moved_ids: HashSet<String>,
     /// For moves that were inferred from size and modification time alone, the possible destinations.
     possible_destinations: HashMap<String, Vec<SourceFile>>,
@@ -81,6 +82,7 @@ impl RenameDetector {
 
         let mut detector = Self::default();
         for (id, indexed) in &sync_state.indexed {
+            // For an image inside a container, `file_id` is the container's ID. Otherwise it equals `id`.
             let file_id = source_file_id(id);
             let new_stat = changed_stats.get(id.as_str());
             let is_replaced = changed_stats
@@ -204,6 +206,7 @@ pub(crate) fn best_rename_sources<T>(
 ) -> Vec<T> {
     let rank = |copy: &T| {
         let (id, stat) = id_and_stat(copy);
+        // In an ID, '#' separates a container's path from the name of an image inside it.
         let parts = id.rsplit(['/', '#']).zip(file.id.rsplit(['/', '#']));
         (
             stat == file.stat,

@@ -1,4 +1,4 @@
-//! Decides whether the file of a redundant image may be moved to the trash. All functions block.
+//! Decides whether the file of a redundant image may be moved to the trash. All functions perform blocking I/O.
 //!
 //! Each pair consists of a redundant image and the copy that is kept in its place. This module finds the files of both,
 //! and runs all safety checks on them.
@@ -134,8 +134,8 @@ impl Checker {
             loss::check_content(&mut self.renderer, &file, &kept)?;
         }
 
-        // If an unselected folder has a file with the same ID and content, that file still needs the image. Clear the
-        // etag, because images without an etag are not deleted after the move.
+        // If an unselected folder has a file with the same ID and content, the image's record must stay in the
+        // collection. Clear the etag, because records without an etag are not deleted after the move.
         let mut image = pair.redundant.clone();
         if !self.unchanged_files(&image, &unselected_paths)?.is_empty() {
             image.etag.clear();

@@ -180,7 +180,7 @@ impl DependencyScan {
         Some(SkipReason::HasCompanion(paired_file.to_owned()))
     }
 
-    /// Returns a media file in another folder that seems to be paired with `image`, such as a mask or a layered source.
+    /// Returns a media file in another folder that seems to be paired with `image`, such as a mask or a Photoshop file.
     ///
     /// Unrelated photos often have the same stem, so at least two of these conditions must also hold:
     ///
@@ -230,6 +230,7 @@ fn trees_to_scan(root: &Path, user_folders: &UserFolders) -> Vec<PathBuf> {
         let parent = names::parent(folder);
         let is_dataset_part =
             names::is_image_folder(folder) || names::is_dataset_split(folder) || names::is_annotation(folder);
+        // A general-purpose folder, such as the home folder or `/tmp`, is never the root of a dataset.
         let is_parent_general_purpose = user_folders.is_general_purpose(parent);
         if is_dataset_part && !is_parent_general_purpose {
             trees.push(parent.to_owned());
@@ -444,6 +445,7 @@ impl<'a> Walk<'a> {
         let is_unsearchable = is_annotation && BINARY_TABLE_EXTENSIONS.contains(&extension(document).as_str());
         let terms = match Format::sniff(document) {
             _ if is_unsearchable => None,
+            // The saved output of `omma duplicates` names the candidates, but does not depend on them.
             Ok(Format::OmmaReport) => return,
             Ok(Format::Binary) if !is_above_candidate => return,
             Ok(format) => self.scanner.scan(document, format).ok(),
@@ -465,6 +467,7 @@ impl<'a> Walk<'a> {
         for term in terms {
             let is_reference = match term {
                 Term::Folder(_) => false,
+                // A file name without its extension counts as a reference only in a manifest.
                 Term::Stem(_) => is_manifest,
                 // A sidecar often contains the name of its owner, which must not count as a reference to other images
                 // with the same name.

@@ -76,6 +76,7 @@ impl Destination {
 
     fn target_folders(&self, approved_file: &ApprovedFile) -> Result<TargetFolders> {
         if let Some(folder) = &self.folder {
+            // An image's ID is normally its relative path. Recreate the folders of that path in the destination.
             let subfolder = Path::new(&approved_file.planned.id)
                 .parent()
                 .filter(|path| is_safe_relative_path(path));

@@ -23,8 +23,8 @@ impl Fixture {
 
     pub(super) fn in_folder(parent: &Path) -> Self {
         let folder = tempfile::Builder::new().prefix("omma").tempdir_in(parent).unwrap();
-        // Use a subfolder with a fixed name, because the safety checks interpret folder names and could match a random
-        // one.
+        // Use a subfolder with a fixed name. The checks that decide whether a file is safe to remove look at folder
+        // names, so the random name of the temporary folder could trigger one of them by accident.
         let root = folder.path().canonicalize().unwrap().join("home");
         std::fs::create_dir(&root).unwrap();
         Self { root, _folder: folder }

@@ -131,6 +131,8 @@ impl FileSystemChecker {
         if !lost_data.is_empty() {
             return Err(SkipReason::HasExtraData(lost_data));
         }
+        // In a machine learning dataset, the folder name is the image's label. That label would be lost if the kept
+        // copy is in a folder with another name.
         if is_in_class_folder(&image.path)
             && normalized_name(parent(&image.path)) != normalized_name(parent(&kept_path))
         {

@@ -1,4 +1,5 @@
-//! Reads the images of duplicate files from the collection, and deletes those whose files were moved.
+//! Reads and deletes stored images during a cleanup, which moves duplicate files away, for example to the trash. Once
+//! a file has been moved, its image is deleted from the collection.
 //!
 //! A video or a multi-page file is stored as several images, called *parts*, with IDs such as `a.mp4#t=2.0`.
 
@@ -37,7 +38,7 @@ pub(super) struct ImagePair {
 /// Fetches the images of `pairs`. Drops a pair if either image has been deleted.
 ///
 /// Also returns the videos and multi-page files that must be skipped because one of their frames or pages has extra
-/// attributes. Undo restores only one set of attributes per file, so the extra attributes would be lost.
+/// attributes. Undoing a cleanup restores only one set of attributes per file, so the extra attributes would be lost.
 pub(super) async fn fetch_pairs(
     omma: &Omma,
     collection: &str,
@@ -153,7 +154,7 @@ async fn list_sibling_parts(omma: &Omma, collection: &str, id: &str) -> Result<V
 }
 
 /// Deletes the images of the files that `run` has moved, including their other frames and pages.
-/// An image that was updated after it was checked is not deleted.
+/// An image that was updated after the cleanup read it is not deleted.
 pub(super) async fn delete_moved(omma: &Omma, collection: &str, run: &Run) -> Result<(), SyncError> {
     let mut etags = Vec::new();
     for entry in &run.entries {

@@ -41,7 +41,8 @@ pub(super) struct Run {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum RunState {
-    /// Sidecars may still have to be moved, and images deleted.
+    /// The run is in progress or was interrupted. An image file may have been moved while its sidecars (companion
+    /// files, such as XMP) are still in place, and its image is still in the collection.
     Started,
     /// Nothing more will be moved or deleted.
     Finished,

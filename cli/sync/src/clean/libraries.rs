@@ -1,4 +1,4 @@
-//! Recognizes folders that another application manages. All functions block.
+//! Recognizes folders that another application manages. All functions do blocking I/O.
 //!
 //! Moving a file out of such a library corrupts the library, even if an identical file exists elsewhere. The heuristics
 //! are generic, so that they also match unknown applications. A folder is a library if it is named like a macOS
@@ -88,7 +88,8 @@ const DATABASE_FOLDERS: [&str; 4] = ["catalog", "database", "databases", "db"];
 /// Extensions of databases and catalogs, in addition to all that end in `db` or begin with `sqlite`.
 const DATABASE_EXTENSIONS: [&str; 8] = ["catalog", "db3", "imd5", "iphoto", "lrcat", "mcat", "pse", "realm"];
 
-/// Extensions of sidecars. A folder can have thousands, so they are not opened to look for a database.
+/// Extensions of sidecars, the metadata files next to images. A folder can have thousands of them, so they are not
+/// opened to check for an SQLite header.
 const SIDECAR_EXTENSIONS: [&str; 5] = ["aae", "json", "txt", "xml", "xmp"];
 
 const SQLITE_MAGIC: &[u8; 16] = b"SQLite format 3\0";
@@ -191,7 +192,8 @@ impl LibraryDetector {
 
         for entry in listing::list(folder)? {
             let name = normalized_name(&entry.path);
-            if MARKERS.contains(&name.as_str()) || (entry.kind == EntryKind::Data && is_database(&entry.path)) {
+            let is_non_media_file = entry.kind == EntryKind::Data;
+            if MARKERS.contains(&name.as_str()) || (is_non_media_file && is_database(&entry.path)) {
                 return Ok(Some(entry.path));
             }
             if entry.kind == EntryKind::Folder

@@ -163,7 +163,7 @@ impl Listing {
 /// Returns, for each entry, the indexes of the media files that it belongs to.
 fn find_owners(entries: &[Entry]) -> Vec<BTreeSet<usize>> {
     let mut media_by_name: HashMap<String, Vec<usize>> = HashMap::new();
-    let mut data_by_path: HashMap<&Path, usize> = HashMap::new();
+    let mut non_media_by_path: HashMap<&Path, usize> = HashMap::new();
     for (index, entry) in entries.iter().enumerate() {
         if entry.kind == EntryKind::Media {
             media_by_name
@@ -175,7 +175,7 @@ fn find_owners(entries: &[Entry]) -> Vec<BTreeSet<usize>> {
                 .or_default()
                 .push(index);
         } else {
-            data_by_path.insert(&entry.path, index);
+            non_media_by_path.insert(&entry.path, index);
         }
     }
 
@@ -186,13 +186,13 @@ fn find_owners(entries: &[Entry]) -> Vec<BTreeSet<usize>> {
         .collect();
 
     // Google Takeout truncates and reorders the names of its sidecars, so prefix matching misses them.
-    if !data_by_path.is_empty() {
+    if !non_media_by_path.is_empty() {
         for (index, entry) in entries.iter().enumerate() {
             if entry.kind != EntryKind::Media {
                 continue;
             }
             for candidate in sidecars::candidate_paths(&entry.path) {
-                if let Some(sidecar) = data_by_path.get(candidate.as_path()) {
+                if let Some(sidecar) = non_media_by_path.get(candidate.as_path()) {
                     owners[*sidecar].insert(index);
                 }
             }

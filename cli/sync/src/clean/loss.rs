@@ -1,5 +1,5 @@
 //! Checks that removing a redundant image file loses no pixels or metadata, by comparing it with the copy that is kept.
-//! All functions block.
+//! All functions perform blocking I/O.
 
 use std::path::{Path, PathBuf};
 
@@ -93,7 +93,7 @@ fn read_embedded_metadata(renderer: &mut Renderer, file: &FileSnapshot) -> Resul
     Ok(rendered.map(|image| from_json(&image.metadata)).unwrap_or_default())
 }
 
-/// Merges the embedded metadata of an image with that of its sidecars.
+/// Merges the embedded metadata of an image with that of its sidecars (metadata files next to the image).
 ///
 /// Sidecars normally override embedded metadata, but here the keywords of both are combined, because removing the file
 /// would also lose the overridden keywords.

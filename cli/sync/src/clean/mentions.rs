@@ -1,4 +1,5 @@
-//! Searches documents for the names of files, without parsing them. All functions block.
+//! Searches documents for the names of files, so that a duplicate file that a document refers to can be kept. The
+//! documents are not parsed. Reading them performs blocking I/O.
 //!
 //! Manifests, playlists, web pages and SQLite catalogs all store file names as plain bytes. One pass of the
 //! Aho-Corasick algorithm over a document therefore finds every name, whatever the format is.

@@ -7,9 +7,9 @@
 //! - Both files exist, are distinct, and still have the indexed content (`check`).
 //! - The kept image has all attributes and user-supplied data of the redundant image (`check`).
 //! - No other application manages the file (`libraries`).
-//! - The kept file has the same extended attributes and sidecars (`guard`).
+//! - The kept file has the same extended attributes and sidecars, that is, companion files such as XMP (`guard`).
 //! - No link, annotation or document refers to the file (`dependencies`).
-//! - The kept file has all of its pixels and embedded metadata (`loss`).
+//! - The kept file has all the pixel detail and embedded metadata of the redundant file (`loss`).
 //!
 //! [`Plan::execute`] records the planned moves in a journal, moves the files, and only then deletes the images from the
 //! collection. [`undo`] uses the journal to revert a run, even an interrupted one.
@@ -140,7 +140,7 @@ impl Plan {
         run_blocking("checking the files", check).await?
     }
 
-    /// Adds each pair to the approved or the skipped files. Blocks.
+    /// Checks each pair, and adds its redundant file to `approved` or `skipped`. Blocks on file I/O.
     fn check_pairs(
         &mut self,
         mut pairs: Vec<ImagePair>,
@@ -173,6 +173,7 @@ impl Plan {
         for pair in progress.wrap_iter(pairs.into_iter()) {
             match checker.check(&pair) {
                 Ok(Some(approved)) => self.approved.push(approved),
+                // The redundant file is outside the folders that the user has selected.
                 Ok(None) => {}
                 Err(reason) => self.skipped.push(SkippedFile {
                     id: pair.redundant.id,

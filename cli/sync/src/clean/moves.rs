@@ -45,7 +45,8 @@ pub(super) enum RevertOutcome {
     Missing,
 }
 
-/// Moves an image file and its sidecars. If one move fails, the earlier ones are reverted.
+/// Moves an image file and its sidecars (companion files, such as `a.xmp` for `a.jpg`). If one move fails, the earlier
+/// moves are reverted.
 pub(super) fn apply_all(moves: &[Move]) -> Result<()> {
     for (index, file_move) in moves.iter().enumerate() {
         if let Err(error) = file_move.apply() {

@@ -1,9 +1,9 @@
-//! The reasons why `omma duplicates clean` leaves a redundant file in place. The "kept file" is the copy that would
-//! have stayed.
+//! The reasons why `omma duplicates clean` leaves a redundant file in place. The "kept file" is the best copy of the
+//! same image, which stays while its redundant copies are moved to the trash.
 
 use std::path::PathBuf;
 
-/// A file that is not moved, although the server proposed it.
+/// A file that is not moved, although the server considers it redundant.
 #[derive(Debug, Clone)]
 pub struct SkippedFile {
     /// The ID of the file's image.

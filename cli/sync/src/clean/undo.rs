@@ -58,7 +58,7 @@ struct Restoration {
 
 /// Undoes the latest run on a collection of this name. Returns `None` if there is no run. `progress` counts files.
 ///
-/// An image that is in the collection is left as it is, because it may have been updated after the run.
+/// If the collection already has an image, it is not overwritten, because it may have been updated after the run.
 ///
 /// # Errors
 /// Fails if the journal cannot be read or written, or if the cluster is unavailable. The run can then be undone again.
@@ -97,9 +97,9 @@ pub async fn undo(
 fn update_journal(run: &mut Run, incomplete_ids: &HashSet<String>, outcome: &UndoOutcome) -> Result<(), SyncError> {
     run.entries
         .retain(|entry| incomplete_ids.contains(source_file_id(&entry.image().id)));
-    // The remaining entries either failed to be restored or are missing their files. After a failure, the run is marked
-    // `Finished`, so that the next undo retries it. `FilesMissing` instead lets older runs be undone first. The state
-    // is irrelevant if no entries remain, because `save` then deletes the run.
+    // The remaining entries either failed to be restored, or their files were not found. If any failed, the run gets
+    // the state of a normally completed cleanup, `Finished`, so that the next undo selects it again. Otherwise it gets
+    // `FilesMissing`, which lets older runs be undone first. If no entries remain, `save` deletes the run.
     run.state = if outcome.failures.is_empty() {
         RunState::FilesMissing
     } else {

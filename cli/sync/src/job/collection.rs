@@ -1,4 +1,4 @@
-//! Creates and inspects the target collection of a run.
+//! Creates and inspects the collection that `omma index` writes to.
 
 use omma_client::Omma;
 use omma_client::proto::Collection;

@@ -28,6 +28,7 @@ impl IndexJob<'_> {
     ) -> Result<(), SyncError> {
         let has_no_new_entries =
             trust == SyncStateTrust::Full && results.indexed.is_empty() && results.unacknowledged.is_empty();
+        // A container is a video, an archive or a multi-page file. `stat_when_decoded` is set if this pass decoded it.
         let is_unchanged = has_no_new_entries
             && results
                 .containers
@@ -89,8 +90,8 @@ impl IndexJob<'_> {
 
     /// Verifies that all recorded images are stored, and returns the collection's digest if they are.
     ///
-    /// Returns `None` without checking if the pass uploaded so few images that the lookups would slow it down
-    /// noticeably.
+    /// Verification looks up every recorded image. If the pass uploaded few images in comparison, these lookups would
+    /// add noticeably to its duration, so this skips them and returns `None`.
     async fn verify_and_get_digest(&mut self, upload_count: u64, stop: &Shutdown) -> Option<Vec<u8>> {
         if upload_count * verify_stored::MAX_LOOKUPS_PER_UPLOAD < self.sync_state.indexed.len() as u64 {
             return None;

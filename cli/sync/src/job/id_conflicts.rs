@@ -56,7 +56,7 @@ pub(crate) async fn find_conflict(
 }
 
 /// Warns if another indexed folder has the same files under the same IDs, as a photo library and its backup would. A
-/// file and its copy would then share one image, so duplicate detection could not report them.
+/// file and its copy would then be stored as a single image, so duplicate detection could not report them.
 pub(crate) async fn warn_about_mirror(
     collection: &Collection,
     prefix: &str,

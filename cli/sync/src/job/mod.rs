@@ -159,6 +159,7 @@ impl<'a> IndexJob<'a> {
         } else if is_sync_state_current && !options.include_expired && job.last_checked_field.is_none() {
             SyncStateTrust::Full
         } else {
+            // Reuse the recorded digests of unchanged files, but look their images up on the server.
             SyncStateTrust::DigestsOnly
         };
         Ok((job, listing, trust))
@@ -203,6 +204,7 @@ impl<'a> IndexJob<'a> {
                 "--prune=all deletes all images (with --prefix: those with this prefix) that are not in this folder",
             );
         }
+        // A mirror is another indexed folder that has the same files under the same IDs, such as a backup.
         warn_about_mirror(
             &self.collection,
             &self.selection.prefix,
@@ -343,6 +345,7 @@ impl<'a> IndexJob<'a> {
         // Combine the problems that the listing found with those of the upload, putting the listing's first.
         results.failures.splice(0..0, listing.failures);
         results.unsupported_files.splice(0..0, listing.unsupported_files);
+        // `unlisted_count` covers what the listing could not count, such as the images inside containers.
         results.total_count =
             (listed_count + results.unlisted_count).saturating_sub(results.skipped.count(SkipReason::NotAnImage));
         for (reason, examples) in std::mem::replace(&mut results.skipped, listing.skipped).0 {
@@ -363,8 +366,8 @@ impl<'a> IndexJob<'a> {
         (results, prune_result)
     }
 
-    /// Matches the attribute file with the listing, and returns the attributes by ID. If no row matches, also returns
-    /// the file names in the rows.
+    /// Matches the rows of the `--attributes` file with the listed files, and returns the attributes by image ID. If no
+    /// row matches any file, the second result counts the file names in the rows, and holds one as an example.
     fn match_attributes(&mut self, listing: &Listing) -> (AttributesById, CountWithExample) {
         if self.attribute_table == AttributeTable::default() {
             return Default::default();

@@ -113,7 +113,8 @@ async fn move_sync_states(
         transfer_sync_states(&collection, &old_folder, &new_folder)
     })
     .await?;
-    if !transfer_result.map_err(SyncError::io("move the list of indexed files"))? {
+    let had_sync_states = transfer_result.map_err(SyncError::io("move the list of indexed files"))?;
+    if !had_sync_states {
         observer.note(&format!(
             "this machine has no record of earlier runs over {}",
             from.display()

@@ -1,4 +1,5 @@
-//! Reads the attribute file for `omma index`, and compares its types with those in the collection.
+//! Reads the file that is passed to `omma index --attributes`. It is parsed into a *table* with one column for each
+//! attribute. The type of each column is then compared with the type that the attribute has in the collection.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

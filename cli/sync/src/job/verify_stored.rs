@@ -1,5 +1,5 @@
-//! Checks whether all images in the sync state are stored. This is done after a large upload, so that the next run need
-//! not look them up.
+//! Checks whether all images in the sync state exist on the server. This is done after a large upload, so that the next
+//! run can trust the sync state instead of looking up each image.
 //!
 //! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 

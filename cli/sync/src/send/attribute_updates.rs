@@ -1,4 +1,5 @@
-//! Updates images whose attributes or sidecars have changed, without uploading their content again.
+//! Updates images whose attributes or sidecars (metadata files next to the image file) have changed, without uploading
+//! their content again.
 
 use std::collections::HashMap;
 
@@ -25,6 +26,8 @@ impl Uploader<'_> {
     ) -> Result<Vec<PendingUpload>, ClientError> {
         let (attribute_only_uploads, mut upserts): (Vec<_>, Vec<_>) =
             uploads.into_iter().partition(|(hashed_file, upsert)| {
+                // Even an unchanged file must be upserted if the server needs it to compute a missing value
+                // (`needs_content`), if it is to be encoded again, or if it was renamed (`rename_token`).
                 let has_same_content =
                     |old: &Image| old.content_digest == hashed_file.digest.as_bytes() && !old.needs_content;
                 stored_images.get(&hashed_file.file.id).is_some_and(has_same_content)
@@ -42,6 +45,7 @@ impl Uploader<'_> {
                 set: upsert.attributes.clone(),
                 remove_others: true,
                 if_match: upsert.if_match.clone(),
+                // The marker tells the server that these attributes were read from the file, not supplied by a user.
                 file_attributes: with_indexer_marker(self.apply_gps_policy(hashed_file.file_metadata.clone())),
                 ..AttributeUpdate::default()
             })
@@ -58,6 +62,8 @@ impl Uploader<'_> {
             let is_write_conflict = |error: &ClientError| error.reason() == Some(Reason::ImageChanged);
             match outcomes.next() {
                 Some(result) if result.is_ok() || result.as_ref().is_err_and(is_write_conflict) => {
+                    // `record_result` expects each sent file in `unacknowledged`. On success, it moves the file's entry
+                    // from there to the list of indexed files.
                     results
                         .unacknowledged
                         .insert(hashed_file.file.id.clone(), hashed_file.to_state_entry());

@@ -5,6 +5,9 @@
 //!
 //! A *retry pass* follows the first pass over the files, and resends only the rejected images in `Uploader::retry_ids`.
 //! A part has *expired* if the server has deleted it at the end of its time to live.
+//!
+//! The initial folder listing cannot see inside containers. `unlisted_count` in the results therefore counts the parts,
+//! and the containers that could not be indexed, so that they can be added to the total number of images.
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -172,7 +175,8 @@ impl Uploader<'_> {
             shared_attributes(&stored_images)
         };
 
-        // The digests of the stored parts that this run may not replace, because they may come from another folder.
+        // The digests of the stored parts that this run is not allowed to replace, by ID. They are "unowned" because
+        // they may have been indexed from another folder.
         let mut unowned_parts = HashMap::new();
         // Do not collect unowned parts in a retry pass. The parts that the first pass stored are not in the sync state
         // yet, so they would look like conflicts.
@@ -279,7 +283,8 @@ impl Uploader<'_> {
                     self.replaces_attributes(id),
                 )
                 .is_none();
-                // An expired part only counts as up to date once the sync state marks it as expired.
+                // If the sync state marks the part as expired, confirm that expiry explains its absence from the
+                // server. Any other part must be stored with the same content and attributes.
                 let is_up_to_date = if self.settings.sync_state.has_expired(id) {
                     self.has_expired(id, digest, &[], &stored_images).await
                 } else {

@@ -26,8 +26,8 @@ pub(super) fn clear_stale_flags(hashed_file: &mut HashedFile, stored_image: Opti
 
 /// Adds the marker that tells the server that `omma index` read these attributes from the file.
 ///
-/// The server preserves user-supplied file attributes when an image is re-encoded or renamed. Marked attributes need
-/// not be preserved, because `omma index` sends them again.
+/// The server preserves user-supplied file attributes when an image is re-encoded or renamed. It need not preserve
+/// attributes that have this marker, because `omma index` sends them again with each upload.
 pub(super) fn with_indexer_marker(mut file_attributes: Attributes) -> Attributes {
     file_attributes.insert(FROM_INDEXER.to_owned(), boolean(true));
     file_attributes

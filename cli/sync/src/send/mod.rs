@@ -52,18 +52,18 @@ const SERVER_TIMEOUT: Duration = Duration::from_secs(60);
 /// The options and the context of one upload.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct UploadSettings<'a> {
-    /// The attributes from the attribute file.
+    /// The attributes that the user has supplied for each image, usually in a separate file.
     pub(crate) user_attributes: &'a AttributesById,
     pub(crate) collection: &'a Collection,
     /// The patterns to skip inside archives.
     pub(crate) exclude: &'a ExcludePatterns,
-    /// Delete the images of members that an archive no longer has.
+    /// Delete the images whose files have been removed from an archive.
     pub(crate) prune: bool,
     /// Replace the attributes that images have, instead of adding to them.
     pub(crate) replace_attributes: bool,
     /// Encode images again even if they are already stored.
     pub(crate) reencode: bool,
-    /// Replace images that may belong to another folder.
+    /// Overwrite a stored image with the same ID, even if it may have been indexed from another folder.
     pub(crate) may_replace_any: bool,
     pub(crate) if_stored: IfStored,
     /// Upload images again that the server has deleted at the end of their time to live.
@@ -272,7 +272,7 @@ pub(crate) async fn store_files(
     results.fatal_error.take().map_or(Ok(results), Err)
 }
 
-/// Sends all files and frames once.
+/// Makes one attempt to upload each image file, and each image inside a container.
 async fn run_pass(uploader: &uploader::Uploader<'_>, inputs: InputFiles) -> Result<(), ClientError> {
     if inputs.files.is_empty() && inputs.containers.is_empty() {
         return Ok(());

@@ -41,8 +41,8 @@ pub(super) async fn is_near_duplicate(
 }
 
 /// Among the vector fields that the server computes with a model, returns the one that covers the most images. The
-/// collection's default field wins a tie. It cannot simply be used every time, because it may hold client-supplied
-/// embeddings, for which the server cannot embed a query image, or may still be backfilling.
+/// collection's default field wins a tie. The default field is not always suitable: it may still be backfilling, or it
+/// may hold client-supplied embeddings, in which case the server has no model to embed the query image.
 fn most_complete_field(collection: &Collection) -> Option<String> {
     let model_fields = Schema::from(collection)
         .user_fields()

@@ -50,7 +50,8 @@ impl Uploader<'_> {
         Ok(
             match self.previous_attributes(hashed_file, previous_ids, stored_images) {
                 Ok(None) if is_stored => Ok(None),
-                // The ID is new. A frame or page inherits from its file, and for other images these attributes are empty.
+                // The ID is new. A frame or page inherits the attributes of its container, the video or document. For
+                // any other image, `container_attributes` is empty.
                 Ok(None) if !stored_images.contains_key(id) => Ok(Some(hashed_file.container_attributes.clone())),
                 // The ID has different content now. Clear its attributes if they belong to a file that has moved away.
                 Ok(None) => Ok(self.has_moved(hashed_file, stored_images).await?.then(Attributes::new)),
@@ -98,13 +99,13 @@ impl Uploader<'_> {
         let candidates = replaced_images.iter().map(|(stat, image)| (*stat, image)).chain(images);
         // If an ID occurs twice, the image from the collection comes later and overrides the journal's copy.
         let candidates_by_id: BTreeMap<_, _> = candidates.map(|(stat, image)| (&image.id, (stat, image))).collect();
-        let copies = best_rename_sources(
+        let old_images = best_rename_sources(
             sync_state,
             &hashed_file.file,
             candidates_by_id.into_values(),
             |(stat, image)| (&image.id, *stat),
         );
-        copies.into_iter().map(|(_, image)| image.clone()).collect()
+        old_images.into_iter().map(|(_, image)| image.clone()).collect()
     }
 
     /// Returns the attributes that a file had before it was renamed, or `None` if it was not renamed.
@@ -114,11 +115,11 @@ impl Uploader<'_> {
         previous_ids: &[String],
         stored_images: &HashMap<String, Image>,
     ) -> Result<Option<Attributes>, AmbiguousRename> {
-        let copies = self.rename_sources(hashed_file, previous_ids, stored_images);
-        // Copies without attributes cannot conflict with the others.
-        let mut images = copies.iter().filter(|image| !image.attributes.is_empty());
+        let old_images = self.rename_sources(hashed_file, previous_ids, stored_images);
+        // The rename is ambiguous if the possible old images have different attributes. Ignore those that have none.
+        let mut images = old_images.iter().filter(|image| !image.attributes.is_empty());
         let Some(first_image) = images.next() else {
-            return Ok((!copies.is_empty()).then(Attributes::new));
+            return Ok((!old_images.is_empty()).then(Attributes::new));
         };
 
         let final_attributes = |image: &Image| self.merge_attributes(hashed_file, image.attributes.clone());
@@ -140,8 +141,9 @@ impl Uploader<'_> {
             return Ok(false);
         };
 
-        // A move has possible destinations if it was only guessed from size and modification time. Such a guess is
-        // confirmed below by reading the destinations. Any other move needs no confirmation.
+        // Some renames are only guesses, because another file has the old size and modification time. For those,
+        // `possible_destinations` lists the matching files, which are read below to confirm the guess. It is `None` if
+        // the rename needs no confirmation.
         let possible_destinations = renames.possible_destinations(id);
         if renames.has_moved(id) && possible_destinations.is_none() {
             return Ok(true);

@@ -212,8 +212,7 @@ impl Uploader<'_> {
                 );
             }
 
-            // Fetch rename tokens only for images whose file is missing or changed, since no other can have been
-            // renamed.
+            // A file that is still in place and unchanged cannot have been renamed, so its image needs no rename token.
             let is_unchanged = |image: &Image| {
                 digests
                     .get(&image.id)
@@ -297,6 +296,7 @@ impl Uploader<'_> {
     ) -> Result<Option<Attributes>, ClientError> {
         let id = &hashed_file.file.id;
         let image = stored_images.get(&hashed_file.file.id);
+        // Do not upload an image again if the server has deleted it at the end of its time to live.
         if self
             .has_expired(id, &hashed_file.digest, previous_ids, stored_images)
             .await
@@ -313,6 +313,8 @@ impl Uploader<'_> {
             return Ok(None);
         }
 
+        // Overwriting different content needs permission, unless the stored image has only an embedding and is still
+        // waiting for its file.
         let old_version = image.filter(|image| image.content_digest != hashed_file.digest.as_bytes());
         if let Some(old_version) = old_version.filter(|old_version| !needs_first_upload(old_version))
             && !self.may_replace(id, &old_version.content_digest).await
@@ -411,6 +413,7 @@ impl Uploader<'_> {
         if !uploads.is_empty() {
             sync_state.journal.append(&journal_entries, replaced_images).await;
         }
+        // Where possible, update only the attributes of the stored image. The files that are returned need an upload.
         let uploads = self.update_in_place(uploads, &stored_images).await?;
 
         let load_content = |(hashed_file, image): (HashedFile, NewImage)| async move {

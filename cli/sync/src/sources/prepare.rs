@@ -153,6 +153,7 @@ pub(crate) fn from_bytes(bytes: Bytes, limits: &ImageSizeLimits) -> Result<Prepa
 
     let _guard = LARGE_IMAGE_LOCK.lock();
     // Use a new decoder process, so that its memory is released afterwards.
+    // The new process has no copy of the file from an earlier call.
     let is_file_cached = false;
     let first_page = 0;
     let downscaled = Renderer::default().render(&bytes, is_file_cached, first_page, limits);

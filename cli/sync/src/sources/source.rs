@@ -182,6 +182,7 @@ impl Source {
         };
 
         if selection.no_videos {
+            // Containers are the files that yield several images each: videos and archives.
             let videos = super::listing::take_videos(&mut listing.containers);
             listing.skip_videos(videos, SkipReason::NoVideos);
         }
@@ -189,7 +190,8 @@ impl Source {
     }
 }
 
-/// Adds an object to the listing. It is classified by name, because a request for each object would be too slow.
+/// Adds an object to the listing. Its file type is inferred from its name, because downloading the first bytes of each
+/// object would be too slow.
 fn add_object(listing: &mut Listing, selection: &FileSelection, bucket: &str, object: &ObjectInfo) {
     let key = &object.name;
     let name = Path::new(&object.name);

@@ -25,8 +25,8 @@ pub(crate) struct IndexedFile {
     /// Whether the image is assumed to have expired, because it has disappeared from a collection that deletes images
     /// at their expiration time.
     pub(crate) is_expired: bool,
-    /// Whether the file has been renamed. Its attributes were copied to the new ID, so those under this ID may be
-    /// stale.
+    /// Whether the file has been renamed. An image's ID is derived from its path, so the attributes were copied to a
+    /// new image ID. The attributes that remain under this entry's ID may be stale.
     pub(crate) is_renamed: bool,
 }
 

@@ -31,8 +31,8 @@ use crate::pass_results::PassResults;
 use crate::sources::file_stat::{FileStat, unix_nanos};
 use crate::sources::listing::SourceFile;
 
-/// The first line of the file. Files of other versions are ignored. Increase the version when downscaling changes,
-/// because that changes the digests.
+/// The first line of the file. Files of other versions are ignored. Increase the version when the way in which images
+/// are downscaled for upload changes, because the recorded digests are hashes of the uploaded bytes.
 const HEADER: &str = "omma indexed 2";
 /// Starts each line that describes a container. The file format uses the word "video" for all kinds of containers.
 const CONTAINER_TAG: &str = "video ";
@@ -67,6 +67,7 @@ pub(crate) struct SyncState {
     state_file_stat: Option<FileStat>,
     /// The IDs in `indexed` that have unsaved changes.
     dirty_ids: HashSet<String>,
+    /// A separate file that records unacknowledged uploads and overwritten images, in case the run is interrupted.
     pub(crate) journal: Journal,
     /// The IDs and digests in other folders' sync states, loaded on first use. `None` if one of these sync states is
     /// damaged.
@@ -349,9 +350,10 @@ impl SyncState {
         Ok(())
     }
 
-    /// Keeps only those overwritten images in the journal for which `is_needed` returns `true`, given the old file's
-    /// size and modification time. The journal saves overwritten images because the old file may turn up under a new
-    /// name, and then gets its attributes back.
+    /// Removes the journal's records of replaced images for which `is_needed` returns `false`.
+    ///
+    /// When a changed file replaces an image, the journal records the old image. If the old file later turns up under
+    /// a new name, that record restores its attributes. `is_needed` receives the old file's size and modification time.
     pub(crate) fn retain_replaced_images(&mut self, is_needed: impl Fn(FileStat) -> bool) {
         self.journal.retain_replaced_images(is_needed);
     }

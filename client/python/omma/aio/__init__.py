@@ -8,7 +8,7 @@ async with omma.aio.connect() as db:
 
 All functions and methods have the same names and arguments as in `omma`. Use `async for` with `photos.list()`,
 `subscriptions.events(…)`, `duplicates.groups()` and `duplicates.compare(…)`. `ingest` runs in a separate thread.
-For `len(photos)`, use `await photos.count()`.
+Instead of `len(photos)`, use `await photos.count()`.
 """
 
 from omma.aio._attributes import CollectionAttributes

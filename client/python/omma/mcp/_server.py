@@ -47,6 +47,7 @@ def _report_problems(tool: Callable[..., Content]) -> Callable[..., Content]:
                 # Omit the advice, which refers to Python methods that the assistant cannot call.
                 error.advice = None
                 raise ToolError(str(error)) from None
+        # `dict.fromkeys` removes repeated warnings and preserves their order.
         return [
             *content,
             *dict.fromkeys(f"Warning: {warning.message}" for warning in caught if warning.category is UserWarning),

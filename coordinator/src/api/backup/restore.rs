@@ -40,12 +40,13 @@ pub(crate) async fn restore_collection(
         collection,
         subscriptions,
     } = request.metadata.unwrap_or_default();
-    validate::at_most(
+    validate::check_entry_count(
         "metadata.subscriptions",
-        ["has", "entries"],
         subscriptions.len(),
-        "subscriptions",
-        MAX_SUBSCRIPTIONS,
+        validate::NamedLimit {
+            name: "subscriptions",
+            max: MAX_SUBSCRIPTIONS,
+        },
     )?;
     let backup = collection.ok_or_else(|| ApiError::invalid_field("metadata.collection", "must be set"))?;
     check_backup_collection(&backup)?;
@@ -119,8 +120,9 @@ pub(crate) async fn restore_collection(
     })
 }
 
-/// Checks the properties that a collection from a backup has in addition to a newly defined collection. Their sizes
-/// must be bounded, because they are written to the metadata group's Raft log.
+/// Checks the properties that a backup supplies, but that a request to create a collection does not, such as `recalls`
+/// (the measured recall of each vector index). Their sizes must be bounded, because they are written to the Raft log of
+/// the cluster metadata.
 fn check_backup_collection(backup: &pb::Collection) -> Result<(), ApiError> {
     let field_path = |name: &str| format!("metadata.collection.{name}");
     let names = [
@@ -135,12 +137,13 @@ fn check_backup_collection(backup: &pb::Collection) -> Result<(), ApiError> {
         validate::vector_space(&field_path("vector_space"), space)?;
     }
 
-    validate::at_most(
+    validate::check_entry_count(
         &field_path("recalls"),
-        ["has", "entries"],
         backup.recalls.len(),
-        "fields",
-        omma_common::limits::MAX_FIELDS,
+        validate::NamedLimit {
+            name: "fields",
+            max: omma_common::limits::MAX_FIELDS,
+        },
     )?;
     for name in backup.recalls.keys() {
         validate::resource_name(&field_path("recalls"), name)?;
@@ -224,6 +227,7 @@ pub(crate) async fn restore_images(
             result => Ok(result),
         }
     };
+    // An epoch is a version of the cluster map. Any version is recent enough for the first attempt.
     retry_if_moved(&context, ANY_EPOCH, send).await??;
     Ok(pb::RestoreImagesResponse {
         restored_count: request.images.len() as u32,

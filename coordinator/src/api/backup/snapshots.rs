@@ -56,12 +56,13 @@ pub(crate) async fn begin(
 ) -> Result<pb::BeginBackupResponse, ApiError> {
     let group_ids = &request.group_ids;
     // Images are partitioned by hash slot, so a cluster cannot have more shard groups than slots.
-    validate::at_most(
+    validate::check_entry_count(
         "group_ids",
-        ["has", "entries"],
         group_ids.len(),
-        "slots",
-        SLOT_COUNT.into(),
+        validate::NamedLimit {
+            name: "slots",
+            max: SLOT_COUNT.into(),
+        },
     )?;
 
     // Retry if a field is added or dropped in the meantime. The request's deadline bounds the loop.

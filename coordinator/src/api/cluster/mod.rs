@@ -15,7 +15,8 @@ pub(crate) async fn cluster_status(
     _: pb::GetClusterStatusRequest,
 ) -> Result<pb::GetClusterStatusResponse, ApiError> {
     let map = context.cluster().map().await?;
-    let responses = status::fetch_node_statuses(context.cluster(), &map, None).await;
+    let collection_uid = None; // The status is not about one particular collection.
+    let responses = status::fetch_node_statuses(context.cluster(), &map, collection_uid).await;
     Ok(pb::GetClusterStatusResponse {
         cluster_id: map.cluster_id.clone(),
         epoch: map.epoch,

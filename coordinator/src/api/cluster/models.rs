@@ -138,8 +138,8 @@ pub(crate) async fn delete(
     Err(ApiError::new(reason, message).with_metadata("model", name))
 }
 
-/// Deletes the models of dropped `fields`, unless they are still in use. Models belong to the whole cluster, so this
-/// does nothing for a caller that is limited to some collections.
+/// Deletes the models that computed `fields`, which were dropped from a collection, unless the models are still in use.
+/// Models belong to the whole cluster, so this does nothing for a caller that is limited to some collections.
 pub(crate) async fn delete_unused(context: &Context, fields: &[pb::Field]) {
     let names: BTreeSet<&String> = fields.iter().map(|field| &field.model).collect();
     for name in names {

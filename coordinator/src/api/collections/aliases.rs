@@ -11,7 +11,8 @@ use crate::api::rpc::request_id::request_identity;
 use crate::context::Context;
 use crate::validate;
 
-/// Returns the collection that `alias` currently points to, or an empty string. Checks the caller's access to both.
+/// Returns the collection that `alias` currently points to, or an empty string if the alias does not exist. Checks that
+/// the caller has access to both the alias and that collection.
 async fn resolve_and_authorize(context: &Context, alias: &str) -> Result<String, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
     let collection = map.aliases.get(alias).cloned().unwrap_or_default();

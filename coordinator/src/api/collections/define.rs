@@ -90,12 +90,13 @@ pub(crate) async fn resolve_collection(
     validate::expiry_attribute(&format!("{path}expiry_attribute"), &definition.expiry_attribute)?;
     validate::text_attributes(&format!("{path}text_attributes"), &definition.text_attributes)?;
     validate::target_recall(&format!("{path}target_recall"), definition.target_recall)?;
-    validate::at_most(
+    validate::check_entry_count(
         &format!("{path}fields"),
-        ["has", "entries"],
         definition.fields.len(),
-        "fields",
-        MAX_FIELDS,
+        validate::NamedLimit {
+            name: "fields",
+            max: MAX_FIELDS,
+        },
     )?;
 
     let default_tenant = context.caller.default_tenant_for(&definition.name);

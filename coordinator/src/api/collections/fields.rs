@@ -50,8 +50,10 @@ pub(super) async fn add_with_identity(
         .map
         .collection(&name)
         .ok_or_else(|| unknown_collection(&name))?;
+    // Fields that tag images or place them on a 2D map need a weight matrix, which the request may omit.
     let field = Box::pin(weights::compute_if_missing(context, collection, field)).await?;
-    let field = resolver.resolve("field.", field, &collection.entry)?;
+    let error_path_prefix = "field.";
+    let field = resolver.resolve(error_path_prefix, field, &collection.entry)?;
     Box::pin(check_attributes(context, collection, &field)).await?;
 
     let add = node::AddField {
@@ -68,8 +70,8 @@ pub(super) async fn add_with_identity(
 
 /// Rejects a new field if stored images already have an attribute with a name that the field would expose.
 ///
-/// A field that detects mislabeled images reads the labels from an attribute. It is also rejected if no image has that
-/// attribute.
+/// A field that detects mislabeled images reads the labels from an attribute. Such a field is also rejected if no
+/// image has that attribute.
 async fn check_attributes(context: &Context, collection: &Collection, field: &pb::Field) -> Result<(), ApiError> {
     let names: Vec<&String> = collection.schema().view(field).attribute_names().collect();
     if names.is_empty() || collection.schema().field_by_name(&field.name).is_some() {

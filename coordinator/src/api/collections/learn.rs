@@ -142,12 +142,14 @@ fn resolve_input_field<'a>(collection: &'a Collection, name: &str) -> Result<Fie
             "is still being backfilled: wait for its job",
         ));
     }
-    validate::at_most(
+    validate::check_limit(
         "input",
-        ["has", "dimensions"],
         input.dimension(),
-        "projected dimension",
-        MAX_PROJECTION_INPUT_DIMENSION,
+        validate::NamedLimit {
+            name: "projected dimension",
+            max: MAX_PROJECTION_INPUT_DIMENSION,
+        },
+        |count| format!("has {count} dimensions"),
     )?;
     Ok(input)
 }

@@ -1,4 +1,8 @@
-//! Collections, their fields and their aliases.
+//! Handlers for collections, their fields and their aliases.
+//!
+//! `manage` creates, reads, updates and deletes collections, and `define` validates their definitions. Some fields are
+//! computed from an embedding and a matrix of weights. `weights` computes that matrix for a new field, `learn` trains
+//! it on labeled images, and `stored_weights` reads it back from the shard nodes.
 
 pub(super) mod aliases;
 pub(super) mod define;

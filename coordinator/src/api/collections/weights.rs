@@ -1,4 +1,5 @@
-//! Computes the weights of a new tags or map field, unless the request provides them.
+//! Computes the weights of a new field of the kind `tags` or `map`, unless the request provides them. A *field* is a
+//! value that is stored for each image of a collection.
 //!
 //! A tags field classifies images, and its weights are the text embeddings of the tag names. A map field places images
 //! on a 2D map, and its weights describe the map's layout. Both are computed from the embeddings in another field,
@@ -72,6 +73,7 @@ pub(super) async fn compute_if_missing(
 /// names that are compared are the names of the tags, or of the map's clusters.
 fn matches_existing(requested: &pb::Field, existing: &pb::Field) -> bool {
     let names = requested.class_names();
+    // For a map, the requested names are only candidates, from which the name of each cluster is chosen.
     let names_match = names.is_empty()
         || names == existing.class_names()
         || (requested.source == source::MAP && map::could_be_named_from(existing.class_names(), names));

@@ -76,9 +76,9 @@ pub(crate) async fn decide(
     }
 
     // If a newly hidden image was the kept copy of other images, those images have been assigned a new kept copy.
-    // Write such implied changes separately, under a generated request ID. If the client retries, they are already
-    // applied and are not computed again. Had they been part of the client's write, the retry would reuse its request
-    // ID with different content.
+    // Write such implied changes separately, under a generated request ID. A retry would find them already applied, and
+    // would not produce them again. If they shared the client's request ID, the retry would therefore send that ID
+    // with different content.
     let (requested_changes, implied_changes): (Vec<_>, Vec<_>) = all_changes
         .into_values()
         .partition(|change| changes.contains_key(&change.id));
@@ -150,12 +150,13 @@ fn parse_changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiEr
             },
         ),
     ];
-    validate::at_most(
+    validate::check_entry_count(
         "not_duplicates",
-        ["has", "entries"],
         request.not_duplicates.len(),
-        "ids",
-        MAX_IDS,
+        validate::NamedLimit {
+            name: "ids",
+            max: MAX_IDS,
+        },
     )?;
     for pb::ImageIds { ids } in &request.not_duplicates {
         lists.push((
@@ -170,12 +171,14 @@ fn parse_changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiEr
 
     let mut changes = Changes::new();
     for (field, ids, change) in lists {
-        validate::at_most(
+        validate::check_limit(
             field,
-            ["has", "IDs, counting the other lists"],
             changes.len() + ids.len(),
-            "ids",
-            MAX_IDS,
+            validate::NamedLimit {
+                name: "ids",
+                max: MAX_IDS,
+            },
+            |count| format!("has {count} IDs, counting the other lists"),
         )?;
         for id in ids {
             validate::image_id(field, id)?;

@@ -1,5 +1,7 @@
 //! Lists groups of duplicate images. Each group has one representative: the image with which all other members were
 //! compared. A page of groups is read by listing a page of representatives, and then reading the other members.
+//!
+//! In the name [`GroupReader`], "group" means a shard group (a partition of the images), not a group of duplicates.
 
 use std::sync::Arc;
 

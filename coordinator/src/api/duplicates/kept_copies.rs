@@ -75,7 +75,8 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
 /// 3. The user chose to keep it.
 /// 4. It is the group's representative (the image with which all members were compared), or is most similar to it.
 fn kept_copy_sort_key(candidate: &Member, hidden_image: &Member) -> impl Ord + use<> {
-    // The representative has no relation, and `None` sorts first. The kinds are numbered from most to least similar.
+    // `relation` says how a member differs from the representative, and its kinds are numbered from most to least
+    // similar. The representative itself has no relation, so it gets `None`, which sorts first.
     let kind = candidate
         .state
         .membership
@@ -97,8 +98,8 @@ mod tests {
 
     use super::*;
 
-    /// Applies `decisions` to a group of the representative 1 and its copies 2 and 3, and returns each image's kept
-    /// copy. A kept copy of 0 means that the image is visible.
+    /// Applies `decisions` to a group of the images 1 (the representative), 2 and 3. `kept_copies` lists each image's
+    /// kept copy before the decisions, and the result lists them afterward. 0 means that the image is visible.
     fn apply_decisions(kept_copies: [i64; 3], decisions: &[(i64, Decision)]) -> Result<Vec<i64>, String> {
         let member = |(content_key, kept_copy): (i64, i64)| {
             let relation = (content_key != 1).then(|| Relation {

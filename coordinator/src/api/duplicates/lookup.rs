@@ -32,6 +32,7 @@ pub(crate) async fn search_duplicates(
 ) -> Result<pb::SearchDuplicatesResponse, ApiError> {
     let content = request.image.clone();
     let id = &request.image_id;
+    // The query is either an uploaded file or the ID of a stored image, but not both.
     let match_request = match (content.is_empty(), id.is_empty()) {
         (false, true) => {
             validate::image_file("image", &content, &context.coordinator.limits)?;
@@ -108,6 +109,7 @@ pub(crate) async fn compare_collections(
         .collect();
     let match_request = MatchImagesRequest {
         images,
+        // If a collection is compared with itself, an image must not be reported as its own duplicate.
         are_stored: reference.entry.uid == collection.entry.uid,
         ..Default::default()
     };

@@ -1,5 +1,5 @@
-//! Reads the members of groups of duplicate images. A user can hide a member from searches. It then refers to its kept
-//! copy: the visible member that is shown in its place.
+//! Reads the members of groups of duplicate images. A user can hide a member from searches. A hidden member refers to
+//! its *kept copy*: the visible member that is shown in its place.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::ControlFlow;
@@ -32,7 +32,7 @@ pub(super) struct Member {
     /// The image's group, and the user's decision to keep or hide the image.
     pub(super) state: DuplicateState,
     /// The user's attributes. They are only compared for equality and may be large, so each value is replaced by its
-    /// digest. Timestamps are the exception, because expiry times must be ordered.
+    /// digest. Timestamps are the exception, because callers need to know which image expires later.
     pub(super) attributes: Attributes,
     /// The file metadata, including the internal `evidence.*` attributes that help to tell an original from a copy.
     pub(super) file_attributes: Attributes,

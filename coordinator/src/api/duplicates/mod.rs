@@ -1,5 +1,6 @@
-//! Handlers for duplicate detection: starting the job, listing `groups`, storing `decisions`, and the `lookup` of
-//! individual images. The shard nodes do the comparisons.
+//! Handlers for duplicate detection. They start the detection job, list groups of duplicates (module `groups`), store
+//! the user's decisions to keep or hide images (module `decisions`), and find the duplicates of individual images
+//! (module `lookup`). The shard nodes do the comparisons.
 
 mod decisions;
 mod groups;

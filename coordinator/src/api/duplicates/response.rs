@@ -31,6 +31,7 @@ const REPORTED_FILE_ATTRIBUTES: [&str; 10] = [
 
 /// Builds the group from its members. Returns `None` if the representative is missing, or is the only member.
 pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<DuplicateGroup> {
+    // Each member is a candidate for the copy to keep. `assign_verdicts` ranks the candidates, best first.
     let candidates = Candidate::from_members(members, expiry_attribute);
     let ranked_images = assign_verdicts(&candidates);
 
@@ -99,8 +100,8 @@ pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<
     Some(DuplicateGroup { group_id, images })
 }
 
-/// Marks `image` as identical to `best_id`, the best image with the same bytes. Of several identical images, only the
-/// best one thus reports its relation to the representative.
+/// Marks `image` as identical to `best_id`, the best image with the same bytes. This replaces the image's relation to
+/// the representative, so that the relation is reported only once, by `best_id`.
 fn link_identical(image: &mut DuplicateImage, best_id: &String) {
     if let Some(relation) = &mut image.relation
         && relation.kind() != DuplicateKind::Identical

@@ -123,8 +123,8 @@ impl<'a> Candidate<'a> {
             self.file().flag(SYMLINK_FLAG),
             is_in_container,
         ];
-        // Unedited copies rank equally, so the one with the most metadata is kept even if it is not the
-        // representative.
+        // Less altered images sort first. Unedited copies rank equally with the representative (which has no
+        // relation), so that the copy with the most metadata is kept even if it is not the representative.
         let alteration = if relation.is_none_or(is_unedited_copy) {
             DuplicateKind::Identical
         } else {
@@ -167,6 +167,7 @@ struct UneditedCopies(HashMap<i64, BTreeSet<i64>>);
 
 impl UneditedCopies {
     fn new(group: &[Candidate<'_>]) -> Self {
+        // Relations are relative to the representative, so it is the only member without one.
         let representative = group.iter().find(|candidate| candidate.membership.relation.is_none());
 
         let mut copies = HashMap::<i64, BTreeSet<i64>>::new();

@@ -64,6 +64,7 @@ pub(crate) async fn delete_images(
     let mut session = Session::default();
     let mut may_have_deleted = false;
     let mut collection_uid = collection.entry.uid;
+    // `ANY_EPOCH`: the first round may use any version of the cluster map, however old.
     follow_moves(context, ANY_EPOCH, pending_ids, send, |round| {
         let Round {
             results,

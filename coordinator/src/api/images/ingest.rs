@@ -100,6 +100,7 @@ struct PendingImage {
     id: String,
     bytes: usize,
     started_at: Option<Instant>,
+    /// The image's reservation in the client's memory quota, which is released on drop.
     _memory: Option<QuotaGuard>,
 }
 
@@ -233,8 +234,12 @@ impl Ingest {
                 }
                 message = self.inbound.message(), if should_read => {
                     self.last_activity = Instant::now();
+                    // `end_result` stays `None`, and the stream stays open, only if a write was started.
                     self.end_result = match message {
-                        Ok(Some(message)) => self.start_write(message).err().map(Err),
+                        Ok(Some(message)) => match self.start_write(message) {
+                            Ok(()) => None,
+                            Err(error) => Some(Err(error)),
+                        },
                         Ok(None) => Some(Ok(())),
                         Err(status) => Some(Err(read_error(&status))),
                     };
@@ -250,6 +255,7 @@ impl Ingest {
 
     /// Starts writing the image in `message`.
     fn start_write(&mut self, mut message: pb::IngestImagesRequest) -> Result<(), ApiError> {
+        // Copy the image file out of the stream's read buffer, so that the write does not keep that buffer alive.
         image::detach_content(&mut message);
         self.recheck_credentials()?;
         if message.collection.is_empty() && self.collection_name.is_empty() {

@@ -73,6 +73,7 @@ pub(crate) async fn delete_matching_images(
     let job = wait_briefly(&context, outcome.job_id)
         .await
         .map_err(to_outcome_unknown)?;
+    // Look for unknown attributes only if the filter matched nothing, since a misspelled name may be the cause.
     let filter_without_matches = has_matched_nothing(&job).then_some(job_filter);
     let unknown_attributes = unknown_attributes::find_unknown(reader, filter_without_matches.as_slice()).await;
     Ok(pb::DeleteMatchingImagesResponse {
@@ -185,6 +186,7 @@ fn reject_unsafe_filter(schema: Schema, job_filter: &pb::Filter) -> Result<(), A
 
     // The attributes that duplicate detection writes are a snapshot of its last run. They still mark an image as a
     // duplicate after all other copies have been deleted, so the filter could match the only remaining copy.
+    // `is_job_result` recognizes the names of these attributes.
     if let Some(name) = filter::find_attribute(job_filter, is_job_result) {
         let problem = format!(
             "has {name}, which matches even the last image of a group: hide the copies, and filter by `{HIDDEN_ATTRIBUTE} = true`"

@@ -1,4 +1,6 @@
 //! Handlers that write and read images.
+//!
+//! `ingest` serves streaming writes, and `matching` updates or deletes all images that match a filter.
 
 pub(super) mod delete;
 pub(super) mod ingest;

@@ -154,12 +154,13 @@ pub(crate) async fn count_images(
     let read_consistency = validate::read_consistency(request.consistency, &request.session_tokens)?;
     let filter = filter::validate("filter", request.filter.as_ref())?;
     let attribute_count = request.attributes.len();
-    validate::at_most(
+    validate::check_entry_count(
         "attributes",
-        ["has", "entries"],
         attribute_count,
-        "counted attributes",
-        MAX_COUNTED_ATTRIBUTES,
+        validate::NamedLimit {
+            name: "counted attributes",
+            max: MAX_COUNTED_ATTRIBUTES,
+        },
     )?;
     for (i, name) in request.attributes.iter().enumerate() {
         validate::attribute_name(&format!("attributes[{i}]"), name)?;

@@ -133,7 +133,8 @@ pub(super) async fn scatter_writes<W: ImageWrite>(
     };
 
     // Each round sends all pending images with one cluster map. Images whose slots have moved stay pending for the next
-    // round. Once such a failed attempt may have been applied, later errors must not claim that nothing was written.
+    // round. Their failed attempt may nevertheless have been applied, for example if it timed out before the move.
+    // `maybe_applied` records this, so that later errors do not claim that nothing was written.
     let mut outcomes = Vec::new();
     let mut maybe_applied = false;
     let epoch = follow_moves(context, ANY_EPOCH, (0..images.len()).collect(), send, |round| {

@@ -98,7 +98,7 @@ async fn save_response(context: &Context, identity: &RequestIdentity, response: 
         request: Some(identity.clone()),
         response: response.clone(),
     };
-    match propose(context, None, Command::SaveResponse(saved_response)).await {
+    match propose(context, /* identity */ None, Command::SaveResponse(saved_response)).await {
         // For this command, `StaleEpoch` is not about an epoch: it means that another attempt saved its response first.
         Ok(Err(MetadataRejection::StaleEpoch)) => load_response(context, identity)
             .await

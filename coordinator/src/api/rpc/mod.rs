@@ -1,5 +1,5 @@
-//! The infrastructure that all RPCs share: the RPC table, the steps around each handler, idempotency and metadata
-//! proposals.
+//! The infrastructure that all RPCs share: the table that maps each RPC to its handler, the steps that run around each
+//! handler (such as authorization and logging), idempotent retries, and Raft proposals to change the cluster metadata.
 
 #[cfg(any(test, fuzzing))]
 pub(super) mod fuzz_support;

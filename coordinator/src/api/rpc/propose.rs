@@ -30,8 +30,8 @@ enum Mode {
     DryRun,
 }
 
-/// Proposes a command to the metadata group, and returns its result or its rejection. If `identity` is set, the command
-/// is applied at most once.
+/// Proposes a command to the metadata group, and returns its result or its rejection. `identity` identifies the
+/// client's request across retries. If it is set, the command is applied at most once.
 ///
 /// # Errors
 /// Fails if the metadata leader is unavailable, or with `QUOTA_EXCEEDED` if the command would exceed a quota.
@@ -131,8 +131,8 @@ pub(crate) async fn remember_request(
     }
 }
 
-/// Refreshes the cluster map after a change, so that this coordinator sees it immediately. Other coordinators see it
-/// with their next poll.
+/// Refreshes the cluster map, this coordinator's cached copy of the metadata, so that it shows a change immediately.
+/// Other coordinators see the change with their next poll.
 pub(crate) async fn refresh_map(context: &Context) {
     if let Err(error) = context.cluster().fresh_map(context.deadline).await {
         tracing::debug!(%error, "cannot refresh the cluster map after a metadata change");

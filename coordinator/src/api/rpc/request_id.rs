@@ -14,8 +14,9 @@ use crate::validate;
 
 /// Digests of requests and images are truncated to this length.
 const DIGEST_BYTES: usize = 16;
-/// Set in every `WriteId::scope`. For a request without a scope, shard groups use the collection's UID as the namespace
-/// of the request ID. UIDs never have this bit set, so the two kinds of namespace cannot collide.
+/// A bit that is set in every `WriteId::scope`, the hash that serves as the namespace of a request ID. If a request has
+/// no scope, shard groups use the collection's UID as the namespace instead. UIDs never have this bit set, so a hash
+/// cannot collide with a UID.
 const HASHED_SCOPE_BIT: u64 = 1 << 63;
 
 /// Returns the client's request ID, or generates one, so that the coordinator's internal retries are idempotent too.

@@ -22,8 +22,8 @@ pub(crate) fn rewrite(response: Response<Body>, max_bytes: usize) -> Response<Bo
             && header("grpc-message").replace("%20", " ").contains(fragment)
     };
 
-    // The fragment includes the limit, so that it does not match errors of the gRPC health and reflection services,
-    // which have a different size limit.
+    // Look for the exact limit in the error message. This leaves the errors of the gRPC health and reflection services
+    // unchanged, because they have a different size limit.
     if is_error(Code::OutOfRange, &format!("the limit is: {max_bytes} bytes")) {
         return too_large(max_bytes).to_status().into_http();
     }

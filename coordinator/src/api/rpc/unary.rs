@@ -71,7 +71,8 @@ where
         }
         Err(error) => Err(error),
     };
-    // Only reads may fail for lack of memory at this point, because a write has already been applied.
+    // Charge the response to the memory budget only for reads. A write has already been applied, so it must not fail
+    // now for lack of memory.
     let response = response
         .and_then(|response| check_size(response, is_read.then_some(&context.memory)))
         .map_err(|error| timeout.add_limit_to_error(error));

@@ -40,7 +40,7 @@ const RETENTION_RANGE_SECONDS: RangeInclusive<i64> = 1..=MAX_RETENTION_SECONDS;
 const MAX_RETENTION_SECONDS: i64 = 90 * DAY_SECONDS;
 const DEFAULT_RETENTION_SECONDS: i64 = 7 * DAY_SECONDS;
 /// The default threshold. Relevance is a similarity score that is calibrated to the range from 0 to 1, where 0.5 is the
-/// score from which an image counts as a match for the model.
+/// lowest relevance that counts as a match.
 const DEFAULT_MIN_RELEVANCE: f32 = 0.5;
 /// The maximum size of a subscription's filter. It is small, because filters are evaluated during upserts.
 const MAX_FILTER_BYTES: usize = 4 << 10;
@@ -56,11 +56,11 @@ pub(crate) async fn create(
     collection: Arc<Collection>,
     request: Arc<pb::CreateSubscriptionRequest>,
 ) -> Result<pb::CreateSubscriptionResponse, ApiError> {
-    let identity = request_identity(&context, &*request, &request.request_id)?;
+    let idempotency_key = request_identity(&context, &*request, &request.request_id)?;
     let entry = Box::pin(build_entry(&context, &collection, &request)).await?;
     let mut subscription = to_public(&entry);
 
-    let outcome = propose(&context, Some(&identity), Command::CreateSubscription(entry)).await?;
+    let outcome = propose(&context, Some(&idempotency_key), Command::CreateSubscription(entry)).await?;
     let original_command = outcome
         .map_err(|rejection| subscription_error(rejection, &collection, &request.subscription))?
         .original_command;
@@ -192,7 +192,7 @@ async fn build_similarity_entry(reader: GroupReader<'_>, query: &pb::Query) -> R
     }
 
     // A vector signal is the part of a search plan that scores images by their similarity to an embedding. The plan has
-    // none if the text only names colors, because the planner turns colors into a condition.
+    // none if the text only names colors, because the planner turns colors into an attribute condition.
     let only_colors_error = || {
         ApiError::invalid_field(
             "text",
@@ -209,7 +209,8 @@ async fn build_similarity_entry(reader: GroupReader<'_>, query: &pb::Query) -> R
         return Err(ApiError::invalid_field("field", problem));
     }
 
-    // Subscriptions do not run geometric verification, so use the minimum score for unverified hits.
+    // A search can confirm hits by aligning them with the query image (geometric verification). Subscriptions skip
+    // that step, so use the minimum score for unverified hits.
     let threshold = Threshold::new(query.min_score, query.min_relevance, plan.scale);
     let min_score = threshold.map_or(0.0, Threshold::min_unverified_score).clamp(-1.0, 1.0);
     // In a search, colors in the text only boost matching images. In a subscription, they become part of the filter.
@@ -369,14 +370,14 @@ pub(crate) async fn delete(
     collection: Arc<Collection>,
     request: Arc<pb::DeleteSubscriptionRequest>,
 ) -> Result<pb::DeleteSubscriptionResponse, ApiError> {
-    let identity = request_identity(&context, &*request, &request.request_id)?;
+    let idempotency_key = request_identity(&context, &*request, &request.request_id)?;
     validate::resource_name("subscription", &request.subscription)?;
 
     let delete = node::DeleteSubscription {
         collection_uid: collection.entry.uid,
         name: request.subscription.clone(),
     };
-    let outcome = propose(&context, Some(&identity), Command::DeleteSubscription(delete)).await?;
+    let outcome = propose(&context, Some(&idempotency_key), Command::DeleteSubscription(delete)).await?;
     outcome.map_err(|rejection| subscription_error(rejection, &collection, &request.subscription))?;
     refresh_map(&context).await;
     Ok(pb::DeleteSubscriptionResponse {})
@@ -431,6 +432,7 @@ pub(crate) async fn send_to_all_groups<R: NodeRequest>(
         let response = send_to_leader(context.cluster(), group, context.deadline, request(group));
         async move { Ok((group, response.await?)) }
     };
+    // Start with any version (epoch) of the cluster map, and retry with a newer one if resharding has made it stale.
     retry_if_moved(context, ANY_EPOCH, |map: Arc<ClusterMap>| {
         try_join_all(map.groups.keys().copied().map(send).collect::<Vec<_>>())
     })
@@ -476,6 +478,7 @@ pub(crate) fn validate_restored_entry(
     filter::validate(path, client_filter.as_ref())?;
     validate::resource_name(path, &subscription.name)?;
     let mut embedding = vector::from_bytes(&entry.embedding).map_err(|_| invalid_definition())?;
+    // Only a filter-only subscription, which has a filter and names no vector field, may lack an embedding.
     let needs_embedding = !subscription.field.is_empty() || parsed_filter.is_none();
     if needs_embedding || !embedding.is_empty() {
         validate::embedding(

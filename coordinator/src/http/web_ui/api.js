@@ -185,7 +185,7 @@ export const collectionPath = (collection, suffix = '') => `v1/collections/${enc
 export const quoteString = (text, quote) => quote + text.replace(/[\\'`]/g, '\\$&') + quote;
 
 /**
- * Quotes an attribute name for use in a filter, if necessary.
+ * Quotes an attribute name for use in a filter, if it has special characters or is a reserved word (`not` or `id`).
  * @param {string} name
  */
 export const quoteAttribute = (name) => (/^(?!not$|id$)[a-z_][\w.:-]*$/i.test(name) ? name : quoteString(name, '`'));
@@ -343,6 +343,7 @@ export async function search(collection, targets, { signal, models, ...options }
   }
 
   const jsonTargets = first.image ? [{ ...first, image: await toBase64(first.image) }, ...others] : targets;
+  // A single unweighted target goes directly into the body. Any other query needs the `targets` list.
   const query = others.length || first.weight ? { targets: jsonTargets } : first;
   const body = { ...options, attribute_names: options.attribute_names && [options.attribute_names], ...query };
   return fetchJson(path(), jsonPost(body, { signal }));

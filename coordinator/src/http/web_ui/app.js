@@ -1,4 +1,6 @@
 // The application controller. It keeps the UI in sync with the URL, and caches earlier states for the Back button.
+//
+// A state describes one search or listing: its collection, query and filter, and its results once they have loaded.
 import { getCollection, listCollections } from './api.js';
 import { ClusterView } from './cluster.js';
 import { coalesceCalls } from './coalesce.js';
@@ -91,7 +93,8 @@ const jobBanner = new JobBanner($('#job'), async (name) => {
 });
 
 /**
- * Starts the search early. Returns null if the query is a file, which must be decoded first.
+ * Starts the search without waiting for the collection's details or the query image's preview.
+ * Returns null if the query is a file, which must be decoded first.
  * @param {State} state
  * @param {AbortSignal} [signal]
  */
@@ -156,9 +159,11 @@ async function navigate(
     const error = /** @type {CaughtError} */ (caught);
     if (thisNavigationId !== navigationId || error.name === 'AbortError') return;
     if (!error.isRetryable) pendingState = null;
+    // An uncalibrated model cannot tell good matches from poor ones, so repeat the search without that restriction.
     if (error.reason === 'NOT_CALIBRATED' && next.goodMatchesOnly) {
       return await navigate({ ...next, goodMatchesOnly: false }, { historyMode, animateFrom });
     }
+    // The selected models cannot run this query, so repeat it with the collection's default model.
     if (error.isModelError && next.models.length) {
       await refreshCollection(collection);
       if (thisNavigationId === navigationId) {
@@ -402,6 +407,7 @@ function closeViewer() {
 /** @param {number} direction */
 async function openAdjacentHit(direction) {
   const currentId = nonNull(viewer.id);
+  // The array is [previous, current, next], and `direction` is -1 or 1.
   const next = (await gallery.active.getHitWithNeighbors(currentId))[1 + direction];
   if (next && viewer.id === currentId) openHit(next.id);
 }
@@ -446,7 +452,7 @@ function leaveView() {
  */
 async function updateLazyView(name, { view, mapFragment, subpath, state }) {
   if ((mapFragment ? 'map' : view) !== name) return lazyViews[name]?.then((lazyView) => lazyView?.leave());
-  // Cached results may contain images that are now hidden.
+  // Called when the view hides duplicates. Cached search results may still contain them, and must be reloaded.
   const onChange = () =>
     states.forEach((cachedState) => {
       cachedState.isStale = hasQuery(cachedState);

@@ -13,7 +13,7 @@ export function nextFocusIndex(key, index, tileCount, getRect) {
   /** @param {number} i */
   const centerX = (i) => getRect(i).left + getRect(i).width / 2;
 
-  /** @param {number} step */
+  /** @param {number} step 1 for the row below, or -1 for the row above. */
   const nearestInAdjacentRow = (step) => {
     const top = getRect(index).top;
     const currentX = centerX(index);

@@ -14,6 +14,7 @@ const positionLabel = (start, size, labels) => labels[Math.min(2, Math.floor((st
 
 /**
  * Describes the position of a hit's box, such as "Found at the top left". Returns undefined if it has none.
+ * A hit is `verified` if the server has located the query in it by comparing pixels. Other boxes are approximate.
  * @param {Partial<Hit>} hit
  */
 export function describeBox({ box, verified } = {}) {
@@ -57,6 +58,7 @@ export function drawBox(container, hit, image) {
   container.append(overlay);
   const draw = () => {
     setCssVariables({ 'aspect-ratio': image.naturalWidth / image.naturalHeight });
+    // The overlay covers the whole container. This child element is the visible rectangle.
     overlay.append(el('i'));
   };
   if (image.naturalWidth) draw();

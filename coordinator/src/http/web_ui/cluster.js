@@ -18,7 +18,7 @@ const METADATA_GROUP_ID = 0;
 /** @typedef {Map<string, string>} NodeNames Maps node IDs to short display names. */
 
 /**
- * @param {string} kind
+ * @param {string} kind The dot's CSS class: 'leader', 'offline', 'pending', or '' for a follower.
  * @param {string} label
  */
 const statusDot = (kind, label) =>
@@ -109,6 +109,7 @@ function groupRow(group, nodes, names) {
   });
   const reachableReplicas = group.replicas.filter(({ reachable }) => reachable);
   const imageCount = Math.max(0, ...reachableReplicas.map(({ image_count: n }) => Number(n)));
+  // A digest is a checksum of a replica's data. Show the first six characters of each distinct digest.
   const digests = [...new Set(reachableReplicas.map(({ digest }) => digest.slice(0, 6)))];
   const syncState = describeSyncState(group, reachableReplicas.length);
   return el(
@@ -245,7 +246,7 @@ export class ClusterView {
 
   /**
    * @param {HTMLElement} root
-   * @param {HTMLElement} link
+   * @param {HTMLElement} link The navigation link to this view, which also shows whether the cluster is healthy.
    */
   constructor(root, link) {
     this.root = root;

@@ -1,4 +1,4 @@
-// Limits the searches that dragging the crop frame triggers to one at a time.
+// Dragging the crop frame triggers many searches. This module ensures that only one of them runs at a time.
 
 /**
  * Wraps `task` so that it never runs concurrently. All calls made during a run are merged into one further run.

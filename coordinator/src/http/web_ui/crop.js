@@ -67,8 +67,9 @@ export class CropFrame {
   /** @type {Maybe<Crop>} */
   crop = null;
   /**
-   * The current drag, which either moves the frame or resizes it around `anchor`. `isPending` is set until the pointer
-   * has moved far enough to start a new frame.
+   * The current drag, which either moves the frame or resizes it. For a move, `from` and `crop` are the pointer
+   * position and the frame when the drag began. For a resize, `anchor` is the corner that stays in place. When drawing
+   * a new frame, `isPending` is set until the pointer has moved far enough to tell the drag from a click.
    * @type {{ from: Point, crop: Crop } | { anchor: Point, isPending?: boolean } | null}
    */
   drag = null;

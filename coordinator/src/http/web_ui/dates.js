@@ -61,6 +61,7 @@ export async function fetchDateHistogram(collection, filter, unit, options) {
   const { image_count: count, attributes } = await countImages(
     collection,
     { filter, attributes: ['taken'], period: unit, max_values: 1000 },
+    // `exact` prevents the counts from coming from a lagging replica.
     { ...options, exact: true },
   );
   const { values = [], truncated = false } = attributes.taken ?? {};
@@ -80,7 +81,8 @@ export const takenInFilter = (from, unit) =>
  * @param {string} filter
  */
 export const expandDateShorthand = (filter) =>
-  // The first alternative matches quoted strings, so that their contents are left unchanged.
+  // The first alternative matches quoted strings, so that their contents are left unchanged. The second matches
+  // `taken = YYYY` with an optional `-MM`, if it is delimited by whitespace, parentheses or the ends of the filter.
   filter.replace(/(['"`])(?:\\.|.)*?\1|(?<![^\s(])taken *= *(\d{4})(-\d\d)?(?![^\s)])/g, (match, _, year, month) => {
     const from = year ? Date.parse(`${year}${month ?? '-01'}-01`) : NaN;
     return Number.isNaN(from) ? match : takenInFilter(from, month ? 'month' : 'year');

@@ -85,6 +85,7 @@ function describeReviewReason({ review_reason: reason, extras, relation }) {
  * @param {DuplicateGroup} group
  */
 function describeKeepReason({ images }) {
+  // An image's `reason` says why the kept copy was preferred to that image.
   const reasons = images.map(({ reason }) => reason);
   const phrases = Object.keys(KEEP_REASONS)
     .filter((reason) => reasons.includes(reason))
@@ -165,9 +166,7 @@ const STATUS_CLASSES = {
 };
 
 /**
- * Returns outlines that show which regions of `image` the group's cropped copies cover. The outlines normally appear on
- * the kept copy. If the kept copy is itself a crop of the representative, or vice versa, they appear on the
- * representative.
+ * Returns the outlines to draw on `image`. Each outline marks the area that a cropped copy shows.
  * @param {DuplicateGroup} group
  * @param {Rest.Duplicate} image
  * @param {Rest.Duplicate} keptCopy
@@ -180,7 +179,10 @@ function cropOutlines({ images }, image, keptCopy) {
    */
   const outline = (crop, points) =>
     svg('g', { 'data-crop': images.indexOf(crop) }, svg('polygon', { points }), svg('polygon', { points }));
+  // If the representative was cropped from this image, outline the representative's area.
   if (image.relation?.is_whole) return image.relation.box ? [outline(image, corners(image.relation.box))] : [];
+  // Crops of the representative are outlined on only one image, normally the kept copy. If the kept copy shows a
+  // different area than the representative (`part_of`), they are outlined on the representative, `images[0]`.
   if (image !== (keptCopy.relation?.kind === 'part_of' ? images[0] : keptCopy)) return [];
   const crops = images.filter(({ relation }) => relation?.box && relation.kind === 'part_of' && !relation.is_whole);
   return crops.map((crop) => outline(crop, corners(nonNull(crop.relation?.box), transformBetween(images[0], image))));

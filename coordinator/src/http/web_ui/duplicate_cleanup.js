@@ -91,6 +91,7 @@ export class CleanupDialog {
   }
 
   /**
+   * Renders one cleanup command and the space it frees. `includesEdits` says that some of the files are not redundant.
    * @param {FileTotals} totals
    * @param {string} label
    * @param {string} command

@@ -26,7 +26,9 @@ export class CompareDialog {
   previews = [];
   /** @type {SVGElement[]} */
   layers = [];
+  /** Which image of `pair` is shown: 0 is the fixed image, and 1 is the image that is transformed to align with it. */
   visibleIndex = 1;
+  /** The area in which the two images are drawn. */
   stage = el('div', { className: 'aligned', onclick: () => this.toggle() });
   name = el('h2', { id: 'compare-name' });
   description = el('p');

@@ -6,7 +6,8 @@
 //   For example, `relation.is_whole` marks an uncropped image from which the representative was cropped.
 //
 // An image's `verdict` is the server's recommendation, and its `decision` is the user's choice. The flag `keep` follows
-// the user's choice if there is one, and the recommendation otherwise.
+// the user's choice if there is one, and the recommendation otherwise. The verdict 'review' marks a duplicate that the
+// user should check, because deleting it might lose something.
 import { nonNull } from './ui.js';
 
 /** @param {Rest.Duplicate} image */
@@ -92,6 +93,7 @@ export function buildKeepDecision({ images }, selected) {
 export function buildToggleDecision(group, selected) {
   const keptImages = group.images.filter(({ keep }) => keep);
   if (!selected.keep) {
+    // Keep `selected` in addition to the copies that are already kept, so list those copies too.
     return {
       keep: ids([
         ...keptImages.filter((image) => isCoveredByRepresentative(image) && image.verdict !== 'review'),
@@ -144,6 +146,7 @@ export function applyDecision(images, { keep = [], hide = [], not_duplicates: [n
 
 /**
  * Builds the request that reverts a decision. `images` is the group's state before that decision.
+ * In the request, `reset` clears all decisions about an image, and `unhide` clears a decision to keep or to hide it.
  * @param {Rest.Duplicate[]} images
  * @param {UserDecision} decision
  */

@@ -30,6 +30,7 @@ function inverse([a, b, c, d, e, f]) {
 export function transformBetween(from, to) {
   const [a, b, c, d, e, f] = transformToRepresentative(from);
   const fromRepresentative = inverse(transformToRepresentative(to));
+  // Multiply the two matrices column by column. The translation applies only to the last column.
   const linearPart = [...fromRepresentative.slice(0, 4), 0, 0];
   return [
     ...transformPoint(linearPart, [a, b]),

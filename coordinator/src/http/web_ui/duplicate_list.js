@@ -120,7 +120,8 @@ export class DuplicateGroupList {
   }
 
   /**
-   * Hides all suggested duplicates of this kind, or unhides all hidden ones. Stops early if `isStopped` returns true.
+   * Hides all duplicates of this kind that are suggested for hiding, or unhides all hidden duplicates of this kind.
+   * Stops early if `isStopped` returns true.
    * @param {'hide' | 'unhide'} action
    * @param {(ids: string[]) => void} onProgress
    * @param {() => boolean} isStopped

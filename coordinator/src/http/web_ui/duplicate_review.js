@@ -1,6 +1,7 @@
 // Reviews duplicate groups one at a time, with buttons or keyboard shortcuts.
 //
-// The kept copy is the best image of a group, with which the other images are compared.
+// The kept copy is the best image of a group, with which the other images are compared. Hiding an image excludes it
+// from searches without deleting it.
 import { getCards, highlightCard, renderCards } from './duplicate_cards.js';
 import { CompareDialog, shortcutButton } from './duplicate_compare.js';
 import {
@@ -106,7 +107,8 @@ export class GroupReviewPanel {
       (this.compareDialog.root.open ? this.compareDialog : this).shortcuts[key.toLowerCase()]
     );
     if (action && !this.root.contains(document.activeElement)) this.body.focus({ preventScroll: true });
-    // Ignore key repeat for decisions, so that holding a key does not resolve groups that the user has not seen.
+    // Ignore key repeat for K (keep), H (hide), X (not duplicates) and U (undo), so that holding a key does not change
+    // groups that the user has not seen.
     if (action && !(repeat && /^[khxu]$/i.test(key))) action();
     return Boolean(action);
   }
@@ -199,6 +201,7 @@ export class GroupReviewPanel {
     if (focus) button?.focus();
 
     const hideCount = buildKeepDecision(group, selected).hide.length;
+    // The second child of each button is its label, which follows the shortcut key.
     setText(buttons.keep.children[1], hideCount ? `Keep this, hide ${formatNumber(hideCount)}` : 'Keep all');
     const keepLabel = isHidden(selected) ? 'Unhide' : 'Also keep';
     setText(buttons.hide.children[1], selected.keep ? 'Hide this' : keepLabel);

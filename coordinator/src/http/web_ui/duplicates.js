@@ -252,6 +252,7 @@ class DuplicatesView {
   #showError(message) {
     this.errorMessage.textContent = message;
     this.errorMessage.hidden = !message;
+    // If the error message has scrolled out of view, show it as a toast too.
     if (message && this.errorMessage.getBoundingClientRect().top < HEADER_HEIGHT_PIXELS) showToast(message);
   }
 
@@ -295,7 +296,10 @@ class DuplicatesView {
     });
   }
 
-  /** Starts a scan, which regroups images after "Not duplicates" is undone. Returns true, as no reload is needed. */
+  /**
+   * Starts a duplicate scan. Undoing a "Not duplicates" decision needs a scan to put the images back into one group.
+   * Returns true, which tells `#undo` not to reload the list: the list is reloaded when the scan ends.
+   */
   async #rescan() {
     await this.scan.start();
     return true;
@@ -308,6 +312,7 @@ class DuplicatesView {
   #applyToAll(action) {
     const list = nonNull(this.list);
     const button = this.bulkButtons[action];
+    // A click while an operation is running only stops that operation, because `#runAction` then starts nothing.
     this.isStopRequested = this.isBusy;
     if (button.ariaDisabled === 'true') return;
     this.#runAction(action === 'hide' ? 'hide images' : 'unhide images', async () => {

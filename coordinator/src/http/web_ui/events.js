@@ -87,7 +87,10 @@ function renderTile(collection, { image_id: id, score, time }, thumbnail) {
 
 class EventsView {
   collection = '';
-  /** @type {State | undefined} */
+  /**
+   * The state of the search view, whose text, image and filter are offered for a new alert.
+   * @type {State | undefined}
+   */
   search;
   /** @type {Rest.Subscription[]} */
   subscriptions = [];
@@ -171,6 +174,8 @@ class EventsView {
 
     try {
       const subscriptions = [];
+      // Fetch all pages. `pageQuery` is the next page's query string. It is empty or unset after the last page, or if
+      // there is no collection.
       for (let pageQuery = collection && '?'; pageQuery; ) {
         /** @type {Rest.Subscriptions} */
         const page = await fetchJson(collectionPath(nonNull(collection), `/subscriptions${pageQuery}`), { signal });

@@ -92,6 +92,7 @@ async function loadFacets(collection, ids, filter) {
   const metadataNames = FILE_FACETS.filter((name) => details.some(({ all }) => name in all));
   const names = [
     ...new Set([
+      // List the capture time first, if the images have one.
       ...metadataNames.filter((name) => name === 'taken'),
       ...computedNames,
       ...customNames,
@@ -100,6 +101,7 @@ async function loadFacets(collection, ids, filter) {
   ].slice(0, MAX_ATTRIBUTES_PER_REQUEST);
 
   const filteredNames = attributesInFilter(filter);
+  // Facets that are counted with the same filter share one request.
   const groups = Map.groupBy(names, (name) => (filteredNames.includes(name) ? removeAttribute(filter, name) : filter));
   const requests = [...groups].map(([baseFilter, attributes]) =>
     countValues(collection.name, attributes, MAX_LOADED_VALUES, baseFilter).catch(() => ({})),
@@ -119,6 +121,7 @@ function attributesInFilter(filter) {
   // First replace the multi-word operators, whose words would be mistaken for names. Then match quoted strings, names
   // in backticks, numbers and bare words.
   const parts = filter
+    // A location `NAME` is stored as `NAME.latitude` and `NAME.longitude`. The latitude stands for both.
     .replace(/\s+within\s+\S+\s+\w+\s+of\b/gi, '.latitude')
     .replace(/\s+(has\s+words|(begins|starts)\s+with)\b/gi, ' = ')
     .matchAll(
@@ -207,6 +210,7 @@ function suggestDates(values, filter, word) {
   );
 
   const monthSuggestions = months.toReversed().map((month) => suggestion(month.from, 'month', month.count));
+  // If `word` is part of the attribute's name, the user is typing that name, so it does not narrow down the dates.
   if (word && !'taken'.includes(word)) {
     return [...yearSuggestions, ...monthSuggestions]
       .filter(({ text }) => text.toLowerCase().includes(word))

@@ -1,4 +1,6 @@
 // The result grid. Rows are added from the top once their aspect ratios are known, so images never shift.
+//
+// A tile shows one hit. The panel is the search panel, which covers the grid's top left corner.
 import { nextFocusIndex } from './arrow_keys.js';
 import { drawBox } from './bounding_box.js';
 import { layOutNextRow, layOutRowsBesidePanel } from './rows.js';
@@ -19,6 +21,7 @@ const FIRST_LOAD_TIMEOUT_MS = 1500;
 const RELOAD_TIMEOUT_MS = 200;
 const RETRY_DELAY_MS = 3000;
 const HEADER_HEIGHT_PIXELS = 60;
+/** On a resize, the first tile that extends this far below the top of the window keeps its position on screen. */
 const HEADER_CLEARANCE_PIXELS = 80;
 const DIVIDER_HEIGHT_PIXELS = 56;
 const MIN_WIDTH_FRACTION_BESIDE_PANEL = 0.35;
@@ -49,6 +52,7 @@ export class Grid {
    * @type {HTMLElement[] | null}
    */
   pendingChildren = null;
+  /** The total number of results, including those that have not been loaded. */
   total = 0;
   /** The number of leading hits that are good matches. The other hits are dimmed. */
   goodMatchCount = 0;
@@ -209,6 +213,7 @@ export class Grid {
     this.pendingChildren = [];
 
     const hasSpaceBeside = width - panelWidth > width * MIN_WIDTH_FRACTION_BESIDE_PANEL && panelWidth > 0;
+    // The number of hits that may be placed beside the panel.
     const candidateCount =
       this.goodMatchCount < MIN_MATCHES_BESIDE_PANEL
         ? this.hits.length
@@ -279,6 +284,7 @@ export class Grid {
       this.hits.length,
       this.source.loadMore ? Math.min(this.total, this.hits.length + MAX_PLACEHOLDER_HITS) : 0,
     );
+    // Extrapolate the height of all expected hits from the height of those that have been placed.
     this.list.style.height = `${this.bottom * (this.placedCount ? expectedCount / this.placedCount : 1)}px`;
     this.list.style.backgroundPositionY = `${this.bottom}px`;
     if (this.source.loadMore && !this.source.isLoading && this.hits.length - this.placedCount < LOOKAHEAD_HITS) {

@@ -71,6 +71,7 @@ const updatePlaceholder = (collection) => {
  * @param {CaughtError} error
  */
 export function showTextSearchError(collection, text, error) {
+  // Apart from these two reasons, a failed precondition is taken to mean that no model can embed text.
   const lacksTextEncoder =
     error.code === 'FAILED_PRECONDITION' && !['VECTOR_SPACE_MISMATCH', 'NOT_CALIBRATED'].includes(error.reason ?? '');
   if (lacksTextEncoder) collectionsWithoutTextEncoder.add(modelsKey(collection));
@@ -80,7 +81,7 @@ export function showTextSearchError(collection, text, error) {
 }
 
 /**
- * The collection that the current selection belongs to.
+ * The collection that the currently selected images belong to.
  * @type {Maybe<string>}
  */
 let selectionCollection;
@@ -188,6 +189,7 @@ function initFilter({ setFilter, getFacetContext, setCaption }) {
     const { collectionInfo, ids, filter } = getFacetContext();
     // If nothing matches, keep the previous suggestions so that the user can pick another value.
     const newFacets = collectionInfo && ids.length ? await loadFacets(collectionInfo, ids, filter) : loadedFacets;
+    // Discard the suggestions if the filter has changed while they were loading.
     if (filter !== getFacetContext().filter) return;
     loadedFacets = newFacets;
     renderSuggestions();

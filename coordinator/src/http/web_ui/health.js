@@ -48,6 +48,7 @@ export function requestStats({ requests = [] }, { requests: previousRequests = [
     const percentile = (fraction) =>
       latencies.find(({ count: n }, i) => n - (baseline ? baseline[i].count : 0) >= fraction * (recentCount || count))
         ?.up_to_ms;
+    // Turn "ImageService/GetImage" into "Get image".
     const name = rpc.split('/')[1].replace(/\B[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
     return { name, rate: recentCount / seconds, median: percentile(0.5), p99: percentile(0.99) };
   });
@@ -68,11 +69,13 @@ export function summarizeHealth({ nodes = [], groups = [], moves_paused: paused 
   const reachableCount = ({ replicas }) => replicas.filter(({ reachable }) => reachable).length;
   const withoutQuorum = activeGroups.filter((group) => reachableCount(group) * 2 <= group.replicas.length);
   const diverged = activeGroups.filter(({ sync_state: syncState }) => syncState === 'diverged');
+  // Node IDs are strings, and '0' means that there is no leader.
   const leaderless = activeGroups.filter(
     (group) => !withoutQuorum.includes(group) && (!group.leader_node_id || group.leader_node_id === '0'),
   );
   const offline = nodes.filter(({ reachable }) => !reachable);
   const draining = nodes.filter(({ state }) => state === 'draining');
+  // `received_count` is the number of images that a replica has received from a snapshot that it is installing.
   const isRebuilding = activeGroups.some(({ replicas }) => replicas.some(({ received_count: n }) => Number(n) > 0));
   const replicaCount = Math.min(
     ...activeGroups.filter(({ group_id: id }) => id !== METADATA_GROUP_ID).map(({ replicas }) => replicas.length),

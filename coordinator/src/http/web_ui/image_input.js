@@ -10,6 +10,7 @@ const hasFiles = (event) => event.dataTransfer?.types.includes('Files');
  */
 export function initImageInput(onFiles) {
   const overlay = $('#drop');
+  // `dragenter` and `dragleave` fire for every nested element. The drag has left the page when this count is 0 again.
   let dragDepth = 0;
   const hideOverlay = () => {
     dragDepth = 0;
@@ -51,6 +52,7 @@ export function initImageInput(onFiles) {
   const input = $('#file');
   input.addEventListener('change', () => {
     const files = [...nonNull(input.files)];
+    // Clear the input, so that picking the same file again fires another `change` event.
     input.value = '';
     if (files.length) onFiles(files);
   });

@@ -28,6 +28,7 @@ const totalImages = (job) => job.done_count + job.remaining_count + (job.kind ==
 
 /** @param {Rest.Job} job */
 function jobTitle({ field, kind }) {
+  // A field named `NAME-regions` holds the embeddings of parts of images, which are called regions.
   if (kind === 'backfill') return `Adding ${field?.replace(/(.+)-regions$/, 'regions for $1')}`;
   if (kind === 'find_duplicates') return 'Finding duplicates';
   return kind === 'update_matching' ? 'Updating attributes' : 'Deleting by filter';
@@ -149,6 +150,7 @@ export class JobBanner {
     const completedJob = changedJobs.find(({ field, state }) => field && state === 'done');
     if (!completedJob) return;
 
+    // `source` says what computes the field. The source `map` places each image on a 2D map of the collection.
     const { source, kind } = collectionInfo?.fields?.find(({ name }) => name === completedJob.field) ?? {};
     const isFilterable = ['number', 'keywords', 'attributes'].includes(kind ?? '');
     if (source === 'map') {

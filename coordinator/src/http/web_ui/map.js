@@ -1,7 +1,8 @@
 // The embedding map of a collection. It reflects the same search and filter as the grid.
 //
 // Each image is a point in a 2D projection of the embeddings. A background job places images on the map: it computes
-// their coordinates, and stores them in the collection's map field. Only a sample of the points is loaded.
+// their coordinates, and stores them in the collection's map field. Only a sample of the points is loaded:
+// `samples.overview` covers the whole map with the user's filter applied, and `samples.unfiltered` covers it without.
 import { FULL_MAP, boundingArea, containsArea, containsPoint } from './map_camera.js';
 import { MapCanvas } from './map_canvas.js';
 import { buildColoring, formatCompact, varyingAttributes } from './map_colors.js';
@@ -42,6 +43,7 @@ const urlSafeName = (attribute) => (/^[\w.-]+$/.test(attribute) ? attribute : ''
  */
 function selectHighlights({ results, query, order }) {
   const hits = results.hits.filter(({ id }) => id !== query?.imageId).slice(0, MAX_HIGHLIGHTED_HITS);
+  // If the user sorted the hits by something else, restore their order by score.
   if (order) hits.sort((a, b) => (b.score ?? 0) - (a.score ?? 0));
   if (!hits.length) return { ids: [], summary: 'No results' };
 
@@ -221,7 +223,9 @@ class MapView {
   #onFieldStatus(field, placedCount, isRunning) {
     this.body.hidden = !field;
     if (!field || !this.collection) return this.#reset();
-    // Reloading a large sample is expensive, so wait until the number of images on the map has grown enough.
+    // Reloading a large sample is expensive, so wait until the number of images on the map has grown enough:
+    // by 100% while the map job is running, and by 2% otherwise. If all points are loaded and the job is not running,
+    // any growth is enough.
     const idleGrowthFactor = this.samples?.unfiltered.isComplete ? 1 : 1.02;
     const growthFactor = isRunning ? 2 : idleGrowthFactor;
     const hasGrown = placedCount > growthFactor * this.placedCount;
@@ -336,6 +340,7 @@ class MapView {
         unfiltered.length < SMALL_MAP_POINT_LIMIT && this.samples?.unfiltered.isComplete ? undefined : FIRST_PAGE_SIZE,
       ),
     );
+    // Nothing needs to change if the bounds are the same as before, and the camera is not zoomed.
     if (
       containsArea(bounds, camera.dataBounds) &&
       containsArea(camera.dataBounds, bounds) &&

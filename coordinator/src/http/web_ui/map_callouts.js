@@ -34,6 +34,7 @@ export class CalloutLayout {
     const toolbarCenter = { x: camera.width - toolbar.width / 2, y: toolbar.height / 2 };
     this.occupancy.reserve(toolbarCenter, toolbar.width, toolbar.height);
 
+    // A tile's anchor is the screen position of its point. Its offset from the anchor is in multiples of `side`.
     this.previousOffsets = new Map(
       previousTiles.map(({ point, x, y, anchor }) => [
         point.id,
@@ -51,6 +52,7 @@ export class CalloutLayout {
   add(point, captionWidth = 0) {
     const { side } = this;
     const anchor = this.camera.mapToView(point);
+    // A width of 0 means that there is no caption, so the height is 0 too.
     const captionHeight = captionWidth && CAPTION_HEIGHT;
     const offset = this.occupancy.reserveNear(
       { x: anchor.x, y: anchor.y + captionHeight / 2 },

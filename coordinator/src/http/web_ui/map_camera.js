@@ -158,11 +158,12 @@ export class Camera {
   /** @param {Area} area */
   #scaleToFit({ left, top, right, bottom }) {
     /**
+     * Returns the scale at which `mapLength` fills `pixels`, minus padding. The lower bound prevents division by zero.
      * @param {number} pixels
-     * @param {number} side
+     * @param {number} mapLength
      */
-    const axisScale = (pixels, side) =>
-      (pixels - Math.min(pixels * FIT_PADDING_FRACTION, MAX_FIT_PADDING_PIXELS)) / Math.max(side, 1e-4);
+    const axisScale = (pixels, mapLength) =>
+      (pixels - Math.min(pixels * FIT_PADDING_FRACTION, MAX_FIT_PADDING_PIXELS)) / Math.max(mapLength, 1e-4);
     return Math.min(axisScale(this.width, right - left), axisScale(this.height, bottom - top));
   }
 

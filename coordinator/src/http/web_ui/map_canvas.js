@@ -282,6 +282,8 @@ export class MapCanvas {
     const labelSpace = new OccupancyGrid(camera);
     for (const tile of callouts?.tiles ?? []) labelSpace.reserve(tile, side, side);
     for (const point of isZoomedIn ? [] : scene.highlighted) labelSpace.reservePoint(camera.mapToView(point));
+    // Try to give each cluster a callout, with the label as its caption. Such a label already has its space reserved
+    // (`isPlaced`). Any other label is centered on its cluster's point, and is shown only if that space is free.
     const candidates = scene.clusters.map(({ name: text, point }) => {
       const width = this.context.measureText(text).width + LABEL_PADDING_PIXELS;
       const tile =

@@ -16,7 +16,10 @@ import { formatNumber } from './ui.js';
  * }} Coloring
  */
 
-/** More colors than this are hard to distinguish. Clusters are exempt, because their positions also separate them. */
+/**
+ * More colors than this are hard to distinguish. The limit does not apply to the `knownValues` of `buildColoring`:
+ * these name the map's clusters of similar images, which can also be told apart by their positions.
+ */
 const MAX_CATEGORIES = 12;
 const GRADIENT_STEPS = 24;
 /** The fraction of values ignored at each end of a gradient, so that outliers do not compress its range. */

@@ -3,8 +3,8 @@ import { clamp } from './map_camera.js';
 
 /** @typedef {import('./map_camera.js').Position} Position */
 /**
- * Gesture callbacks. Positions are in view coordinates. `onLasso` is called while drawing, and with `isClosed` at the
- * end.
+ * Gesture callbacks. Positions are in view coordinates. `onLasso` is called repeatedly while the user draws a lasso,
+ * and once more with `isClosed` set when the pointer is released.
  * @typedef {{
  *   onHover(position: Position | null): void,
  *   onClick(position: Position, options: { toggleSelection: boolean, radius?: number }): void,
@@ -55,8 +55,8 @@ export class Gestures {
       this.#cancelGesture();
     });
 
-    // Handle `click` instead of `pointerup`. Otherwise, a tap's click event would land on the viewer that it just
-    // opened.
+    // Handle `click` instead of `pointerup`. If `pointerup` opened the image viewer, the click event that follows a tap
+    // would land on that viewer.
     surface.addEventListener('click', (event) => {
       if (this.clickPosition) {
         const toggleSelection = actions.isLassoMode() || event.shiftKey || event.ctrlKey || event.metaKey;
@@ -70,6 +70,7 @@ export class Gestures {
       'wheel',
       (event) => {
         event.preventDefault();
+        // A nonzero `deltaMode` means that `deltaY` is not in pixels, so it is treated as a number of lines.
         // Browsers report a touchpad pinch as small wheel events with Ctrl.
         const pixels =
           event.deltaY * (event.deltaMode ? WHEEL_PIXELS_PER_LINE : 1) * (event.ctrlKey ? PINCH_SPEED_FACTOR : 1);
@@ -97,6 +98,7 @@ export class Gestures {
 
   /** @param {PointerEvent} event */
   #onPointerDown(event) {
+    // Ignore all buttons except the primary one, which has the number 0.
     if (event.button) return;
     const position = this.#pointerPosition(event);
     this.surface.setPointerCapture(event.pointerId);
@@ -117,6 +119,7 @@ export class Gestures {
     this.pointers.set(event.pointerId, position);
     const otherPointer = [...this.pointers].find(([id]) => id !== event.pointerId)?.[1];
     if (otherPointer) {
+      // This is a pinch. Pan with the midpoint of the two fingers, and zoom by the change in their distance.
       this.camera.pan((position.x - previous.x) / 2, (position.y - previous.y) / 2);
       this.camera.zoomBy((distance(position, otherPointer) || 1) / (distance(previous, otherPointer) || 1), {
         x: (position.x + otherPointer.x) / 2,

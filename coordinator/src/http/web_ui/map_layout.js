@@ -59,12 +59,14 @@ export const findClusters = (points, attribute) =>
     return {
       name,
       point: nearestPoint(members, { x: median.left, y: median.top }) ?? members[0],
+      // Ignore the outermost points on each side, so that outliers do not inflate the area.
       area: boundingArea(members, { trimFraction: 0.04 }),
     };
   });
 
 /**
  * Estimates the typical distance between neighboring points, from the number of grid cells that contain a point.
+ * Each point gets an equal share of the occupied area, and the result is the side length of a square of that size.
  * @param {Point[]} points
  */
 export function estimateSpacing(points) {
@@ -134,7 +136,7 @@ export class OccupancyGrid {
     if (left >= right || top >= bottom) return false;
 
     // Test the center first, where most collisions occur. Then every third cell suffices, since no item is smaller than
-    // three cells.
+    // three cells. The loops run two cells too far and clamp the index, so that the last row and column are tested too.
     if (occupied[((top + bottom) >> 1) * columns + ((left + right) >> 1)]) return false;
     for (let row = top; row < bottom + 2; row += 3) {
       for (let column = left; column < right + 2; column += 3) {

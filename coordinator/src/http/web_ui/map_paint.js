@@ -137,7 +137,7 @@ export function drawTile(context, { x, y, side }, image, color, borderWidth = 2)
 }
 
 /**
- * Draws a line from an offset thumbnail to its point.
+ * If a thumbnail is drawn away from its point on the map (its `anchor`), connects the two with a line.
  * @param {Context} context
  * @param {import('./map_layout.js').Tile} tile
  * @param {string} color

@@ -1,4 +1,5 @@
-// The embedding map's points: an overview sample of the full map, and a denser detail sample of the visible area.
+// Loads the points of the embedding map, a 2D scatter plot with one point per image.
+// There is an overview sample of the full map, and a denser detail sample of the visible area.
 import { FULL_MAP, areaSize, containsArea, containsPoint } from './map_camera.js';
 import { MapDataSource } from './map_source.js';
 

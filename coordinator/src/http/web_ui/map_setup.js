@@ -81,6 +81,7 @@ export class MapSetup {
 
       const field = fields.find(({ source }) => source === 'map');
       const job = jobs.find((item) => field && item.field === field.name);
+      // A job in the state `waiting` has placed all current images, and is idle until more are added.
       const isActive = Boolean(job && !hasEnded(job) && job.state !== 'waiting');
       this.prompt.hidden = Boolean(field);
       this.progress.hidden = !isActive;

@@ -100,7 +100,8 @@ export class MapDataSource {
      * @param {number} to
      */
     const range = (axis, from, to) => `\`${this.field}.${axis}\` between ${from.toFixed(9)} and ${to.toFixed(9)}`;
-    // A hidden duplicate must stay hidden even if the copy that the user kept is off screen.
+    // In a group of duplicates, the user keeps one copy and hides the rest. A hidden duplicate must stay hidden even if
+    // that kept copy is outside the requested area.
     //
     // For a filter such as `(not hidden and year = 2020)`, the server hides a duplicate only if its kept copy also
     // matches `year = 2020`. Conditions outside the parentheses are not checked against the kept copy, so the

@@ -46,6 +46,7 @@ export function createToolbar(camera) {
   );
 
   lasso.ariaPressed = 'false';
+  // The second argument of `zoomBy` is the point to zoom around. `undefined` selects the center of the view.
   const root = el(
     'div',
     { className: 'map-tools' },
@@ -59,6 +60,7 @@ export function createToolbar(camera) {
 
 export class Preview {
   root = el('div', { id: 'map-preview', hidden: true, 'aria-hidden': 'true' });
+  /** The ID of the image that is being previewed, or '' if there is none. */
   id = '';
 
   hide() {

@@ -1,4 +1,6 @@
 // The model selector. `State.models` lists the selected models. If it is empty, the server picks one.
+//
+// A collection stores each model's embeddings in a field, so this module identifies a model by the name of its field.
 import { el, formatList, pluralize } from './ui.js';
 
 /**

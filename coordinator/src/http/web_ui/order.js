@@ -10,7 +10,7 @@ export const sortAttribute = ({ order }) => (order === 'id' ? '' : order.replace
 
 /**
  * Returns the names of the numeric attributes that the server computes, such as sharpness. Omits the coordinates of the
- * embedding map, which are useless for sorting.
+ * collection's 2D similarity map, which are useless for sorting, and the `.label` attributes, which are text.
  * @param {Partial<Rest.Collection>} [collection]
  */
 export function sortableComputedAttributes({ fields = [] } = {}) {

@@ -115,6 +115,7 @@ function showBrowseBar(panel, sortControl) {
  */
 export function showBrowsing(panel, state, collectionInfo, refine) {
   const { collection, filter, imageError, results, filteredCount } = state;
+  // If the images are shown as a timeline, the results have a histogram in `dates` instead of `hits`.
   const hasImages = Boolean(results.dates || results.hits.length);
   const sortControl =
     hasImages &&
@@ -303,6 +304,7 @@ export function showQuery(panel, state, collectionInfo, { onCropChange, refine, 
   }
 
   const { parsed_query: parsedQuery } = results;
+  // The server turned a date in the search text into a filter. Removing this chip searches for the remaining text.
   if (parsedQuery?.filter) {
     chips.push(
       chip('', el('span', {}, `Taken: ${parsedQuery.date}`), 'the date', () => refine({ text: parsedQuery.text })),
@@ -375,6 +377,7 @@ function summaryTitle({ query, goodMatchesOnly }, hitCount, resultCount, verifie
  */
 export function showSummary(state, hitCount, goodMatchCount, collectionInfo = {}) {
   const { filter, goodMatchesOnly, results, filteredCount } = state;
+  // Images that have no embedding in the searched field were not searched, and are left out of the total.
   const unindexedCount = results.fields?.length === 1 ? (results.missing_counts?.[results.fields[0]] ?? 0) : 0;
   const total = filteredCount ?? Number(collectionInfo.image_count) - unindexedCount;
   const { coverage, timings, unknown_words: unknownWords } = results;

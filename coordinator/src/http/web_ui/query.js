@@ -1,7 +1,8 @@
 // Translates the UI state into search and list requests.
 //
 // A target is one weighted part of a query: a text or an image. Feedback images are those that the user marked with
-// "more like this" or "less like this".
+// "more like this" or "less like this". In the state, `query` is the query image, and `text` is the query text. The
+// `taken` attribute is the time at which a photo was taken.
 import { countImages, listImages, quoteAttribute, recommend, search } from './api.js';
 import { cropToJpeg } from './crop.js';
 import { fetchDateHistogram } from './dates.js';
@@ -108,9 +109,10 @@ async function paginate(collection, listings, signal) {
 /**
  * Extends a filter to exclude hidden duplicates, unless it already mentions them.
  *
- * Callers must put the result in parentheses before they add pagination conditions. The server hides a duplicate only
- * if the copy that the user kept matches the other conditions in the same parentheses. With a pagination condition
- * among them, a duplicate would reappear whenever its kept copy is on another page.
+ * In a group of duplicates, the user keeps one copy visible and hides the others. The server omits a hidden duplicate
+ * only if the visible copy matches the other conditions in the same parentheses. Callers must therefore put the result
+ * in parentheses before they add pagination conditions. Otherwise, a duplicate would reappear whenever its visible
+ * copy is on another page.
  * @param {string} filter
  */
 const excludeHidden = (filter) =>
@@ -157,7 +159,8 @@ async function browse(state, signal) {
     if (filter) await listImages(collection, { filter, page_size: 1 }, signal);
     throw error;
   });
-  // Run both requests in parallel, so that collections without dates are not slowed down.
+  // In the default order and in newest-first order ('-taken'), a timeline replaces the listing if the images have
+  // dates. Request both in parallel, so that collections without dates are not slowed down.
   const [results, timeline] = await Promise.all([
     listing,
     ['', '-taken'].includes(order) ? fetchTimelineDates(collection, visibleFilter, signal).catch(() => null) : null,
@@ -184,6 +187,7 @@ export async function fetchStats(state, pendingResults) {
   const collection = nonNull(state.collection);
   const { filter } = state;
   const { count, dates } = hasQuery(state) ? { count: undefined, dates: undefined } : await pendingResults;
+  // Results with dates prove that the collection has dates. Results without dates are only conclusive if unfiltered.
   if (dates || (count !== undefined && !filter && !hasDatesByCollection.get(collection))) {
     hasDatesByCollection.set(collection, Boolean(dates));
   }

@@ -104,6 +104,7 @@ declare namespace Rest {
     hits: Hit[];
     fields: string[];
     unknown_words: string[];
+    /** The parts of the query text. `negated` holds the words after "without", "no", "not" or "except". */
     parsed_query?: { date: string; filter: string; text: string; negated: string };
     missing_counts?: Record<string, number>;
     coverage?: { total_groups: number; successful_groups: number };
@@ -152,7 +153,7 @@ declare namespace Rest {
     role: 'unspecified' | 'leader' | 'follower' | 'candidate' | 'learner';
     image_count: number;
     digest: string;
-    /** Nonzero while the replica is being rebuilt. */
+    /** The number of records received so far while the replica is rebuilt from a Raft snapshot. Otherwise 0. */
     received_count: number;
     thumbnail_bytes: number;
   }
@@ -208,12 +209,13 @@ declare namespace Rest {
 
   type DuplicateKind = 'identical' | 'same_image' | 'part_of' | 'similar_shot';
 
-  /** How a duplicate relates to its group's representative. */
+  /** How a duplicate relates to its group's representative, the image with which the other members are compared. */
   interface Relation {
     kind: DuplicateKind;
     /** For `part_of`: whether this image contains the representative, instead of being a crop of it. */
     is_whole: boolean;
     box?: Box;
+    /** The affine transform from this image to the representative, as the six arguments of CSS's `matrix()`. */
     transform: number[];
     differences: string[];
   }
@@ -229,6 +231,7 @@ declare namespace Rest {
     /** The user's choice. */
     decision?: 'unspecified' | 'kept' | 'hidden';
     file_attributes: FileAttributes;
+    /** The ID of a byte-identical member other than the representative, or empty. */
     identical_to: string;
     /** The server's recommendation. */
     verdict: 'keep' | 'redundant' | 'review';

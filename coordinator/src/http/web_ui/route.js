@@ -1,7 +1,7 @@
 // Converts between the UI state and the URL.
 import { nonNull } from './ui.js';
 
-/** Keeps the URL short enough for reverse proxies. */
+/** Limits the "more like this" and "less like this" image IDs, to keep the URL short enough for reverse proxies. */
 const MAX_FEEDBACK_IN_URL = 50;
 
 const MAP_ROUTE = /^#\/map(?:\/([\w.-]+))?$/;

@@ -1,9 +1,12 @@
 // The justified row layout of the grid. The images of a row share one height, at which they fill the row's width.
 // A "ratio" is an aspect ratio (width / height), so a row's width is its height times the sum of its ratios, plus gaps.
 
-/** Height factors are multiples of the target row height. */
+// Height factors are multiples of the target row height.
+/** The last few images are merged into the preceding row only if that row stays taller than this. */
 const MIN_MERGED_HEIGHT_FACTOR = 0.68;
+/** The last row is enlarged to fill the width only if it stays shorter than this. */
 const MAX_LAST_ROW_HEIGHT_FACTOR = 1.25;
+/** The range of heights for the rows beside the search panel. */
 const MIN_HEIGHT_FACTOR = 0.55;
 const MAX_HEIGHT_FACTOR = 1.8;
 const MAX_ROWS_BESIDE_PANEL = 4;
@@ -11,12 +14,14 @@ const MAX_ROWS_BESIDE_PANEL = 4;
 const MIN_SINGLE_ROW_FILL = 0.92;
 /** Rows that fill less than this fraction of the panel's height leave a visible gap. */
 const UNDERFILL_THRESHOLD = 0.95;
+/** A row's width, or the height beside the panel, counts as full once this fraction of it is used. */
 const NEARLY_FULL_FRACTION = 0.9;
-/** A tolerance is the relative error that adds about 1 to the cost of a layout. */
+/** Beside the panel, the layout with the lowest cost wins. A relative error equal to its tolerance costs about 1. */
 const HEIGHT_TOLERANCE = 0.22;
 const FILL_TOLERANCE = 0.05;
 const UNDERFILL_TOLERANCE = 0.25;
 const PARTIAL_ROW_COST = 4;
+/** Limits how far the rows of the winning layout are scaled to match the panel's height. */
 const MIN_ROW_SCALE = 0.9;
 const MAX_ROW_SCALE = 1.1;
 
@@ -24,8 +29,8 @@ const MAX_ROW_SCALE = 1.1;
 /** @typedef {(i: number) => number | undefined} GetRatio */
 
 /**
- * If at most three images remain, returns `ratioSum` plus their aspect ratios, so that they can join the row. Otherwise
- * returns 0.
+ * Returns the ratio sum that a row would have if the remaining images, [`from`, `end`), joined it. `ratioSum` is the
+ * row's current sum. Returns 0 if more than three images remain, and NaN if one of their ratios is not known yet.
  * @param {GetRatio} getRatio
  * @param {number} from
  * @param {number} end

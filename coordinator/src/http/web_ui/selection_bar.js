@@ -19,6 +19,7 @@ const currentCollection = () => $('#collection').value;
 function parseValue(text) {
   if (/^-?(0|[1-9]\d{0,14})(\.\d+)?$/.test(text)) return [Number(text), 'the number'];
   if (/^(true|false)$/.test(text)) return [text === 'true', 'the boolean'];
+  // A date without a time means midnight UTC. The round trip through `Date` rejects dates such as February 30.
   const time = /^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00:00Z` : text;
   if (/^\d{4}-\d\d-\d\dT[\d:.]+Z$/.test(time) && new Date(time).toJSON()?.startsWith(time.slice(0, 10))) {
     return [{ time }, 'the date'];

@@ -1,11 +1,15 @@
 // Displays keyword matches and the text that OCR found in an image.
 import { copyToClipboard, el } from './ui.js';
 
-/** @type {Record<string, string>} */
+/**
+ * The labels to show instead of these attribute names.
+ * @type {Record<string, string>}
+ */
 const DISPLAY_NAMES = { id: 'name', ocr: 'text', page_text: 'text' };
 
 /**
- * Describes a hit's keyword matches, such as "keywords: Felix". Returns an empty string if there are none.
+ * Lists the query words that matched each attribute of a hit, such as "title: Felix". Returns an empty string if there
+ * are no matches.
  * @param {Partial<Hit>} hit
  */
 export const describeKeywordMatches = ({ matches = [] } = {}) =>

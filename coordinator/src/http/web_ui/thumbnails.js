@@ -63,6 +63,7 @@ function jpegAspectRatio(base64) {
 }
 
 /**
+ * Shows the thumbnail `base64`, or the original image if there is no thumbnail, and records the aspect ratio.
  * @param {Thumbnail} entry
  * @param {string} [base64]
  */
@@ -155,7 +156,7 @@ function processQueue() {
 function prune() {
   for (const [key, entry] of cache) {
     if (cache.size <= CACHE_SIZE) return;
-    // An entry that was never requested is idle once it has been dropped from the queue.
+    // Only evict entries that are neither loading nor queued, and whose image is not on the page.
     const isIdle = entry.isRequested ? entry.isLoaded : !queue.includes(entry);
     if (isIdle && !entry.image.isConnected) cache.delete(key);
   }

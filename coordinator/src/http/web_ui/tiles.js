@@ -4,7 +4,7 @@ import { getImageDetails, getThumbnail } from './thumbnails.js';
 import { $, el, eventTarget, formatValue, nonNull, showToast } from './ui.js';
 
 /**
- * The keyboard shortcuts for the focused tile.
+ * The keyboard shortcuts for the focused tile: "More like this" and "Less like this".
  * @type {Record<string, ImageAction>}
  */
 const KEY_ACTIONS = { '+': 'more', '=': 'more', '-': 'less' };
@@ -93,6 +93,7 @@ export async function bindTile(tile, collection, hit, captionAttribute) {
   const value = captionAttribute ? (await getImageDetails(collection, hit.id)).all[captionAttribute] : undefined;
   // Three significant digits are enough for scores.
   const displayValue = typeof value === 'number' && Math.abs(value) < 1 ? Number(value.toPrecision(3)) : value;
+  // A later call may have chosen another caption attribute while the details were loading.
   if (tile.captionAttribute === captionAttribute) {
     $('.caption', tile).textContent = displayValue === undefined ? '' : formatValue(displayValue);
   }
@@ -134,7 +135,7 @@ function onLongPress(list, callback) {
 
 /**
  * Handles input on the tiles in `list`. `idsBetween` resolves to the IDs in a range of tiles, or to null if `from`
- * belongs to older results. `moveFocus` returns whether it handled the key.
+ * is a tile of an earlier search. `moveFocus` returns whether it handled the key.
  * @param {HTMLElement} list
  * @param {TileActions} actions
  * @param {{

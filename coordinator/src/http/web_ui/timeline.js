@@ -14,7 +14,10 @@ import { $, compact, el, nonNull, pluralize, showToast, sleep } from './ui.js';
 
 /** @typedef {import('./timeline_layout.js').LayoutItem} LayoutItem */
 
-/** Undated images load sequentially. The layout reserves space for this many beyond those fetched so far. */
+/**
+ * Images without a date can only be fetched page by page, so the user cannot jump far into them. The layout reserves
+ * space for this many undated images beyond those fetched so far.
+ */
 const UNDATED_LOOKAHEAD = 1000;
 /** The number of thumbnails to wait for before showing the timeline. */
 const PRELOAD_COUNT = 30;
@@ -40,8 +43,10 @@ export class Timeline {
    * @type {number[]}
    */
   missingIndexes = [];
+  /** An empty placeholder until `#measure` computes the real layout. */
   layout = new TimelineLayout([], 1, 1, 1);
   list = el('div', { className: 'rows' });
+  /** The bar next to the timeline that shows the years. Dragging it jumps to a date. */
   scrubber = new Scrubber((y) => this.#scrollTo(y));
   /** The timeline position minus the page position. Nonzero only if the timeline exceeds the maximum page height. */
   scrollOffset = 0;
@@ -327,6 +332,7 @@ export class Timeline {
 
     const { source } = this;
     const hits = Array.from({ length: to - from }, (_, i) => source.hits.get(from + i));
+    // Skip a node that already has its content, and a row whose images have not all been fetched yet.
     if (node.firstChild || hits.includes(undefined)) return;
     node.classList.toggle('full', compact(hits).length === this.layout.columns);
     node.append(

@@ -13,6 +13,7 @@ const IDLE_DELAY_MS = 1500;
 export class Scrubber {
   /** @type {import('./timeline_layout.js').TimelineLayout | undefined} */
   layout;
+  /** The timeline position at the top of the viewport, in pixels. */
   y = 0;
   idleTimer = 0;
   years = el('div', { 'aria-hidden': 'true' });
@@ -48,6 +49,7 @@ export class Scrubber {
     };
 
     root.onpointerdown = (event) => {
+      // Only the primary button, which has the number 0, starts a drag.
       if (event.button) return;
       root.setPointerCapture(event.pointerId);
       root.classList.add('dragging');
@@ -87,6 +89,7 @@ export class Scrubber {
     const showMonths = new Set(layout.sections.map(({ year }) => year)).size < 3;
     for (const { y, year, name } of layout.sections) {
       const top = Math.min(1, y / this.#scrollRange()) * height;
+      // The first label of a year shows the year. Later ones show the first three letters of the month's name.
       const text = showMonths && year === lastYear ? name.slice(0, 3) : year;
       if (top < nextFreeY || text === lastYear) continue;
       const label = el('span', {}, text);

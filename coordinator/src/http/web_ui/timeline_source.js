@@ -24,12 +24,13 @@ const MAX_ASPECT_RATIO = 4;
  */
 
 /**
+ * Assigns consecutive index ranges to the non-empty periods, starting at `firstIndex`.
  * @param {Period[]} periods
- * @param {number} first
+ * @param {number} firstIndex
  * @returns {Span[]}
  */
-function toSpans(periods, first) {
-  let next = first;
+function toSpans(periods, firstIndex) {
+  let next = firstIndex;
   return periods
     .filter(({ count }) => count > 0)
     .map((period) => {
@@ -123,7 +124,8 @@ export class TimelineSource {
     // split, and are paged through instead.
     if (span && index - start.index >= 2 * PAGE_SIZE && span.to - span.from > SECOND_MS) return this.#split(span);
 
-    // Start slightly earlier if possible, so that one page covers several small months when scrolling up.
+    // If an uncached span begins at a slightly lower index, start there. When the user scrolls up, one page then covers
+    // several months that have few images.
     const earlier =
       span &&
       this.spans.find(
@@ -162,6 +164,7 @@ export class TimelineSource {
     // Images may have been added since the span was counted. Drop the parts that start beyond the span's index range,
     // so that the other spans keep their indexes.
     const spans = toSpans(parts, index).filter((part) => part.index < index + count);
+    // If no parts remain, keep the span but give it a duration of zero, so that it is not split again.
     this.spans.splice(this.spans.indexOf(span), 1, ...(spans.length ? spans : [{ ...span, from: to }]));
   }
 
@@ -170,6 +173,7 @@ export class TimelineSource {
    * @param {number} targetIndex
    */
   async #loadPage({ index, before, token }, targetIndex) {
+    // All dated images were taken before the end of the newest month, so negating that condition selects the undated.
     const dateFilter = before === null ? `not ${takenBeforeFilter(this.months[0].to)}` : takenBeforeFilter(before);
     const order = before === null ? {} : { order_by: '-taken' };
     const page = await listImagesWithPost(this.collection, {
@@ -188,6 +192,7 @@ export class TimelineSource {
         this.hits.set(i, null);
       }
     } else if (next === index) {
+      // This page was empty, but more pages follow.
       await this.#loadPage({ index, before, token: page.next_page_token }, targetIndex);
     } else if (next < end) {
       this.cursors.set(next, { index: next, before, token: page.next_page_token });

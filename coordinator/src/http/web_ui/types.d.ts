@@ -11,7 +11,7 @@ type FileAttributes = Partial<Record<'camera' | 'folder' | 'format', string>> & 
     Record<'year' | 'width' | 'height' | 'bytes' | 'page' | 'pages' | 'place.latitude' | 'place.longitude', number>
   >;
 
-/** The element types that `$` returns for specific selectors. Nullable elements are not always in the DOM. */
+/** The types that the query helper `$` returns for specific selectors. Nullable elements are not always in the DOM. */
 interface Elements {
   '#text': HTMLInputElement;
   '#filter': HTMLInputElement;
@@ -27,11 +27,12 @@ interface Elements {
   '#notice': HTMLElement | null;
   '#summary': HTMLElement | null;
   '.tile-button': HTMLElement | null;
+  /** A selector that ends in ` img`, `]` or `] button` may match no element. */
   [optionalSelector: `${string}${' img' | ']' | '] button'}`]: HTMLElement | null;
 }
 
 type ElementFor<Selector> = Selector extends keyof Elements ? Elements[Selector] : HTMLElement;
-/** The properties and attributes that `el` accepts. */
+/** The properties and attributes that `el`, the helper that creates DOM elements, accepts. */
 type Properties<E> = { [Name in keyof E]?: E[Name] | null } & { [attribute: `${string}-${string}`]: string | boolean };
 /** A child passed to `el`. Falsy children are skipped. */
 type Child = Maybe<Node | string | false | 0>;
@@ -158,6 +159,7 @@ interface NavigateOptions {
   animateFrom?: Maybe<HTMLElement>;
   retryDelayMs?: number;
   prefetched?: Maybe<Promise<Results>>;
+  /** A notice to show to the user after the navigation. */
   note?: string;
 }
 
@@ -167,7 +169,7 @@ interface AppActions {
   open(id: string): void;
   /** Clears the search. */
   clear(): void;
-  /** Reports the images on the map, from whose attributes filters are suggested. */
+  /** Reports the images that the 2D map view shows, so that the app can suggest filters from their attributes. */
   onMapPointsDrawn(images: Hit[]): void;
 }
 

@@ -78,6 +78,7 @@ export function loadUiModule(name) {
 
 /**
  * Splits a message into nodes, and wraps commands such as `omma status` in `<code>`.
+ * `split` puts the captured commands at the odd indexes.
  * @param {string} message
  */
 export const renderWithInlineCode = (message) =>

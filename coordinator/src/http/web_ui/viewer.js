@@ -101,7 +101,7 @@ export class Viewer {
     });
 
     dialog.addEventListener('click', (event) => {
-      // Close on a click on the backdrop or the images, but not on a line of OCR text.
+      // Close on a click on the backdrop or the images (`.pair`), but not on the OCR text that covers them (`.lines`).
       if (event.target === dialog || eventTarget(event).closest('.pair, .lines')?.matches('.pair')) close();
     });
 
@@ -218,7 +218,8 @@ export class Viewer {
 
     if (!this.dialog.open) this.dialog.showModal();
     $('.primary', this.dialog).focus({ focusVisible: false });
-    // Without a stored thumbnail, the thumbnail loader has already tried the original's URL.
+    // If the server has no thumbnail, `getThumbnail` falls back to `externalUrl`. That has either failed (`isMissing`)
+    // or already loaded the original (`isCrossOrigin`), so do not request the URL again.
     if (!externalUrl || !(thumbnail.isMissing || thumbnail.isCrossOrigin)) {
       this.#loadOriginal(thumbnail, hitFigure, externalUrl, next);
     }
@@ -238,6 +239,7 @@ export class Viewer {
    * @param {(lines: Rest.Line[]) => void} showOcr
    */
   async #showDetails(collection, id, detailList, showOcr) {
+    // `custom` holds the attributes that the user has set. `all` also includes the file's metadata.
     const { custom, all, lines } = await getImageDetails(collection, id);
     if (this.id !== id) return;
     for (const [name, value] of Object.entries(custom)) detailList.append(detailRow(name, formatValue(value)));

@@ -152,7 +152,8 @@ fn has_key(attribute: &str, keys: &BTreeSet<i64>) -> Filter {
 }
 
 /// Returns whether another retrieval is needed to find the top `candidate_count` visible images. `is_hidden` has one
-/// entry per hit, in rank order.
+/// entry per hit, in rank order. `reached_limit` means that the last retrieval returned as many hits as it asked for,
+/// so more may exist. `is_grouped` means that the query has a `group_by`, which the plan calls `collapse`.
 fn needs_more_hits(is_hidden: &[bool], candidate_count: usize, reached_limit: bool, is_grouped: bool) -> bool {
     if is_grouped {
         // A hidden hit counts against the maximum number of hits for its `group_by` value. It may therefore have

@@ -5,7 +5,7 @@ use omma_common::error::ApiError;
 use crate::reads::get;
 use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome};
 
-/// The post-processing step of a search that reranks the top hits, penalizing each by its mean similarity to them all.
+/// A search stage that reranks the top hits. It penalizes each hit by its mean similarity to the top hits.
 #[derive(Debug)]
 pub(in crate::search) struct DemoteHubs {
     /// The name of the vector field whose embeddings are used to compare the hits with each other.

@@ -52,8 +52,8 @@ pub(in crate::search) struct Verify {
 }
 
 impl Verify {
-    /// Creates the stage, and adds the retrievers that it needs to `query`. Returns `None` unless the query is a single
-    /// image that is cropped or is compared with regions.
+    /// Creates the stage, and adds the retrievers that it needs to `query`. `with_regions` says whether the search
+    /// also compares the query image with regions. Returns `None` if the query contains no image.
     pub(in crate::search) fn new(
         query: &mut GroupQuery,
         encodings: &[EncodedQuery],
@@ -79,7 +79,8 @@ impl Verify {
             if is_projection {
                 query.retrievers[whole_image_retriever].extra_hits = TOP_HIT_CANDIDATES as u32;
             }
-            // The baseline is the typical score of unrelated images. A projection's scale does not apply to `base`.
+            // The baseline is the typical score of unrelated images. `encoding.scale` gives this score for the searched
+            // field. If that field is a projection, the score is not valid for `base`, so 0 is used.
             let baseline = match encoding.scale {
                 Some(scale) if !is_projection => scale.unrelated_score,
                 _ => 0.0,
@@ -131,6 +132,7 @@ impl Verify {
             } else {
                 hits.len()
             };
+            // The last input of the signal is the region retriever.
             region_matches = all_hits()
                 .take(eligible_count)
                 .filter_map(|hit| Some((score(hit, inputs.last()?)?, hit)))

@@ -8,7 +8,7 @@
 No images are needed. The model's original classifier has a weight vector for each of its 1000 classes, and their
 principal axes are the directions in which image content varies. Each axis is scaled by its eigenvalue to the power of
 -1/4 (partial whitening), so that the first few do not dominate. The projection is linear and does not center its input,
-so it applies to word vectors as well.
+so it also applies to the word vectors that text queries are embedded with.
 
 The file holds 512 column scales (little-endian 32-bit floats), followed by 1280 rows of 512 signed 8-bit weights. The
 sign of an eigenvector is arbitrary, so another machine may produce a different file, and thus a different vector space.
@@ -36,6 +36,7 @@ def projection(classes):
 def main():
     if len(sys.argv) != 3:
         raise SystemExit(__doc__)
+    # MEMBER is the path of the PyTorch checkpoint within the wheel, and "_fc" is the model's classifier layer.
     classes = read_pth(zipfile.ZipFile(sys.argv[1]).read(MEMBER))["_fc.weight"].astype(np.float64)
     matrix = projection(classes)
     scales = np.abs(matrix).max(axis=0) / 127

@@ -34,7 +34,8 @@ pub(super) struct Request {
     mode: Mode,
     /// The file size of the thumbnail that the candidates are compared with.
     thumbnail_len: usize,
-    /// For each candidate, its file size and whether it is the first image of its pair.
+    /// For each candidate, `(file_len, is_first)`. A [`Reply`] describes how a first image relates to a second image.
+    /// In [`Mode::Compare`], `is_first` makes the candidate the first image. Otherwise, it is the second.
     candidates: Vec<(usize, bool)>,
 }
 
@@ -195,9 +196,9 @@ impl Worker for CompareWorker {
         Self(Cache::new(CACHE_CAPACITY))
     }
 
-    fn run(&mut self, request: Request, mut file: &[u8], _: &mut dyn FnMut(u64)) -> (Self::Response, Vec<u8>) {
+    fn run(&mut self, request: Request, mut payload: &[u8], _: &mut dyn FnMut(u64)) -> (Self::Response, Vec<u8>) {
         let mut decode_next =
-            |file_len: usize| self.decode_cached(file.split_off(..file_len).ok_or(ComparisonFailed)?, request.mode);
+            |file_len: usize| self.decode_cached(payload.split_off(..file_len).ok_or(ComparisonFailed)?, request.mode);
         let reference = decode_next(request.thumbnail_len);
         let replies = request.candidates.into_iter().map(|(file_len, is_first)| {
             let (Some(reference), Some(candidate)) = (&reference.clone()?, decode_next(file_len)?) else {

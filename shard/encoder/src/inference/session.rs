@@ -29,7 +29,7 @@ pub(crate) struct ImageSession {
     pub input: ImageInput,
     /// Inputs of a text encoder in the same graph.
     pub text_inputs: Vec<TextInput>,
-    /// The output in use, and how it is read.
+    /// Which output of the graph holds the embeddings, and how to extract them from it.
     pub embedding_output: EmbeddingOutput,
     /// A matrix that reduces the embeddings to fewer dimensions, if the model has one.
     projection: Option<Arc<Projection>>,

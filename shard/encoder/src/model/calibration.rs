@@ -78,7 +78,7 @@ impl ScoreScale {
 }
 
 impl Calibration {
-    /// Returns the calibration of `model`. Blocks.
+    /// Returns the calibration of `model`. Performs blocking I/O.
     ///
     /// # Errors
     /// Fails if the model's folder has a calibration file that cannot be used.
@@ -93,6 +93,7 @@ impl Calibration {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(read_error(&path)(error).into()),
             Err(_) => Self::default(),
         };
+        // The folder may hold a copy of the built-in model.
         let defaults = if model.is_built_in() {
             BUILT_IN
         } else {

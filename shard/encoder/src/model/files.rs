@@ -22,8 +22,8 @@ const CONFIG_FILES: [&str; 8] = [
     "visual/preprocess_cfg.json",
 ];
 
-/// Returns the paths, starting with `folder`, of all files that the encoder reads for the model. Copying just these
-/// files copies the model. Blocks.
+/// Returns the paths of all files that the encoder reads for the model. Each path has `folder` as its prefix. These
+/// files are sufficient for a complete copy of the model. Performs blocking I/O.
 ///
 /// # Errors
 /// Fails if the folder has no model, or the model names files that are missing or outside it, or a fetched file is
@@ -34,12 +34,12 @@ pub fn model_files(folder: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
 }
 
 /// Verifies the files whose digests are known, either from the manifest that `omma model get` writes or from their blob
-/// names in the Hugging Face cache. Blocks.
+/// names in the Hugging Face cache. Performs blocking I/O.
 pub(super) fn verify_digests(folder: &Path) -> Result<(), ApiError> {
     integrity::check_fetched_model(folder)?;
     // Ignore a failure to list the files here. Its cause is reported when the model is read.
     for file in list_files(folder).unwrap_or_default() {
-        integrity::check_blob(&file)?;
+        integrity::check_hub_cache_link(&file)?;
     }
     Ok(())
 }

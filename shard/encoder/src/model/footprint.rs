@@ -13,7 +13,7 @@ use crate::{Device, EncoderConfig};
 
 /// A parsed tokenizer takes up to this many times the bytes of its file.
 const TOKENIZER_EXPANSION_FACTOR: u64 = 8;
-/// The memory that a session needs in addition to its weights.
+/// The memory that an ONNX Runtime session needs in addition to its weights.
 const SESSION_OVERHEAD_BYTES: u64 = 16 << 20;
 const BYTES_PER_INT8: u64 = 1;
 const BYTES_PER_FLOAT: u64 = 4;

@@ -48,7 +48,7 @@ pub fn check_fetched_model(folder: &Path) -> Result<(), ApiError> {
 
 /// Verifies a file if it is a symbolic link into the Hub's local cache, where each blob is named after its digest.
 /// Blocks.
-pub(super) fn check_blob(link: &Path) -> Result<(), ApiError> {
+pub(super) fn check_hub_cache_link(link: &Path) -> Result<(), ApiError> {
     let blob = link
         .read_link()
         .ok()

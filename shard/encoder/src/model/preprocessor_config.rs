@@ -47,7 +47,8 @@ const MAX_SIDE: u32 = 4096;
 /// Hugging Face's ConvNext processor only crops if the model's input side is below this number of pixels.
 const CONVNEXT_CROP_THRESHOLD: u32 = 384;
 
-/// Parses a `preprocessor_config.json`. Error messages have no subject, because the caller prepends the file name.
+/// Parses a `preprocessor_config.json`. Error messages start with a verb, as in "has no size", because the caller
+/// prepends the file name.
 pub(crate) fn parse(json: &str) -> Result<Preprocessing, String> {
     let file: ConfigFile =
         serde_json::from_str(json).map_err(|error| format!("is not a valid preprocessor_config.json: {error}"))?;

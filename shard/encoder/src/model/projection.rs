@@ -56,7 +56,8 @@ mod tests {
     #[test]
     fn applies_scales_and_weights() {
         let mut file = 0.5f32.to_le_bytes().repeat(DIMENSION);
-        // Three rows of 2, -1 and 0, so each output is 0.5 * (2 * 10 - 4) = 8.
+        // The three rows are filled with 2, -1 (0xFF) and 0. For the input [10, 4, 7], each output is therefore
+        // 0.5 * (2 * 10 - 1 * 4 + 0 * 7) = 8.
         file.extend((0..3 * DIMENSION).map(|index| [2, 0xFF, 0][index / DIMENSION]));
         let projection = Projection::read(&file).unwrap();
         assert_eq!(projection.apply(&[10.0, 4.0, 7.0]), [8.0; DIMENSION]);

@@ -53,9 +53,9 @@ pub(crate) fn list_files(graph: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
 /// Returns the total size of a graph and its external weights. A large graph is not parsed, so only its conventionally
 /// named weight files count.
 pub(crate) fn total_bytes(graph: &Path) -> Result<u64, ApiError> {
-    const MAX_READ_BYTES: u64 = 64 << 20;
+    const MAX_PARSED_GRAPH_BYTES: u64 = 64 << 20;
     let size = |path: &Path| path.metadata().map(|file| file.len()).map_err(read_error(path));
-    let mut paths = if size(graph)? <= MAX_READ_BYTES {
+    let mut paths = if size(graph)? <= MAX_PARSED_GRAPH_BYTES {
         list_files(graph)?
     } else {
         conventionally_named_files(graph)?

@@ -1,4 +1,5 @@
-//! A blocking weighted semaphore that tenants share fairly. It limits decoding memory and the cores of background jobs.
+//! A blocking weighted semaphore that tenants share fairly. One instance limits the memory for decoding images, and
+//! another limits the number of CPU cores that background jobs use.
 //!
 //! A claim is a request for some amount of the budget. The tenant with the lowest usage (amount times duration) is
 //! served next. One tenant's claims are served in order of arrival, so that small images cannot starve a large one.
@@ -181,6 +182,7 @@ mod tests {
 
     #[test]
     fn reserved_memory_is_unavailable_until_released() {
+        // The general pool has 56 bytes, and the small pool has 7.
         let budget = Budget::new(63);
         let short_deadline = || Deadline::after(Duration::from_millis(10));
         let long_deadline = Deadline::after(Duration::from_secs(20));

@@ -91,6 +91,7 @@ mod tests {
         };
         let reservations = [fill(1, false), fill(1, true), fill(2, true), fill(3, false)];
         assert_eq!(reservations.each_ref().map(Vec::len), [21, 10, 15, 5]);
+        // These 51 reservations of 2 bytes leave 18 of the 120 bytes free.
         assert!(capacity.try_reserve(Flow::DEFAULT, 19).is_err() && capacity.try_reserve(Flow::DEFAULT, 18).is_ok());
         drop(reservations);
         assert!(capacity.usage_by_tenant.lock().is_empty());

@@ -48,9 +48,11 @@ impl PipelineState {
                 .iter()
                 .all(|model| model.has_room(next.context.lane))
         };
+        let batch_size = 1;
+        let batch_wait = Duration::ZERO;
         while let Some((lane, task)) = self
             .decode_queue
-            .pop_ready(1, Duration::ZERO, has_room)
+            .pop_ready(batch_size, batch_wait, has_room)
             .and_then(|mut batch| batch.pop())
         {
             let start = Instant::now();
@@ -69,7 +71,7 @@ impl PipelineState {
             _bytes_reservation,
             _undecoded_guards,
         } = task;
-        // The image's models no longer count it as waiting to be decoded.
+        // Each model counts the images that are waiting to be decoded for it. Remove this image from those counts.
         drop(_undecoded_guards);
 
         let Some(context) = context.check_active() else { return };

@@ -2,8 +2,8 @@
 //! queries (earliest deadline first) alternate with writes (first in, first out).
 //!
 //! A tenant that submits a thousand images thus only delays itself, and a tenant with one image only waits for a free
-//! thread. Each tenant has a limit on its entries in progress. The limit is one lower if another tenant was served
-//! within the last second, which keeps a core free for that tenant's next request.
+//! thread. Each tenant has a limit on its entries in progress. That limit is reduced by one if any other tenant was
+//! served within the last second, which keeps a core free for the other tenant's next request.
 
 mod state;
 

@@ -28,7 +28,8 @@ use crate::prepare::preprocess::Preprocessing;
 
 /// How long a GPU worker waits for a full batch.
 const CUDA_BATCH_WAIT: Duration = Duration::from_millis(1);
-/// A background worker closes its session after being idle for this long.
+/// A worker for background jobs closes its inference session (its loaded instance of the model) after
+/// being idle for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The properties of a model that the pipeline needs.
@@ -51,7 +52,7 @@ pub(crate) struct ModelSetup {
 /// The inference queue of one model in one pipeline. Requests and background jobs have separate pipelines.
 pub(crate) struct ModelQueue {
     pub(crate) setup: ModelSetup,
-    /// A random ID. The lane of a set of models is identified by the sum of their IDs.
+    /// A random ID for this model. A lane identifies its set of models by the sum of the models' IDs.
     pub(super) id: u64,
     pub(super) waiting: FairQueue<InferenceTask>,
     pub(super) wait_estimate: WaitEstimate,
@@ -236,6 +237,7 @@ impl ModelQueue {
                 self.waiting.pop(self.setup.max_batch, batch_wait)
             };
             let Some(batch) = batch else { return };
+            // An empty batch means that no task arrived within `IDLE_TIMEOUT`.
             if batch.is_empty() {
                 session.on_idle();
                 continue;
@@ -301,7 +303,7 @@ impl ModelQueue {
         let mut finished_images = 0;
         for task in &mut batch {
             task.inference_time += time_per_image;
-            if task.is_last_run_of_model() {
+            if task.is_last_view_for_model() {
                 self.wait_estimate
                     .record_inference(task.context.lane.flow, std::mem::take(&mut task.inference_time));
                 if task.increments_image_counter {

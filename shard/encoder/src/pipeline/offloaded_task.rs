@@ -62,7 +62,7 @@ impl OffloadedTask {
         let flow = task.context.lane.flow;
         let deadline = task.context.deadline;
         let is_background = queue.is_for_jobs();
-        let is_last_view = task.is_last_run_of_model();
+        let is_last_view = task.is_last_view_for_model();
         let request = InferenceRequest {
             pixels,
             flow,
@@ -108,8 +108,9 @@ impl OffloadedTask {
             .stats
             .lock()
             .record_response(network_time, queue_length, end);
+        // Sum the time over all views that this model embeds. The total is used to estimate queue waiting times.
         task.inference_time += time_per_image;
-        if task.is_last_run_of_model() {
+        if task.is_last_view_for_model() {
             self.queue
                 .wait_estimate
                 .record_inference(self.request.flow, std::mem::take(&mut task.inference_time));
@@ -120,6 +121,7 @@ impl OffloadedTask {
             .trace
             .record_child("inference on another node", self.sent_at, end, &[]);
         task.encoded.inference_time += end - self.sent_at;
+        // Decoder threads wait until an encoder has room for another image, which may now be the case.
         self.queue.wake_decoders();
         task.complete_run(embedding, end);
     }

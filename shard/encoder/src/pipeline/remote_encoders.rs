@@ -2,7 +2,8 @@
 //!
 //! A remote encoder is another node, usually with a GPU, that runs inference for this node.
 //! A view is one crop of an image, resized to the input size of a model. Each view takes one inference run.
-//! A flow is the unit of fair queuing: either the queries or the writes of one tenant.
+//! A flow is the unit of fair queuing: either the queries or the writes of one tenant. A flow of queries is
+//! called urgent. A lane is the sub-queue of a flow for the images that need the same set of models.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -67,11 +68,11 @@ impl RemoteStats {
             queue_length: self.load.queue_length.max(self.in_flight.len()),
             ..self.load
         };
-        // An encoder is saturated if its backlog lasts longer than two batches (one running, one queued) plus the round
-        // trip that it takes to send more work.
-        let is_saturated = load.wait_seconds() > 2.0 * load.speed.latency + self.round_trip;
+        // An encoder is saturated (has no room) if its window is full or its backlog is too long. The backlog may last
+        // for two batches (one running, one queued) plus the round trip that it takes to send more work.
+        let has_long_backlog = load.wait_seconds() > 2.0 * load.speed.latency + self.round_trip;
         let views_in_flight: usize = self.in_flight.iter().map(|image| image.remaining_views).sum();
-        let has_room = !is_saturated && views_in_flight < self.window;
+        let has_room = !has_long_backlog && views_in_flight < self.window;
         let is_usable = now >= self.backoff_until && now < self.last_seen + HEARTBEAT_TIMEOUT;
         is_usable.then_some(RemoteEstimate {
             completion_seconds: load.completion_seconds() + self.round_trip,

@@ -92,10 +92,10 @@ impl SpeedTracker {
         }
     }
 
-    /// Returns how many images must finish before a new one can start, given the number of `queued_images` images.
+    /// Returns how many images must finish before a new one can start, if `queued_images` are already waiting.
     pub(super) fn images_ahead(&self, queued_images: usize) -> usize {
         match self.engine {
-            // The new image can start once it and the unfinished images before it each have a session.
+            // Each session runs one image. Count the images, including the new one, that exceed the number of sessions.
             Engine::Cpu { sessions } => (self.running_images + queued_images + 1).saturating_sub(sessions),
             Engine::Gpu { .. } => self.running_images + queued_images,
         }

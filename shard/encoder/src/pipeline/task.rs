@@ -64,7 +64,7 @@ pub(super) struct InferenceTask {
     /// The views that remain to be embedded, grouped by model. The task is queued again for each view, so that an image
     /// with many views does not block other images.
     pub(super) inputs: VecDeque<ModelInput>,
-    /// This image's share of the current model's inference time so far.
+    /// The time that the current model has spent on this image so far. The images of a batch share the batch's time.
     pub(super) inference_time: Duration,
     /// The result, with the embeddings computed so far.
     pub(super) encoded: EncodedImage,
@@ -78,7 +78,7 @@ pub(super) struct InferenceTask {
     pub(super) increments_image_counter: bool,
 }
 
-/// Keeps a decoded image counted toward its tenant's concurrency limit until it is dropped.
+/// While this guard exists, a decoded image still counts toward its tenant's limit on images in progress.
 pub(super) struct TenantPermit {
     pipeline: Arc<PipelineState>,
     lane: Lane,
@@ -102,7 +102,7 @@ impl Drop for TenantPermit {
 
 impl InferenceTask {
     /// Whether the current model has no more views to embed after the view at the front of `inputs`.
-    pub(super) fn is_last_run_of_model(&self) -> bool {
+    pub(super) fn is_last_view_for_model(&self) -> bool {
         self.inputs.get(1).map(|next| next.model) != self.inputs.front().map(|first| first.model)
     }
 

@@ -1,5 +1,6 @@
 //! Chooses the views of an image that a model embeds. A *view* is one crop of the image, resized to the model's input
-//! size. A *region* is a view that gets its own embedding, so that a search can match that part of the image.
+//! size. A *region* is a view that gets its own embedding, so that a search can match that part of the image. A region
+//! is given by the caller, or is a cell of a grid, or is a *tile*: one of a row of squares along an elongated image.
 //!
 //! docs/guides/region-search.md has the measurements behind the constants.
 
@@ -10,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::preprocess::Preprocessing;
 
 /// A rectangle as left, top, width and height, in fractions of the image size.
-pub(crate) type Window = [f32; 4];
+pub(crate) type Rectangle = [f32; 4];
 
 /// The weight of the stretched whole image when its embedding is blended with that of the center crop. Using only the
 /// stretched image lowers recall, because the main object of a photo is usually at the center.
@@ -26,7 +27,7 @@ const REGION_SIDE: f32 = 0.4;
 const MAX_REGION_RATIO: f32 = 1.8;
 /// The maximum number of grid regions along one side of the image.
 const MAX_REGIONS_PER_SIDE: f32 = 8.0;
-/// Neighboring windows overlap by at least this much of their length.
+/// Neighboring tiles or grid regions overlap by at least this much of their length.
 const OVERLAP: f32 = 0.25;
 
 /// Selects which parts of an image are embedded. All variants except `Regions` produce an embedding of the image as a
@@ -41,7 +42,7 @@ pub enum CropMode {
     /// Embeds the whole image. An elongated image is also cut into overlapping tiles along its longer side.
     WholeImageAndTiles,
     /// Embeds only these regions, given as left, top, width and height from 0 to 1. An empty list selects a grid.
-    Regions(Vec<[f32; 4]>),
+    Regions(Vec<Rectangle>),
 }
 
 /// The part of an image that is the input of one inference run.
@@ -52,7 +53,7 @@ pub(crate) enum View {
     /// The whole image, stretched to the model's input size.
     Stretched,
     /// A region, stretched to the model's input size. It gets its own embedding.
-    Region(Window),
+    Region(Rectangle),
 }
 
 impl CropMode {
@@ -86,7 +87,7 @@ impl CropMode {
         match self {
             Self::Regions(regions) => regions
                 .iter()
-                .map(|window| shorter_side(*window))
+                .map(|rectangle| shorter_side(*rectangle))
                 .reduce(f32::min)
                 .unwrap_or(REGION_SIDE),
             _ => 1.0,
@@ -94,25 +95,25 @@ impl CropMode {
     }
 }
 
-pub(crate) fn shorter_side([_, _, width, height]: Window) -> f32 {
+pub(crate) fn shorter_side([_, _, width, height]: Rectangle) -> f32 {
     width.min(height)
 }
 
-/// Returns overlapping windows along an elongated image, and none for other images.
-fn tiles(size: (u32, u32)) -> Vec<Window> {
+/// Returns overlapping tiles along an elongated image, and none for other images.
+fn tiles(size: (u32, u32)) -> Vec<Rectangle> {
     if aspect_ratio(size) < MIN_ELONGATED_RATIO {
         Vec::new()
     } else {
         let square_length = 1.0 / aspect_ratio(size);
         let whole_short_side = [(0.0, 1.0)];
-        windows(size, &spans(square_length, MAX_TILES), &whole_short_side)
+        rectangles(size, &spans(square_length, MAX_TILES), &whole_short_side)
     }
 }
 
 /// Returns a 3 × 3 grid of overlapping regions. An elongated image gets more regions along its longer side.
-fn grid(size: (u32, u32)) -> Vec<Window> {
+fn grid(size: (u32, u32)) -> Vec<Rectangle> {
     let length = REGION_SIDE * (MAX_REGION_RATIO / aspect_ratio(size)).min(1.0);
-    windows(
+    rectangles(
         size,
         &spans(length, MAX_REGIONS_PER_SIDE),
         &spans(REGION_SIDE, MAX_REGIONS_PER_SIDE),
@@ -136,12 +137,12 @@ fn spans(length: f32, max_count: f32) -> Vec<(f32, f32)> {
         .collect()
 }
 
-/// Returns a window for each combination of a span on the image's longer side and a span on its shorter side.
-fn windows(
+/// Returns a rectangle for each combination of a span on the image's longer side and a span on its shorter side.
+fn rectangles(
     (width, height): (u32, u32),
     long_side_spans: &[(f32, f32)],
     short_side_spans: &[(f32, f32)],
-) -> Vec<Window> {
+) -> Vec<Rectangle> {
     let (columns, rows) = if width >= height {
         (long_side_spans, short_side_spans)
     } else {
@@ -192,13 +193,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn parts_cover_the_image(width in prop_oneof![1u32..500, 1u32..100_000], height in 1u32..500, x in 0f32..1.0, y in 0f32..1.0) {
+        fn regions_cover_the_image(width in prop_oneof![1u32..500, 1u32..100_000], height in 1u32..500, x in 0f32..1.0, y in 0f32..1.0) {
             for size in [(width, height), (height, width)] {
-                for parts in [grid(size), tiles(size)].into_iter().filter(|parts| !parts.is_empty()) {
-                    prop_assert!(parts.len() <= MAX_REGIONS);
-                    prop_assert!(parts.iter().all(|part| boxes::check(boxes::from_array(*part)).is_ok()), "{parts:?}");
-                    let contains_point = |[left, top, w, h]: &Window| (*left..left + w + 1e-5).contains(&x) && (*top..top + h + 1e-5).contains(&y);
-                    prop_assert!(parts.iter().any(contains_point), "{parts:?}");
+                for regions in [grid(size), tiles(size)].into_iter().filter(|regions| !regions.is_empty()) {
+                    prop_assert!(regions.len() <= MAX_REGIONS);
+                    let is_valid = |region: &Rectangle| boxes::check(boxes::from_array(*region)).is_ok();
+                    prop_assert!(regions.iter().all(is_valid), "{regions:?}");
+                    let contains_point = |[left, top, w, h]: &Rectangle| (*left..left + w + 1e-5).contains(&x) && (*top..top + h + 1e-5).contains(&y);
+                    prop_assert!(regions.iter().any(contains_point), "{regions:?}");
                 }
             }
         }

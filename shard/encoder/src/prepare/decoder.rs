@@ -19,7 +19,7 @@ use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
 use omma_sandbox::{Failure, Sandbox, Task, Worker};
 use serde::{Deserialize, Serialize};
 
-use super::crop_mode::{CropMode, View, Window, is_blank, shorter_side};
+use super::crop_mode::{CropMode, Rectangle, View, is_blank, shorter_side};
 use super::preprocess::{Preprocessing, full_size};
 use super::{named_colors, thumbnail};
 use crate::error::{deadline_exceeded, from_decode_error};
@@ -47,7 +47,7 @@ pub(crate) struct Request {
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct Options {
     /// Crops the image to this window before any other step.
-    pub(crate) crop: Option<Window>,
+    pub(crate) crop: Option<Rectangle>,
     /// Whether to create and return a JPEG thumbnail.
     pub(crate) thumbnail: bool,
     /// Whether to return the decoded RGB pixels instead of a JPEG thumbnail. This is meant for decoding stored
@@ -291,6 +291,8 @@ impl DecodeWorker {
             return_pixels,
             is_high_resolution,
         } = request.options;
+        // The shorter side, in pixels, that the image needs so that even a model's smallest view is not upscaled.
+        // `min_view_side` and `shorter_side` return fractions of the image's side.
         let required_side = |(preprocessing, crop_mode): &(Preprocessing, CropMode)| {
             preprocessing.min_side() as f32 / crop_mode.min_view_side()
         };
@@ -413,7 +415,7 @@ fn downscale(image: DecodedImage, resizer: &mut Resizer) -> Result<DecodedImage,
 }
 
 /// Crops an image in place. The result has at least one pixel.
-fn crop_image(image: DecodedImage, [left, top, relative_width, relative_height]: Window) -> DecodedImage {
+fn crop_image(image: DecodedImage, [left, top, relative_width, relative_height]: Rectangle) -> DecodedImage {
     // Converts a start and a length from fractions of `side` to pixels.
     let to_pixel_span = |start: f32, length: f32, side: u32| {
         let first_pixel = ((start * side as f32).round() as u32).min(side.saturating_sub(1));

@@ -119,7 +119,8 @@ impl AxisMapping {
         }
     }
 
-    /// Returns the number of source lines that the filter may read, and the index of the first.
+    /// Returns the number of source lines (rows or columns) that the filter may read, and the index of the first line.
+    /// `source` is the length of the source along this axis, in pixels.
     fn source_lines(&self, source: u32) -> (u32, u32) {
         let radius = MAX_FILTER_RADIUS * (self.length / f64::from(self.visible_pixels)).max(1.0) + 1.0;
         let first = (self.start - radius).floor().max(0.0) as u32;

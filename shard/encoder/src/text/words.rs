@@ -47,7 +47,8 @@ pub fn common_words(text: &str) -> Vec<String> {
     static DICTIONARY: LazyLock<Option<BagOfWordsEmbedder>> = LazyLock::new(|| BagOfWordsEmbedder::built_in(None));
     let is_common = |word: &String| {
         let word = std::slice::from_ref(word);
-        named_colors::parse_color(word, |_| false).is_some()
+        let is_object = |_: &str| false;
+        named_colors::parse_color(word, is_object).is_some()
             || DICTIONARY
                 .as_ref()
                 .is_some_and(|dictionary| dictionary.longest_phrase(word).is_some())
@@ -77,7 +78,7 @@ impl BagOfWordsEmbedder {
         let mut embedding = vec![0.0; self.table.dimension];
         let mut unknown_words = Vec::new();
         let mut colors = Vec::new();
-        // A word names an object if the table has a vector for it. Stop words are in the table, but have no components.
+        // A word names an object if the table has a non-empty vector for it. Stop words have empty vectors.
         let is_object = |word: &str| {
             self.longest_phrase(&[word.to_owned()])
                 .is_some_and(|(_, word_vector)| !word_vector.components.is_empty())

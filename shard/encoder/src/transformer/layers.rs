@@ -137,6 +137,7 @@ impl<'a> EncoderBuilder<'a> {
                 .graph
                 .op_with("QuickGelu", &[&x], [Attribute::float("alpha", 1.702)]),
             Activation::SwiGlu => {
+                // Split the last axis (-1) into two halves: the gate, and the values that it multiplies.
                 let [gate, x] = [0, width as i64].map(|from| self.graph.slice(&x, -1, from, from + width as i64));
                 // QuickGelu computes `x * sigmoid(alpha * x)`, so an alpha of 1 gives SiLU.
                 let gate = self
@@ -185,6 +186,7 @@ impl<'a> EncoderBuilder<'a> {
         let (x, query_tokens) = match output {
             OutputTokens::All => (x.clone(), all_tokens),
             OutputTokens::First | OutputTokens::Last => {
+                // The range to keep along the token axis (axis 1). As in Python, the index -1 is the last token.
                 let (start, end) = if output == OutputTokens::First {
                     (0, 1)
                 } else {

@@ -29,7 +29,8 @@ pub enum Precision {
     Float,
     /// 16-bit floats, for GPUs. A CPU only emulates them.
     Float16,
-    /// 8-bit integers in the linear layers. This needs a quarter of the memory, and about 60 % of the time on a CPU.
+    /// 8-bit integers in the linear layers. This needs a quarter of the memory, and about 60 % of the CPU time, of
+    /// 32-bit floats.
     Int8,
 }
 

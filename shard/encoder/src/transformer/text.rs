@@ -40,7 +40,7 @@ impl TokenTable {
             .map(|[positions, _]| positions)
     }
 
-    /// Returns the shape and the values of the input tensor. `mask` is 0 for padding. Blocks.
+    /// Returns the shape and the values of the input tensor. `mask` is 0 for padding. Performs blocking I/O.
     pub(crate) fn input_tensor(&self, ids: &[i64], mask: &[i64]) -> Result<([usize; 3], Vec<f32>), BoxError> {
         // The graph takes its output from the last input token. For CLIP, that must be the end-of-text token, so the
         // padding is cut off. SigLIP uses the last position of the padded text, so its padding is kept.

@@ -85,7 +85,7 @@ impl EncoderBuilder<'_> {
         let columns = width / patch_size;
         let input_width = 3 * patch_size * patch_size;
 
-        // Drop the pixels that do not fill a whole patch.
+        // Drop the pixels that do not fill a whole patch. Axis 2 of the input is the height, and axis 3 the width.
         for (axis, side) in [(2, height), (3, width)]
             .into_iter()
             .filter(|(_, side)| side % patch_size != 0)
@@ -150,6 +150,7 @@ impl EncoderBuilder<'_> {
         let grid = self.graph.precomputed(|graph| {
             let mut grid = graph.float_constant(&[1, side, side, channels], patch_positions);
             if [rows, columns] != [side, side] {
+                // The placeholder for the optional inputs `roi` and `scales` of the `Resize` operator.
                 let omitted = Value::default();
                 let size = graph.int_constant(&[1, channels, rows, columns].map(|n| n as i64));
                 grid = graph.transpose(&grid, &[0, 3, 1, 2]);

@@ -53,8 +53,10 @@ pub fn compact(index: &RwLock<AttributeIndex>) {
     let names: Vec<String> = guard.columns.keys().cloned().collect();
     drop(guard);
 
+    // Maps each old row to its new number, or to `None` if its record was removed.
     let row_map = dense_row_map(&live_rows, keys.len());
-    // `Ids::renumbered` needs an image ID for any gaps in the new numbering. `row_map` has no gaps, so it is unused.
+    // `Ids::renumbered` can also insert a new row, and takes that row's image ID as its last argument. A compaction
+    // inserts no row, so the argument is ignored.
     let added_row_id = b"";
     let mut compacted = AttributeIndex {
         keys: live_rows.iter().map(|row| keys.key(row)).collect(),

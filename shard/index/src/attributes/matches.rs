@@ -27,6 +27,7 @@ pub fn matches(filter: &Filter, id: &str, attributes: &BTreeMap<String, Attribut
         Some(Condition::In(condition)) => attributes
             .get(&condition.attribute)
             .is_some_and(|record_value| condition.values.iter().any(|value| values_equal(record_value, value))),
+        // `Bounds::compare` returns `Equal` for any value inside the range.
         Some(Condition::Range(condition)) => {
             let value = attributes.get(&condition.attribute).and_then(Scalar::from_value);
             value

@@ -87,6 +87,7 @@ pub fn export(index: &RwLock<AttributeIndex>, out: &mut dyn Write) -> std::io::R
     let row_map = dense_row_map(&live_rows, keys.len());
     for name in names {
         let copy = lock_same_generation()?.columns.get(&name).cloned();
+        // `renumber` drops the rows of removed records, and returns false if the column is then empty.
         if let Some(mut column) = copy
             && column.renumber(&row_map)
         {

@@ -1,8 +1,10 @@
 //! Finds the records that match a keyword query, and groups them by score. The scores must equal those of
 //! [`score::score_image`], which scores a single record without an index.
 //!
-//! A record earns integer *points* for each query word that it matches, and its score follows from their sum. The index
-//! identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key order.
+//! A record earns integer *points* for each query word that it matches, and its score follows from their sum.
+//!
+//! A record describes one image, and has three identifiers. Its *ID* is the image's string ID. Its *key* is the integer
+//! by which callers of the index refer to it. Its *row* is a dense internal number, assigned in key order.
 
 use std::collections::{BTreeMap, BinaryHeap};
 

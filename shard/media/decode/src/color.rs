@@ -12,6 +12,9 @@ use crate::hdr::{ToneMap, Transfer};
 pub(super) const MAX_PROFILE_BYTES: usize = 4 << 20;
 /// A profile that changes no value by more than this is treated as sRGB, since the difference is invisible.
 const MAX_INVISIBLE_CHANGE: u8 = 4;
+// The number of bytes that a transform writes for each input byte.
+const RGB_TO_RGB_SIZE_RATIO: usize = 1;
+const GRAY_TO_RGB_SIZE_RATIO: usize = 3;
 
 /// Conversion of an image's colors to sRGB.
 #[derive(Clone)]
@@ -63,12 +66,13 @@ impl SrgbConversion {
                     .flat_map(|n| [n % 6, n / 6 % 6, n / 36])
                     .map(|step| step * 51)
                     .collect();
-                let converted = apply_transform(&transform, &test_colors, 1)?;
+                let converted = apply_transform(&transform, &test_colors, RGB_TO_RGB_SIZE_RATIO)?;
                 differs_visibly(&test_colors, &converted).then_some(Self::Rgb(transform))
             }
             DataColorSpace::Gray if is_gray => {
                 let grays: [u8; 256] = std::array::from_fn(|gray| gray as u8);
-                let converted = apply_transform(&create_srgb_transform(&profile, Layout::Gray)?, &grays, 3)?;
+                let transform = create_srgb_transform(&profile, Layout::Gray)?;
+                let converted = apply_transform(&transform, &grays, GRAY_TO_RGB_SIZE_RATIO)?;
                 // The transform returns an RGB pixel for each gray level. Use its green channel as the new level.
                 let table = Box::new(std::array::from_fn(|gray| converted[3 * gray + 1]));
                 differs_visibly(&grays, &table[..]).then_some(Self::Gray(table))
@@ -87,7 +91,7 @@ impl SrgbConversion {
             }
             Self::Hdr(tone_map) => tone_map.apply(pixels),
             Self::Rgb(transform) => {
-                if let Some(converted) = apply_transform(transform, pixels, 1) {
+                if let Some(converted) = apply_transform(transform, pixels, RGB_TO_RGB_SIZE_RATIO) {
                     pixels.copy_from_slice(&converted);
                 }
             }

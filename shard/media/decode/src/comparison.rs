@@ -45,7 +45,7 @@ pub(crate) fn compare([mut copy, mut kept]: [DecodedImage; 2]) -> Result<Compari
     let [small, large] = images_by_size.map(|image| as_pixels(&image.pixels));
     let small_quality = jpeg_quality(&images_by_size[0].metadata);
     // The upscaling check looks for detail that only the larger image has, and must not mistake compression noise for
-    // such detail. The larger image therefore gets a quality even if its lossy format is not JPEG.
+    // such detail. To estimate that noise, it needs a quality for the larger image in any lossy format, not only JPEG.
     let large_quality = lossy_quality(&images_by_size[1].metadata);
 
     let is_resized = copy.pixels.dimensions() != kept.pixels.dimensions();

@@ -53,8 +53,8 @@ pub struct DecodedImage {
 pub struct DecodeRequest<'a> {
     /// The maximum of width times height, as declared in the header.
     pub max_pixels: u64,
-    /// The pixels that the caller needs on the shorter side. A JPEG with several times as many is decoded at a
-    /// reduced size.
+    /// The minimum length of the shorter side that the caller needs, in pixels. A JPEG that is several times larger is
+    /// decoded at a reduced size.
     pub min_short_side: u32,
     /// The zero-based page of a TIFF or PDF, or frame of a DICOM file. Other formats ignore it.
     pub page: u32,
@@ -72,7 +72,8 @@ impl DecodeRequest<'_> {
         self.run_inner(file, false)
     }
 
-    /// Like [`DecodeRequest::run`], but adds the measurements and digests for duplicate detection to the metadata.
+    /// Like [`DecodeRequest::run`], but adds *forensics* to the metadata: measurements of the file's quality and hashes
+    /// of its metadata. Duplicate detection uses them to choose which copy to keep.
     ///
     /// This adds 1 to 2 ms. For a large JPEG that does not come straight from a camera, it doubles the decoding time.
     ///

@@ -3,6 +3,7 @@
 
 pub(crate) mod dicom;
 pub(crate) mod dng;
+// Code that the vector formats PDF and SVG share: choosing the size to render at, and storing extracted text.
 pub(crate) mod drawing;
 pub(crate) mod gif;
 pub(crate) mod heif;

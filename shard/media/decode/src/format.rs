@@ -195,8 +195,9 @@ pub(super) fn has_dicom_preamble(start: &[u8]) -> bool {
     start.get(128..SNIFFED_BYTES) == Some(b"DICM")
 }
 
-/// Whether a file is DICOM. A file without a preamble is recognized by its first data element. That element must have a
-/// low number in group 2 or 8, followed by a two-letter type code or a small length.
+/// Whether a file is DICOM. A file without a preamble is recognized by its first data element. An element starts with
+/// two 16-bit little-endian numbers: its group, which must be 2 or 8 here, and its element number, which must be low.
+/// They are followed by a two-letter type code and a small length, or by the length alone.
 fn is_dicom(start: &[u8]) -> bool {
     has_dicom_preamble(start)
         || matches!(start, [2, 0, 0, 0, b'U', b'L', 4, 0, ..])

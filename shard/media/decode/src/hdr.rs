@@ -66,7 +66,7 @@ impl ToneMap {
             let mut light = pixel.map(|value| self.light[usize::from(value)]);
             if self.transfer == Transfer::Hlg {
                 // HLG encodes the light in the scene. Convert it to the light that a display of 1,000 cd/m² emits,
-                // using the luminance weights and the system gamma of 1.2 from BT.2100.
+                // using the luminance weights and the system gamma of 1.2 from BT.2100. The exponent is gamma - 1.
                 let gain = dot([0.2627, 0.678, 0.0593], light).powf(0.2) * 1000.0 / REFERENCE_WHITE_NITS;
                 light = light.map(|channel| channel * gain);
             }
@@ -112,6 +112,7 @@ mod tests {
     #[test]
     fn reference_levels_map_to_their_usual_srgb_values() {
         for (transfer, paper) in [(Transfer::Pq, 148), (Transfer::Hlg, 191)] {
+            // Black, the gray card, white paper and the maximum signal, on a scale from 0 to 255.
             let mut pixels = [0, 97, paper, 255].map(|value| [value; 3]);
             ToneMap::new(transfer, true).apply(pixels.as_flattened_mut());
             for (pixel, expected) in pixels.iter().zip([0, 100, 240, 254]) {

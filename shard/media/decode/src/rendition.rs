@@ -130,6 +130,7 @@ impl Renderer {
 
     /// Runs a request in the sandbox, and returns the response and its binary payload.
     fn send(&mut self, request: &Request, file: &[u8], is_same_file: bool) -> Result<(Response, Vec<u8>), String> {
+        // `time_limit` bounds CPU time. The deadline is in wall-clock time, so it also allows for waiting for a CPU.
         let deadline = Instant::now() + 2 * TIME_LIMIT;
         let is_pdf_or_svg = matches!(detect_format(file), Ok(Format::Pdf | Format::Svg));
         let task = Task {
@@ -142,6 +143,7 @@ impl Renderer {
                 TIME_LIMIT
             },
             deadline,
+            // The payload is a JPEG. Allow four bytes per pixel, which is more than uncompressed RGB needs.
             max_payload_bytes: 4 * MAX_AREA,
             reserve: &mut |bytes: u64| Some(bytes.min(MAX_MEMORY_BYTES)),
         };
@@ -220,7 +222,8 @@ fn handle(request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> Result
             let sides = [image.pixels.width(), image.pixels.height()].map(u64::from);
             let long_side = sides[0].max(sides[1]);
             let [width, height] = sides.map(|side| (side * u64::from(size) / long_side).clamp(1, side) as u32);
-            encode_rendition(image, (width, height), 2 * MAX_AREA as usize)
+            let max_jpeg_bytes = 2 * MAX_AREA as usize;
+            encode_rendition(image, (width, height), max_jpeg_bytes)
         }
         Request::Compare { copy_bytes } => {
             let (copy, kept) = file.split_at(copy_bytes.min(file.len()));
@@ -247,6 +250,7 @@ fn decode(file: &[u8], min_short_side: u32, page: u32, reserve: &mut dyn FnMut(u
             Ok(())
         },
     };
+    // Besides decoding, this takes the measurements of the original file that duplicate detection uses.
     request.run_with_forensics(file).map_err(|error| match error {
         DecodeError::TooLarge { limit: Some(_), .. } => {
             format!("it has more than {MAX_INPUT_PIXELS} pixels, or too long a side")

@@ -45,8 +45,9 @@ impl Tolerance {
 
     /// Returns a wider tolerance for a resized copy, which allows for the differences between resampling filters.
     pub fn with_resampling_margin(self) -> Self {
+        const RESAMPLING_MARGIN_LEVELS: f32 = 3.9;
         Self {
-            max_local_difference: self.max_local_difference + 3.9,
+            max_local_difference: self.max_local_difference + RESAMPLING_MARGIN_LEVELS,
             is_resized: true,
             ..self
         }

@@ -7,7 +7,7 @@
 //! # Example
 //!
 //! ```
-//! // Two RGB pixels. The means are multiplied by 64.
+//! // Two RGB pixels. The mean of each channel is returned as a fixed-point number, in units of 1/64.
 //! let [red, ..] = omma_forensics::mean_color(&[100, 0, 0, 200, 0, 0]);
 //! assert_eq!(red, 150 * 64);
 //! ```

@@ -38,7 +38,7 @@ pub(crate) struct PredictionResiduals {
     pub(crate) residual: f32,
     /// The difference that remains after compressing the prediction like the target, on the same grid of blocks.
     pub(crate) compressed_residual: f32,
-    /// The noise that JPEG compression at the target's quality adds to the prediction, or 0 if there is no quality.
+    /// The noise that JPEG compression at the target's quality adds to the prediction, or 0 if no quality is given.
     pub(crate) expected_noise: f32,
 }
 
@@ -112,6 +112,8 @@ struct Region {
 
 impl Region {
     fn center_of(image: Pixels<'_>) -> Self {
+        // Returns the region's start and length along one axis. Starting at least one block from the edge leaves room
+        // for the filter.
         let span = |side: usize| {
             let start = (side.saturating_sub(MAX_REGION_SIDE) / 2 / BLOCK_SIDE).max(1) * BLOCK_SIDE;
             (start, side.saturating_sub(start + FILTER_RADIUS).min(MAX_REGION_SIDE))
@@ -191,7 +193,8 @@ impl Region {
         };
 
         let jpeg = encode_jpeg(padded, quality)?;
-        let decoded = decode_jpeg_scaled(&jpeg, 1).ok_or("the compressed prediction cannot be decoded")?;
+        let scale_divisor = 1;
+        let decoded = decode_jpeg_scaled(&jpeg, scale_divisor).ok_or("the compressed prediction cannot be decoded")?;
         let decoded = Pixels {
             bytes: &decoded.rgb,
             ..padded

@@ -143,6 +143,8 @@ fn resize_error(source: Pixels<'_>, target: Pixels<'_>, algorithm: Algorithm) ->
 /// Whether the center of an upscaled pixel lies exactly between two source pixels. Implementations of nearest-neighbor
 /// scaling break this tie differently.
 fn is_between_source_pixels(index: u32, source_side: u32, target_side: u32) -> bool {
+    // In source coordinates, the center is at `(index + 0.5) * source_side / target_side`, and lies between two pixels
+    // if that is an integer. Multiplying by `2 * target_side` avoids the fractions.
     let scaled_center = (2 * u64::from(index) + 1) * u64::from(source_side);
     source_side < target_side && scaled_center.is_multiple_of(2 * u64::from(target_side))
 }

@@ -10,7 +10,8 @@ use omma_resize::Pixels;
 
 use crate::{luma, rgb};
 
-/// The number of pixels in a segment: a short horizontal or vertical run of pixels. The spectra of all are averaged.
+/// The number of pixels in a segment: a short horizontal or vertical run of pixels. The result is the average of the
+/// spectra of all segments.
 const SEGMENT_LENGTH: usize = 32;
 /// The number of frequencies, from one cycle per segment to the Nyquist frequency.
 const FREQUENCY_COUNT: usize = SEGMENT_LENGTH / 2;

@@ -29,6 +29,7 @@ pub fn is_page_of_text(image: Pixels<'_>) -> bool {
     let mut stroke_pixels = 0;
     let mut wide_run_pixels = 0;
     for row in 0..row_count {
+        // Divide the image into `row_count` horizontal bands, and sample the middle row of each band.
         let y = (2 * row + 1) * height / (2 * row_count);
         let levels: Vec<u8> = (0..width)
             .step_by(column_step)

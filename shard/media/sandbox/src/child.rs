@@ -7,6 +7,9 @@ use std::os::unix::net::UnixStream;
 use crate::protocol::{ChildMessage, WORKER_ENV_VAR, receive, send};
 use crate::{Worker, isolation};
 
+/// The child trusts its parent, so it accepts input files of any size.
+const MAX_FILE_BYTES: u64 = u64::MAX;
+
 /// If this process was started as a child for `W`, handles requests until the parent disconnects, and then exits.
 /// In any other process, returns immediately.
 pub fn serve_if_child<W: Worker>() {
@@ -47,7 +50,7 @@ fn serve<W: Worker>() -> io::Result<()> {
     let mut file = Vec::new();
     loop {
         // If a request is for the same file as the previous one, the parent does not send the file again.
-        let ((request, is_same_file), new_file) = receive::<(W::Request, bool)>(&mut &socket, u64::MAX)?;
+        let ((request, is_same_file), new_file) = receive::<(W::Request, bool)>(&mut &socket, MAX_FILE_BYTES)?;
         if !is_same_file {
             file = new_file;
         }
@@ -60,6 +63,8 @@ fn serve<W: Worker>() -> io::Result<()> {
 /// Requests memory from the parent, and blocks until it is granted.
 fn reserve_memory(mut socket: &UnixStream, bytes: u64) -> io::Result<()> {
     send(&mut socket, &ChildMessage::<()>::Reserve(bytes), &[])?;
-    receive::<()>(&mut socket, 0)?;
+    // The parent grants the memory by sending an empty message.
+    let max_payload_bytes = 0;
+    receive::<()>(&mut socket, max_payload_bytes)?;
     Ok(())
 }

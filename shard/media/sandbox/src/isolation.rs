@@ -1,5 +1,5 @@
-//! Drops every capability of the current process that a pure computation does not need. None of this requires
-//! privileges.
+//! Sandboxes the current process, so that it can do little more than compute. Setting up the sandbox does not require
+//! root privileges.
 
 #![allow(unsafe_code)]
 

@@ -38,10 +38,12 @@
 //!     let (count, _payload) = sandbox.run(Task {
 //!         request: &b'a',
 //!         file: b"banana",
+//!         // Whether `file` is the same as in the previous task.
 //!         is_same_file: false,
 //!         time_limit: Duration::from_secs(10),
 //!         deadline: Instant::now() + Duration::from_secs(60),
 //!         max_payload_bytes: 0,
+//!         // Grant the worker as much memory as it asks for.
 //!         reserve: &mut |bytes| Some(bytes),
 //!     })?;
 //!     assert_eq!(count, 3);

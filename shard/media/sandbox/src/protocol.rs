@@ -1,7 +1,8 @@
-//! The wire protocol between the parent and a child.
+//! The wire protocol between a parent process and the sandboxed child process that handles untrusted files for it.
 //!
 //! A message consists of the header length and the payload length (each a little-endian `u64`), a JSON header, and a
 //! binary payload. In a request, the header is the pair `(request, is_same_file)` and the payload is the input file.
+//! If `is_same_file` is set, the child reuses the file of the previous request instead.
 //! The header of a message from the child is a [`ChildMessage`].
 
 use std::io::{self, ErrorKind, Read, Write};
@@ -9,7 +10,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// The environment variable that marks a process as a child. Its value is the name of the worker.
+/// The environment variable that marks a process as a child. Its value names the kind of work to do.
 pub(crate) const WORKER_ENV_VAR: &str = "OMMA_SANDBOX";
 const MAX_HEADER_BYTES: u64 = 64 << 10;
 

@@ -154,7 +154,7 @@ fn build_verification(
     .collect();
 
     // Start from the correlation, mapped to the range 0 to 1. Then apply penalties for the pixel difference, for a
-    // partial overlap (at most a quarter), and for each kind of difference.
+    // partial overlap (which reduces the similarity by at most a quarter), and for each kind of difference.
     let mut similarity = (1.0 + comparison.correlation) / 2.0;
     similarity =
         similarity * HALF_SIMILARITY_DIFFERENCE / (HALF_SIMILARITY_DIFFERENCE + comparison.mean_absolute_difference);
@@ -164,6 +164,7 @@ fn build_verification(
     let normalized_transform = Affine::scaling(first.size())
         .then(transform)
         .then(Affine::scaling(second.size()).inverse());
+    // For `first` (index 0) and `second` (index 1), whether that image appears to be an edited version of the other.
     let is_edited =
         [0, 1].map(|image| kind != Kind::SimilarShot && (comparison.is_edited[image] || framing.is_padded[image]));
     Verification {

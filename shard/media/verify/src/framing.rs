@@ -99,6 +99,7 @@ pub(crate) fn compare_framing(first: &Thumbnail, second: &Thumbnail, transform: 
 /// corners.
 fn is_rotated_in_place(first: &Thumbnail, second: &Thumbnail, transform: Affine) -> bool {
     let scaled_size = first.size().map(|side| side * transform.scale());
+    // The division converts from pixels of `second` to pixels of the lower-resolution image.
     let size_difference = distance(scaled_size, second.size()) / transform.scale().max(1.0);
     center_offset(first, second, transform) < 2.0 * EDGE_TOLERANCE && size_difference < 4.0 * EDGE_TOLERANCE
 }
@@ -133,7 +134,8 @@ fn measure_margin(image: &Thumbnail, other: &Thumbnail, transform: Affine) -> Ma
         };
     }
 
-    // Build histograms of the margin, and of a thin strip just inside the overlap.
+    // Build histograms of the margin, and of a thin strip just inside the overlap. Both omit the pixels closest to the
+    // edge of `other`, which alignment error could put on the wrong side.
     let mut margin_histogram = [0.0_f32; 256];
     let mut strip_histogram = [0.0_f32; 256];
     let mut samples_outside = 0.0_f32;

@@ -80,8 +80,8 @@ pub(crate) struct PixelComparison {
     pub(crate) brightness_differs: bool,
     pub(crate) sharpness_differs: bool,
     pub(crate) has_overlay: bool,
-    /// For the first and the second image, whether it is the one with the overlay, the blur, the missing color or the
-    /// clipped highlights.
+    /// For each image, whether it is the one with the overlay, the blur, the missing color or the clipped highlights.
+    /// The images are in the order in which the caller passed them to `Overlap::new`, not ordered by resolution.
     pub(crate) is_edited: [bool; 2],
 }
 
@@ -100,7 +100,8 @@ pub(crate) fn refine_and_compare(overlap: &mut Overlap) -> PixelComparison {
     compare_blocks(overlap, blocks)
 }
 
-/// Compares the images without changing their alignment. This equalizes the blur and tone of the planes in `overlap`.
+/// Compares the images without changing their alignment. This modifies the pixels in `overlap`, so that both images
+/// have the same blur and tone.
 pub(crate) fn compare(overlap: &mut Overlap) -> PixelComparison {
     let blocks = blocks::measure(overlap);
     compare_blocks(overlap, blocks)

@@ -1,11 +1,12 @@
 //! Forms and stores the duplicate groups for one batch of connected components of the match graph.
 //!
-//! In the *match graph*, an edge connects two images that the job's search phase has found to be duplicates.
+//! In the *match graph*, an edge connects two images that the job's matching phase has found to be duplicates.
 //!
 //! Each group has a *representative*, its best image. Every member must be verified as a duplicate of the
 //! representative, by comparing their thumbnails. A comparison yields the pair's *relation*, such as a resized copy or
-//! a crop. Verification runs in *rounds*: each one forms tentative groups from the known relations, and then compares
-//! the representatives with the images that match a member.
+//! a crop. Verification runs in *rounds*, in which the groups grow outward along the edges of the graph. Each round
+//! forms tentative groups from the known relations. The images that are one edge away from a group's members are its
+//! *candidates*, and are then compared with its representative.
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
@@ -17,7 +18,7 @@ use omma_common::ids::FieldId;
 use omma_common::limits::{MAX_DUPLICATES_PER_IMAGE, MAX_SEPARATIONS};
 use omma_common::schema::built_in::{DUPLICATE_MATCHES, DUPLICATES, FILE_ATTRIBUTES};
 use omma_common::schema::values;
-use omma_proto::internal::v1::{DuplicateChange, GroupImage};
+use omma_proto::internal::v1::{DuplicateChange, GroupImage as StoredImage};
 use omma_proto::v1::Relation;
 use prost::Message;
 
@@ -201,7 +202,7 @@ async fn compare_candidates(
     let results = finder.compare(&representative, &candidates).await?;
     let relations = candidates.iter().zip(results).map(|(candidate, result)| {
         // Report a failed comparison instead of skipping the pair. Both thumbnails were compared successfully during
-        // the search phase, so a failure that persists across retries is very rare.
+        // the matching phase, so a failure that persists across retries is very rare.
         let problem = || {
             format!(
                 "two thumbnails cannot be compared: delete {:?} or {:?}",
@@ -235,7 +236,7 @@ pub(super) async fn read_last_page(
 /// Converts images that were read with [`GROUPING_FIELDS`] into the input of the match graph.
 pub(super) async fn load_matched_images(
     finder: &DuplicateFinder<'_>,
-    images: Vec<GroupImage>,
+    images: Vec<StoredImage>,
 ) -> Result<Vec<MatchedImage>, ApiError> {
     // An image that was stored as an embedding only has no file digest. Its content hash is computed from the
     // embedding, so read such images again, this time including the vector field.
@@ -250,9 +251,9 @@ pub(super) async fn load_matched_images(
             .await?,
     );
 
-    let to_matched_image = move |image: GroupImage| {
+    let to_matched_image = move |image: StoredImage| {
         let DedupImage { content_hash, .. } = DedupImage::from_image(&image, field);
-        let GroupImage { id, etag, values, .. } = image;
+        let StoredImage { id, etag, values, .. } = image;
         let quality = FileQuality::new(&id, &values::decode_attributes(&values, FILE_ATTRIBUTES).attributes);
         let mut matches = state::read_matches(&values);
         let mut state = state::read(&values);

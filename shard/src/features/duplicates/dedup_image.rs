@@ -109,6 +109,7 @@ impl DedupImage {
         };
         Relation {
             kind: kind.into(),
+            // These two fields describe how one image contains the other, which does not apply to the new kind.
             is_whole: false,
             r#box: None,
             ..relation

@@ -39,8 +39,8 @@ const DEEP_SEARCH_LIMIT: usize = 256;
 const DEEP_SEARCH_MAX_DISTINCT_IMAGES: usize = 2;
 /// The number of candidates that are verified in one round. Rounds continue until one of them finds no duplicate.
 const ROUND_SIZE: usize = 10;
-/// The round size for jobs. It can be smaller because a job queries with every image: a pair that is missed from one of
-/// its images can still be found from the other.
+/// The round size for jobs. It can be smaller because a job queries with every image: if the search for image A misses
+/// its duplicate B, the search for B can still find A.
 const JOB_ROUND_SIZE: usize = 2;
 /// Above this score, the ranking does not separate duplicates from other images: for example, all pages of text have
 /// similar embeddings. A job's first round therefore grows to include up to [`ROUND_SIZE`] such candidates.

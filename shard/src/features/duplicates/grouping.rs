@@ -32,6 +32,7 @@ pub(super) struct MatchedImage {
     pub(super) content_hash: ContentHash,
     pub(super) quality: FileQuality,
     pub(super) matches: Matches,
+    /// The image's current group, and the user's decisions about the image.
     pub(super) state: DuplicateState,
 }
 
@@ -85,6 +86,7 @@ impl Graph {
             .map(|content_hash| (*content_hash, Vertex::default()))
             .collect();
         let mut relations = HashMap::new();
+        // For each vertex, collect evidence from its matches on whether it is an original or a derived copy.
         let mut signals = HashMap::<_, QualitySignals>::new();
         for image in &mut images {
             for edge in std::mem::take(&mut image.matches).matches {

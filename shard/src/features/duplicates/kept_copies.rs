@@ -117,7 +117,7 @@ impl Members {
     }
 }
 
-/// Whether `fields` is empty, or one of them has a value for every image.
+/// Whether `fields` is empty, or includes a field for which every image has a value.
 fn all_images_have_one_of(snapshot: &Snapshot, fields: &[FieldId]) -> bool {
     let collection = snapshot.collection();
     let is_complete = |field: &FieldId| count_images_with_field(collection, *field) >= collection.image_count;

@@ -43,7 +43,8 @@ pub(super) fn membership_changes(graph: &Graph, representatives: &[Option<usize>
             .as_ref()
             .is_none_or(|relation| relation.is_whole || relation.kind <= DuplicateKind::SameImage as i32);
         // Normally, a kept copy must show the whole image. But a user who hid the representative has deliberately
-        // chosen another member, which then qualifies even if it is a crop or a similar shot.
+        // chosen another member, which then qualifies even if it is a crop or a similar shot. This exception applies
+        // only if the representative had that role before, in which case its stored membership has no relation.
         let representative_is_unchanged = graph.images[representative_index]
             .state
             .membership

@@ -25,5 +25,6 @@ pub(crate) use dedup_image::DedupImage;
 pub(crate) use finder::DuplicateFinder;
 pub(crate) use regroup::Regrouping;
 
-/// The entry in the registry of computed fields. It has no per-image computation (deriver): the job sets the values.
+/// Registers `duplicates` as a kind of field that the server computes. Most such fields have a *deriver*, which
+/// computes the value from a single image. This one has none, because the duplicate detection job writes its values.
 pub(super) const SOURCE: super::deriver::Source = super::deriver::Source::without_deriver("duplicates");

@@ -21,7 +21,8 @@ pub(super) struct QualitySignals {
     is_edited: bool,
     /// Whether an unedited copy is clearly better, because this image is downscaled, upscaled or damaged.
     is_inferior: bool,
-    /// Whether the image has an unedited copy. This breaks the tie between an image and its mirrored version.
+    /// Whether the image has an unedited copy. Comparing an image with its mirrored version cannot show which is the
+    /// original, so the one that has such a copy is preferred.
     has_unedited_copy: bool,
 }
 
@@ -36,6 +37,7 @@ impl QualitySignals {
 
         // This image counts as cropped if it is contained in the duplicate, unless it has more pixels than the
         // duplicate. That exception keeps a photo from ranking below a small collage that contains it.
+        // `PartOf` covers both directions. `is_whole` is set if this image is the one that contains the other.
         let is_part = relation.kind() == DuplicateKind::PartOf && !relation.is_whole;
         self.is_cropped |= is_part && quality.pixel_count <= other_quality.pixel_count;
 
@@ -53,6 +55,7 @@ impl QualitySignals {
     pub(super) fn rank(self, quality: FileQuality) -> impl Ord {
         let drawbacks = [!quality.is_intact, self.is_cropped, self.is_edited, self.is_inferior];
         let signs_of_original = (
+            // False for a page of a document or a frame of a video.
             quality.is_whole_file,
             quality.pixel_count,
             quality.has_camera_data,

@@ -40,7 +40,8 @@ enum Stage {
     /// Lists the images that have matches or belong to a duplicate group. Holds the remaining shard groups, which are
     /// listed from last to first, and the pagination cursor within the current one (empty for its first page).
     Listing(Vec<Group>, Bytes),
-    /// Reads the images that are only referenced by the matches of other images.
+    /// Reads the images that the listing did not return, but that the matches of other images refer to. Holds their
+    /// IDs, which are consumed from the end, one page at a time.
     Reading(Vec<String>),
     /// Forms the groups. Holds the remaining batches and the current one. The largest batch runs last, so that the
     /// others complete even if it does not fit into memory.

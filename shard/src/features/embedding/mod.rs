@@ -15,6 +15,7 @@ impl Deriver for Embedder {
         Input::OriginalOrThumbnail
     }
 
+    /// Returns which crops of the image are embedded.
     fn parts(&self) -> Option<ImageParts> {
         Some(ImageParts::Views)
     }

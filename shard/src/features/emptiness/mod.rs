@@ -5,14 +5,14 @@ use omma_encoder::RgbImage;
 
 use super::deriver::{PixelMetric, Source};
 
-/// Registers this module as a source of field values, which the server computes for each image.
+/// Lets users add an `emptiness` field to a collection. The server then computes this number for each image.
 pub(super) const SOURCE: Source = Source::numeric(
     "emptiness",
     "the fraction of the area that is uniform, from 0 to 1",
     &PixelMetric(emptiness),
 );
 
-/// The number of square cells along the shorter side.
+/// The image is divided into a grid of square cells, with this many along its shorter side.
 const CELLS_PER_SIDE: u32 = 32;
 /// Two cells are similar if their means differ by less than this in every channel.
 const SIMILARITY_THRESHOLD: u32 = 6;
@@ -64,8 +64,11 @@ mod tests {
     fn uneven_light_and_noise_are_empty_and_a_pattern_is_not() {
         let measure =
             |level: fn(u32, u32) -> u32| emptiness(&RgbImage::from_fn(128, 128, |x, y| Rgb([0, level(x, y) as u8, 0])));
+        // A gradient with pixel noise.
         assert_eq!(measure(|x, y| x + (x + y) % 2 * 40), 1.0);
+        // A checkerboard of 32 × 32 cells. Only the bottom-right cell, which is compared with itself, is uniform.
         assert_eq!(measure(|x, y| (x / 4 + y / 4) % 2 * 40), 1.0 / 1024.0);
+        // Stripes on the left half, and a solid color on the right.
         assert_eq!(measure(|x, _| if x < 64 { x / 4 % 2 * 40 } else { 200 }), 0.5);
     }
 

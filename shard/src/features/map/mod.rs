@@ -1,7 +1,8 @@
 //! Places images on the embedding map, a 2D visualization of a collection in which similar images are close together.
 //!
 //! When the map was created, a sample of the images, the *landmarks*, was laid out with UMAP. The resulting *layout* is
-//! stored as the field's weights. This module places each image next to the landmarks with the most similar embeddings.
+//! stored as an array of floats, the `weights` of the collection's map field. This module places each image next to the
+//! landmarks with the most similar embeddings.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAP_PCA_DIMENSION;

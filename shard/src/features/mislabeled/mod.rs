@@ -11,7 +11,8 @@ use omma_proto::v1::{AttributeValue, FieldKind};
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture, encode_attributes};
 
-/// Registers this module as a source of field values, which the server computes for each image.
+/// Lets users add a `mislabeled` field to a collection. The server then computes two attributes for each image: the
+/// mislabeling `score`, and the `label` that the image's neighbors suggest.
 pub(super) const SOURCE: Source = Source {
     attributes: &["score", "label"],
     requires_labels: true,
@@ -68,7 +69,8 @@ fn normalize_label(value: AttributeValue) -> Option<AttributeValue> {
     match value.kind? {
         Kind::StringListValue(list) => normalize_label(string(list.values.first()?)),
         Kind::StringValue(text) => (1..=MAX_ID_BYTES).contains(&text.len()).then(|| string(text)),
-        // Data frames convert an integer column to floats if it has missing values.
+        // Treat 3.0 and 3 as the same label, because libraries such as pandas convert an integer column to floats if it
+        // has missing values.
         Kind::FloatValue(number) if number == (number as i64) as f64 => Some(integer(number as i64)),
         kind @ (Kind::IntegerValue(_) | Kind::FloatValue(_) | Kind::BoolValue(_)) => {
             Some(AttributeValue { kind: Some(kind) })

@@ -14,7 +14,8 @@ use crate::runtime::{blocking, blocking_with_permit};
 pub(super) const SOURCE: Source =
     Source::new("ocr", &Ocr).user_addable(FieldKind::Text, "the text in the image; requires an OCR model");
 
-/// OCR is skipped for documents with at least this much embedded text. Less text may be just a scanner's watermark.
+/// OCR is skipped for a page, such as a PDF page, whose file already contains at least this much text for it. Less text
+/// may be just a scanner's watermark.
 const MIN_EMBEDDED_TEXT_BYTES: usize = 100;
 
 struct Ocr;

@@ -5,7 +5,7 @@ use omma_proto::attributes::float;
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
-/// Registers this module as a source of field values, which the server computes for each image.
+/// Lets users add an `outlier` field to a collection. The server then computes this score for each image.
 pub(super) const SOURCE: Source =
     Source::numeric("outlier", "the distance to the nearest images, from 0 to 2", &Outlier);
 

@@ -1,4 +1,5 @@
-//! Applies a learned linear projection to another field's embeddings.
+//! Computes the embeddings of a field by applying a learned linear projection to those of another field, its *base
+//! field*. A field holds one value for each image.
 
 use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
@@ -34,8 +35,8 @@ impl Deriver for Projector {
 }
 
 /// Projects the embedding of a whole image, and the embeddings of its crops (`parts`), with the stored matrix that
-/// `weights_reference` identifies. The crops keep their bounding boxes. The CPU work is scheduled under the client ID
-/// `client`.
+/// `weights_reference` identifies. The crops keep their bounding boxes. `client` identifies the tenant or caller
+/// whose fair share of the CPU this work counts toward.
 pub(crate) async fn project(
     node: &Node,
     client: u64,

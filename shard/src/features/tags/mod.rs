@@ -15,6 +15,7 @@ struct Tagger;
 
 impl Deriver for Tagger {
     fn input(&self) -> Input {
+        // Tags are computed from another field, which holds the image's embedding.
         Input::Field
     }
 
@@ -23,7 +24,8 @@ impl Deriver for Tagger {
             let weights_reference = field.weights().cloned().unwrap_or_default();
             let embedding = image.input_embedding(field)?;
             let weights = image.node.models.weights.get(&weights_reference).await?;
-            // The weight matrix has a row for each tag, so multiplying it by the embedding gives each tag's score.
+            // The first row of the weights is subtracted from the embedding to center it. Each other row belongs to a
+            // tag, and its dot product with the centered embedding is that tag's score.
             let scores = image
                 .node
                 .run_blocking_for_client(image.flow.tenant, move || center_and_multiply(&weights, &embedding))

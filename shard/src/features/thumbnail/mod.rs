@@ -5,7 +5,8 @@ use omma_common::schema::FieldView;
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
-/// Registers this module as a source of field values, which the server computes for each image.
+/// The thumbnail's entry in the registry of fields that the server computes. Its [`Deriver`] produces the field's value
+/// for each image.
 pub(super) const SOURCE: Source = Source::new("thumbnail", &Thumbnail);
 
 struct Thumbnail;

@@ -90,7 +90,7 @@ impl LogStore {
     }
 
     /// Returns the change that sets the group's metadata record of the given `kind`, or removes it if `message` is
-    /// `None`.
+    /// `None`. Metadata records hold the Raft state other than entries, such as the vote and the committed log ID.
     fn metadata_change(&self, kind: RecordKind, message: Option<impl Message>) -> Change {
         let record = message.map(|message| encode_record(self.group, kind, METADATA_INDEX, &message));
         Change::GroupMetadata {
@@ -161,7 +161,8 @@ impl LogStore {
     /// until this replica has caught up again, the candidate must also have reached the last ID of the erased log.
     pub(in crate::group) fn may_vote_for(&self, candidate_last_log_id: Option<LogId>) -> bool {
         let state = self.state.lock();
-        state.last_log_id.max(candidate_last_log_id) >= state.erased_log_id
+        let has_caught_up = state.last_log_id >= state.erased_log_id;
+        has_caught_up || candidate_last_log_id >= state.erased_log_id
     }
 
     /// Returns whether this replica may start an election. After its log was erased, it must first catch up again.

@@ -1,5 +1,5 @@
-//! The node's write-ahead log (WAL) as all groups share it: the queue of its writer thread, and reads that decode and
-//! verify Raft entries.
+//! The node's write-ahead log (WAL), which all its Raft groups share. Writes go through a queue to a single writer
+//! thread. Reads decode and verify the stored Raft entries.
 
 use std::io;
 use std::path::Path;

@@ -113,10 +113,13 @@ impl<'a> PendingChanges<'a> {
                 .into());
         }
 
+        // A retry normally must not contain images that its earlier attempts lacked. The exception is an image whose
+        // slot has moved between groups, because an earlier attempt may have sent that image to the other group.
         let may_be_new = |image_fingerprint| {
             self.slots
                 .allows_new_image_in_retry(slot_of_fingerprint(image_fingerprint))
         };
+        // For each image, what an earlier attempt did to it, or `None` if the image has yet to be written.
         let known_effects =
             match retry::match_earlier_attempts(&earlier_outcomes, &fingerprint, &image_fingerprints, may_be_new) {
                 ControlFlow::Break(outcome) => return Ok(outcome),

@@ -80,8 +80,8 @@ fn hash_deletion(hasher: &mut blake3::Hasher, delete: &DeleteRecords, id: &str) 
     }
 }
 
-/// Hashes the write of one image. If the record carries the client's original request for the image, or a digest of
-/// that request, in `request_fingerprint`, those bytes are hashed instead of the record's values.
+/// Hashes the write of one image. `request_fingerprint`, if set, holds the client's original request for the image, or
+/// a digest of that request. It is then hashed instead of the record's values.
 fn hash_write(hasher: &mut blake3::Hasher, upsert: &UpsertRecords, record: &UpsertRecord) {
     hash_bytes(hasher, record.id.as_bytes());
     if !record.request_fingerprint.is_empty() {
@@ -158,6 +158,7 @@ mod tests {
 
     /// The fingerprint of a write after `change` has modified its record.
     fn fingerprint_with(change: impl FnOnce(&mut UpsertRecord)) -> Bytes {
+        // `FIRST` is the ID of the test schema's embedding field.
         let values = [(FIRST, vec![1, 2, 3, 4].into()), (ATTRIBUTES, vec![5].into())].into();
         let mut record = UpsertRecord {
             id: "a".into(),

@@ -60,6 +60,7 @@ impl PendingChanges<'_> {
     pub(super) fn delete_events(&mut self, uid: u64, command: DeleteEvents) -> Result<ImageOutcome, StateError> {
         // Each replica removes the events of a dropped collection at its own pace, so reading them here could give a
         // different result on each replica.
+        // `is_dropped` returns `None` for a collection that this group has never seen.
         let collection_exists = self.is_dropped(uid) == Some(false);
         if !collection_exists {
             return Ok(rejection_outcome(ImageRejection::CollectionDropped));
@@ -85,7 +86,8 @@ impl PendingChanges<'_> {
     pub(super) fn import_events(&mut self, uid: u64, command: ImportEvents) -> Result<ImageOutcome, StateError> {
         let schema = command.schema.unwrap_or_default();
         let is_schema_missing = schema.last_field_id == 0;
-        if is_schema_missing || is_malformed(&schema, &[]) || command.events.len() > MAX_RECORDS_PER_COMMAND {
+        let no_records = &[];
+        if is_schema_missing || is_malformed(&schema, no_records) || command.events.len() > MAX_RECORDS_PER_COMMAND {
             return Ok(rejection_outcome(ImageRejection::Invalid));
         }
         match self.merge_schema(uid, &schema) {

@@ -64,7 +64,8 @@ impl PendingChanges<'_> {
             *removed_bytes += totals.bytes;
             staged.batch.insert(keys::dropped_field(uid, id), []);
 
-            // Unindex the attributes through which filters saw the field. Only a scalar field has a `name` here.
+            // Filters access a field's values as attributes, so remove those from the attribute index. A scalar field
+            // is indexed under its `name`, which is empty for all other kinds of field.
             index_changes.extend(field.attributes.into_iter().map(IndexChange::DropAttribute));
             if !field.name.is_empty() {
                 index_changes.push(IndexChange::DropAttribute(field.name));

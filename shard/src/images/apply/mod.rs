@@ -2,8 +2,8 @@
 //!
 //! Applying has two phases. First, [`changes`] computes the effect of each command in memory. It depends only on the
 //! current state and the command, so every replica reaches the same result. Then the whole batch is written to the
-//! table and the indexes, and becomes visible to reads atomically. [`retry`] ensures that a retried request takes
-//! effect once.
+//! replica's key-value table and its search indexes, and becomes visible to reads atomically. [`retry`] ensures that a
+//! retried request takes effect once.
 
 mod changes;
 pub mod command;
@@ -109,6 +109,7 @@ fn commit(
     batch.insert(keys::RAFT_STATE, with_checksum(raft_state));
     batch.insert(keys::APPLIED_INDEX, with_checksum(&applied_index.to_be_bytes()));
 
+    // Note which subscriptions (saved queries that report new matching images) had their events changed by this batch.
     data.recent_events.lock().record(applied_index, subscriptions);
     data.publish(PreparedBatch {
         applied_index,
@@ -118,6 +119,7 @@ fn commit(
         collections,
         index_changes,
     })?;
+    // Outcomes are stored so that retries can be recognized. Those up to this log index have now expired.
     data.forgotten_index.store(forgotten_index, Ordering::Relaxed);
     Ok(())
 }

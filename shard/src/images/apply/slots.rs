@@ -2,6 +2,8 @@
 //!
 //! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group. It
 //! also transfers *outcomes*: the results of recent requests, which are stored so that a retry gets the same response.
+//!
+//! In all methods, `index` is the Raft log index of the command, and `uid` identifies the collection.
 
 use std::sync::Arc;
 
@@ -71,6 +73,8 @@ impl PendingChanges<'_> {
             return Ok(rejection_outcome(ImageRejection::OutOfOrder));
         };
 
+        // Drop the collections that the source group has dropped, including those that this group has never seen
+        // (`is_dropped` returns `None` for them).
         for dropped_uid in dropped_uids {
             if self.is_dropped(dropped_uid) != Some(true) {
                 self.drop_collection(dropped_uid);

@@ -30,7 +30,7 @@ use crate::images::store::keys::{self, Version};
 use crate::images::{Document, Expiry, schema_of};
 
 impl PendingChanges<'_> {
-    /// Applies a batch of writes.
+    /// Applies a batch of writes to the collection with the ID `uid`.
     ///
     /// The whole batch is rejected if it is malformed, was prepared from stale data, or was sent to the wrong group. A
     /// failed client precondition, such as an etag, skips only the affected image.
@@ -143,6 +143,7 @@ impl CollectionWriter<'_, '_> {
                 score: matched.score,
                 r#box: matched.r#box,
                 write_micros,
+                // This field is only used in the header record of an event log.
                 last_removed_key: 0,
             });
         }

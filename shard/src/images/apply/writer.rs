@@ -34,8 +34,10 @@ pub(super) struct CollectionWriter<'w, 'a> {
     pub(super) collection: &'w mut StoredCollection,
     pub(super) staged: &'w mut StagedTable<'a>,
     pub(super) index_changes: &'w mut Vec<IndexChange>,
+    /// The subscriptions (saved queries) whose events this batch changes.
     pub(super) subscriptions: &'w mut HashSet<SubscriptionKey>,
     pub(super) slots: &'w Slots,
+    /// The approximate size of the removed data, which determines when the table is compacted.
     pub(super) removed_bytes: &'w mut u64,
 }
 

@@ -103,8 +103,9 @@ impl ImageState {
         filter: &Filter,
         owned_slots: &SlotSet,
     ) -> Result<DeleteRecords, StateError> {
-        let (snapshot, selection) =
-            self.snapshot_and_select(uid, None, |evaluator| evaluator.select_unrestricted(filter))?;
+        let (snapshot, selection) = self.snapshot_and_select(uid, None, |evaluator| {
+            evaluator.select_ignoring_expiry_and_slots(filter)
+        })?;
         snapshot.ensure_slots_writable(owned_slots)?;
 
         let images = snapshot.images();
@@ -116,6 +117,7 @@ impl ImageState {
             let record = images.existing_record(doc)?;
             if snapshot.view.slots.is_writable(slot_of(&record.id)) {
                 let document = images.load_document(doc, record, stored::filterable_field_ids(images.schema()))?;
+                // This hash changes when the image does, which lets the command skip images that have changed since.
                 command.versions.push(document.versions_digest(images.schema()));
                 command.ids.push(document.record.id);
             }
@@ -143,11 +145,11 @@ impl ImageState {
         for doc in selection.keys_after(cursor).take(limit) {
             matches.push((doc, snapshot.images().existing_record(doc)?.id));
         }
-        // The second argument of `AllowList::count` is only for implementations that estimate the count. `Selection`
-        // counts exactly, and ignores the argument.
+        // `count` comes from the `AllowList` trait. Its second argument only matters to implementations that return an
+        // estimate, whereas `selection` counts exactly.
         let unused_key_count = usize::MAX;
-        let after_cursor = selection.count(cursor.saturating_add(1)..=DocId::MAX, unused_key_count);
-        Ok((matches, after_cursor.saturating_sub(limit)))
+        let count_after_cursor = selection.count(cursor.saturating_add(1)..=DocId::MAX, unused_key_count);
+        Ok((matches, count_after_cursor.saturating_sub(limit)))
     }
 
     /// The mean size in bytes of an image's attributes, and the sum of the mean sizes of all fields. Does not read the

@@ -17,9 +17,11 @@ use crate::images::store::{keys, outcomes};
 /// What a group remembers about earlier attempts of a write request.
 #[derive(Default)]
 pub(crate) struct EarlierAttempts {
-    /// The `WriteEffect` on each record, or `None` for a record that was not written. Empty if the request is new.
+    /// For each record (image) in the request, what was done to it, as a value of the protobuf enum `WriteEffect`, or
+    /// `None` if it was not written. Empty if the request is new.
     pub(crate) effects: Vec<Option<i32>>,
-    /// The duplicates and per-image details that earlier attempts reported. The other fields are unset.
+    /// The duplicate images that earlier attempts found, and their per-image details, such as why an image was not
+    /// written. The other fields are unset.
     pub(crate) outcome: ImageOutcome,
     /// The log index from which reads see the effects of all earlier attempts.
     pub(crate) index: u64,
@@ -45,7 +47,7 @@ impl ImageState {
         let scope = outcomes::scope(header.request_scope, header.collection_uid);
 
         // Outcomes up to `forgotten_index` have expired, and may be deleted at any time. Reading that index after
-        // taking the view guarantees that the view has every outcome above it.
+        // taking the table snapshot guarantees that the snapshot has every outcome above it.
         let applied_index = data.applied_index();
         let table = data.table.snapshot_view();
         let forgotten_index = data.forgotten_index.load(Ordering::Relaxed);

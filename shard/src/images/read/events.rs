@@ -17,7 +17,7 @@ use crate::store::TableView;
 
 /// Calls `visit` with the head of each event log from `first_position` to `last_position`, until it returns `false`.
 ///
-/// A log without a stored head is given an empty one.
+/// If a log has no stored head, `visit` receives a default head, which says that no event has been removed.
 fn for_each_log(
     table: &TableView,
     uid: u64,
@@ -105,7 +105,7 @@ impl ImageState {
         Ok(ListGroupEventsResponse { events, last_key })
     }
 
-    /// Lists the subscriptions that may have received events after log `index`. Does not read the table.
+    /// Lists the subscriptions that may have received events after the Raft log entry `index`. Uses only memory.
     pub fn poll_events(&self, index: u64) -> PollEventsResponse {
         let data = self.data();
         let applied_index = data.applied_index();

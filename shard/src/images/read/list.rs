@@ -1,6 +1,7 @@
 //! Lists images with pagination, ordered by ID, by creation time, by an attribute, or shuffled.
 //!
-//! Image IDs hash to *slots*, which are assigned to shard groups. A *document* is a stored image.
+//! Image IDs hash to *slots*, which are assigned to shard groups. A *document* is a stored image. The *table* is
+//! the sorted key-value store that holds the documents, and `uid` is the unique ID of their collection.
 
 use std::ops::Bound;
 
@@ -59,7 +60,11 @@ impl ImageState {
         uid: u64,
         options: &ListOptions<'_>,
     ) -> Result<(Snapshot, Vec<(SortKey, DocId)>), StateError> {
-        let select = |evaluator: FilterEvaluator| options.filter.map(|filter| evaluator.select_unrestricted(filter));
+        let select = |evaluator: FilterEvaluator| {
+            options
+                .filter
+                .map(|filter| evaluator.select_ignoring_expiry_and_slots(filter))
+        };
         // The table is already sorted by image ID, so try a table scan first for that order. If too few images match,
         // the scan gives up, and the attribute index finds the page, as it does for every other order.
         if options.order.is_none() {

@@ -45,8 +45,8 @@ impl Rescorer<'_> {
             .collect();
         let mut scores = eligible.iter().zip(self.read_scores(&eligible)?).peekable();
 
-        // `eligible` has the same order as `versions`. So a version either owns the next score, or was not eligible and
-        // gets `None`.
+        // `eligible` has the same order as `versions`. If the next score belongs to another version, this version was
+        // not eligible, and gets `None`.
         let aligned = versions.iter().map(|version| {
             let (_, score) = scores.next_if(|(scored, _)| *scored == version)?;
             score.map(|score| score.value)
@@ -124,6 +124,7 @@ impl Snapshot {
         };
 
         let defaults = SearchOptions::new(k);
+        // Limits the extra candidates that are rescored because they tie with the k-th hit.
         let max_ties = scope
             .max_ties
             .map_or(defaults.max_ties, |limit| defaults.max_ties.min(limit as usize));

@@ -99,6 +99,7 @@ impl ImageState {
                 .collection_snapshot(sample.uid)?
                 .find_document(id, [sample.field])?
                 .unwrap_or_default();
+            // A value's version encodes the Raft log index at which it was written.
             let version = document.versions.get(&sample.field);
             if version.is_some_and(|version| keys::log_index_of(*version) <= sample.applied_index) {
                 scores.push(score);

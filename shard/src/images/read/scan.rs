@@ -1,4 +1,5 @@
-//! Finds the images that lack a field, for the job that backfills it.
+//! Finds the images that lack a field, for the job that backfills it. A *field* holds one value per image, such as an
+//! embedding.
 //!
 //! Image IDs hash to *slots*, which are assigned to shard groups. A *document* is a stored image.
 
@@ -23,8 +24,8 @@ pub(super) const MAX_SCAN_BYTES: usize = 16 << 20;
 pub(crate) struct BackfillScan {
     /// The field to backfill. If it is computed from another field, only documents that have that input are returned.
     pub(crate) missing_field: FieldId,
-    /// A field that the job requires. Documents without it are counted in [`ScanResult::skipped_count`], and not
-    /// returned.
+    /// A field that the job must read to compute the missing values, such as the thumbnail. Documents without it are
+    /// counted in [`ScanResult::skipped_count`], and not returned.
     pub(crate) required_field: Option<FieldId>,
     /// The fields whose values to return.
     pub(crate) fields: Vec<FieldId>,
@@ -32,7 +33,7 @@ pub(crate) struct BackfillScan {
     pub(crate) cursor: DocId,
     /// The last document to scan.
     pub(crate) last_doc: DocId,
-    /// Only documents in these slots are returned. The slots must be writable.
+    /// Only documents in these slots are returned. The scan fails if this shard group does not accept writes to them.
     pub(crate) slots: SlotSet,
     /// Maximum number of documents to return.
     pub(crate) limit: usize,

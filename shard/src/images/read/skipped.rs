@@ -1,6 +1,7 @@
 //! Finds the images that background jobs have skipped.
 //!
-//! No list of them is kept. An image was skipped if the job's cursor has passed it and it still lacks the job's field.
+//! A job visits the images in order of document ID, and computes one field for each, such as an embedding. It keeps no
+//! list of skipped images. An image was skipped if the job's cursor has passed it and it still lacks that field.
 //!
 //! Duplicate detection is an exception. Most images have no duplicates and get no value from that job, so a missing
 //! value proves nothing. The job instead marks each image that it must retry with [`SKIP_REASON_ATTRIBUTE`]. An image
@@ -28,8 +29,8 @@ const MAX_SCANNED_IMAGES: usize = 5_000;
 impl ImageState {
     /// Lists images like [`ImageState::list`], but only those that the job for `field` has skipped up to its `cursor`.
     ///
-    /// If the scan limit ends the page, the last entry has no image, and only carries the sort key at which to
-    /// continue.
+    /// If [`MAX_SCANNED_IMAGES`] is reached before the page is full, a placeholder entry is appended. It has no image,
+    /// and only carries the sort key at which the next page starts.
     pub(crate) fn list_skipped(
         &self,
         uid: u64,

@@ -80,8 +80,8 @@ impl ImageState {
         })?;
         let (slot_filter, selected) = selected?;
 
-        // IDs are hashed evenly over the slots, so the fraction of slots is also the fraction of images. The requested
-        // slots only describe what the indexes hold if there are no images of other slots to filter out.
+        // IDs are hashed evenly over the slots, so the fraction of slots is also the fraction of images. If a slot
+        // filter is needed, the indexes hold more than the requested slots, and their fraction is treated as unknown.
         let slot_fraction = match slots {
             Some(slots) if slot_filter.is_none() => slots.len() as f32 / SLOT_COUNT as f32,
             _ => 1.0,
@@ -131,13 +131,13 @@ impl FilterEvaluator<'_> {
     }
 
     /// The images that match `filter`, including expired ones and those in other slots.
-    pub(crate) fn select_unrestricted(self, filter: &Filter) -> Selection {
+    pub(crate) fn select_ignoring_expiry_and_slots(self, filter: &Filter) -> Selection {
         self.index.select_with_key_lookup(filter, self.find_doc_id)
     }
 
     /// The images that match `filter`, have not expired, and are in the requested slots.
     pub(crate) fn select(self, filter: &Filter, expiry: Option<&Expiry>) -> Selection {
-        let mut selection = self.select_unrestricted(filter);
+        let mut selection = self.select_ignoring_expiry_and_slots(filter);
         if let Some(expired) = self.select_expired(expiry) {
             selection.remove_all(&expired);
         }
@@ -169,7 +169,8 @@ impl Snapshot {
             .is_none_or(|slots| slots.contains(slot_of(id)))
     }
 
-    /// Fails unless all `slots` are writable in this group. Only then can a job be sure to see all of their images.
+    /// Fails unless all `slots` are writable in this group. Only then can a background job be sure to see all images in
+    /// these slots.
     pub(super) fn ensure_slots_writable(&self, slots: &SlotSet) -> Result<(), StateError> {
         if slots.iter().all(|slot| self.view.slots.is_writable(slot)) {
             Ok(())

@@ -63,7 +63,8 @@ impl Backups {
         let mut snapshots = self.0.lock();
         let has_room = |snapshots: &HashMap<u64, OpenSnapshot>| {
             let tenant_snapshot_count = snapshots.values().filter(|other| other.tenant == tenant).count();
-            // Once a tenant holds as many snapshots as remain free, it has half of what other tenants are not using.
+            // The capacity that other tenants are not using is `tenant_snapshot_count + free_count`. The tenant has
+            // less than half of that sum as long as `tenant_snapshot_count < free_count`.
             let free_count = MAX_SNAPSHOTS.saturating_sub(snapshots.len());
             tenant_snapshot_count < free_count && (tenant_snapshot_count == 0 || has_memory)
         };

@@ -134,7 +134,7 @@ impl Collections {
         self.0.read().awaiting_cleanup.iter().copied().collect()
     }
 
-    /// Records that all data of a dropped collection has been removed from the table.
+    /// Records that all data of a dropped collection has been removed from the key-value store.
     pub(in crate::images) fn mark_cleaned_up(&self, uid: u64) {
         self.0.write().awaiting_cleanup.remove(&uid);
     }
@@ -147,7 +147,7 @@ impl Collections {
     pub(in crate::images) fn update(&self, changed: impl IntoIterator<Item = StoredCollection>) -> impl Sized {
         let mut table = self.0.write();
         let mut dropped_collections = Vec::new();
-        let mut dropped_vectors = Vec::new();
+        let mut dropped_vector_indexes = Vec::new();
 
         for metadata in changed {
             let uid = metadata.uid;
@@ -162,7 +162,7 @@ impl Collections {
             }
 
             if let Some(indexes) = &indexes {
-                dropped_vectors.extend(
+                dropped_vector_indexes.extend(
                     indexes
                         .vectors
                         .write()
@@ -177,6 +177,6 @@ impl Collections {
                 },
             );
         }
-        (dropped_collections, dropped_vectors)
+        (dropped_collections, dropped_vector_indexes)
     }
 }

@@ -129,6 +129,7 @@ impl ReplicaData {
                 data.collections.insert(stored_collection, Arc::new(indexes));
             }
         }
+        // These entries list the dropped collections whose records have all been removed.
         for entry in data.table.scan_prefix(keys::CLEARED_COLLECTIONS) {
             data.collections.mark_cleaned_up(keys::trailing_u64(&entry?.0)?);
         }

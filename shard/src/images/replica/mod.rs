@@ -1,4 +1,4 @@
-//! The data of one replica: its table, and the in-memory indexes of each collection.
+//! The data of one replica: its table in the node's key-value store, and the in-memory indexes of each collection.
 //!
 //! A *generation* is one complete copy of that data. Installing a Raft snapshot builds a new generation next to the
 //! current one, and then switches to it atomically. Reads continue during the installation, and a crash never leaves a
@@ -40,7 +40,7 @@ pub(super) struct Replica {
     pub(super) group: GroupId,
     pub(super) store: Store,
     data: RwLock<Arc<ReplicaData>>,
-    /// When this process last wrote a checkpoint, if it has written one.
+    /// When this process last wrote a checkpoint (an on-disk copy of the in-memory indexes), if it has written one.
     pub(super) last_checkpoint_time: Mutex<Option<Instant>>,
     /// Number of records received so far from the snapshot that is being installed; 0 if there is none.
     pub(super) snapshot_records_received: AtomicU64,

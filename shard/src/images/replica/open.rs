@@ -1,5 +1,5 @@
 //! Recovers the indexes of a collection at startup: loads the latest checkpoint, and replays later changes from the
-//! table.
+//! replica's table in the key-value store.
 //!
 //! The *version* of a field value is the position in the Raft log of the write that stored it. The *watermark* of a
 //! checkpoint is the version up to which it is complete. A *document* is a stored image, and its ID is the version of
@@ -31,7 +31,7 @@ const RELATIVE_LOOKUP_COST: u64 = 8;
 
 impl ReplicaData {
     /// Builds indexes that match the collection's data in the table. If the checkpoint is corrupt, they are rebuilt
-    /// from scratch.
+    /// from scratch. `preloaded` holds the checkpoint's indexes if a background task has already loaded them.
     pub(super) fn open_indexes(
         &self,
         collection: &StoredCollection,
@@ -56,7 +56,8 @@ impl ReplicaData {
                 continue;
             };
             let vector_index = indexes.get_or_create_vector_index(field, config)?;
-            // Replay the watermark version itself too: the checkpoint may hold only some of that image's embeddings.
+            // The replay includes the write at the watermark itself. One write can store several embeddings for an
+            // image, and the checkpoint may hold only some of them.
             self.catch_up_vector(&images, field, &vector_index, vector_index.index.stats().watermark)?;
         }
 

@@ -1,5 +1,5 @@
-//! Speeds up startup by loading checkpoints, the on-disk copies of indexes, in the background. Meanwhile the node opens
-//! its store and its Raft log, which would leave all but one core idle.
+//! Speeds up startup by loading checkpoints, the on-disk copies of indexes, in the background. This runs while the node
+//! opens its store and its Raft log. Opening them uses only one core, so the other cores would otherwise be idle.
 //!
 //! A *generation* is one complete copy of a replica's state. Installing a Raft snapshot starts a new generation.
 

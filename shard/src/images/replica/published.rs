@@ -1,9 +1,10 @@
 //! Snapshot isolation: a read sees the table and the indexes at one applied index, while later entries are being
 //! applied.
 //!
-//! A batch becomes visible when it is *published*. Each of the three structures provides isolation differently:
+//! A batch of Raft log entries becomes visible when it is *published*. A replica keeps its data in three structures,
+//! each of which provides isolation differently:
 //!
-//! - The table has its own snapshots.
+//! - The table, a key-value store that holds the images, has its own snapshots.
 //! - The attribute index is updated in place, under its write lock, as the batch is published. A read therefore
 //!   evaluates its filters while it takes its snapshot, holding the read lock.
 //! - A vector index receives new values before the batch is published, and reads ignore versions that are too new. It
@@ -180,6 +181,8 @@ impl ReplicaData {
         let mut attribute_locks = Vec::new();
         let deadline = Instant::now() + ATTRIBUTE_LOCK_TIMEOUT;
         for (indexes, changes) in indexes.iter().zip(index_changes.into_values()) {
+            // All updates go through the queue of deferred updates. Apply them now if that is cheap and the lock
+            // becomes free in time. Otherwise they stay queued.
             let is_cheap_to_apply = indexes.enqueue_updates(applied_index, changes, &self.table);
             if is_cheap_to_apply && let Some(mut attributes) = indexes.attributes.try_write_until(deadline) {
                 indexes.apply_deferred(&mut attributes, applied_index)?;

@@ -1,4 +1,4 @@
-//! Tracks which subscriptions have recently received events, so that only their subscribers need to read the table.
+//! Tracks which subscriptions have recently received events, so that only their subscribers need to read from storage.
 //!
 //! A *subscription* is a saved query, and an *event* records that a written image matched it. The tracking is in memory
 //! only. If a poll asks about a log index outside the tracked range, as after a restart, `is_incomplete` is set.
@@ -11,7 +11,7 @@ use omma_proto::internal::v1::{PollEventsResponse, SubscriptionKey};
 /// never removed individually, so they make up most of the entries by then.
 const MAX_SUBSCRIPTIONS: usize = 16_384;
 
-/// The subscriptions that have received events since some log index.
+/// The subscriptions that have received events since some Raft log index.
 pub(in crate::images) struct RecentEvents {
     /// Only events after this log index are tracked.
     tracked_since: u64,

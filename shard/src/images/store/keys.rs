@@ -3,6 +3,7 @@
 //! In the table below, `uid` is the unique ID of a collection. A *document* is a stored image, and a [`Version`]
 //! identifies a write. An *outcome* is the result of a request, kept for retries. A *slot move* transfers a range of
 //! hash slots, with their images, to another shard group. A *checkpoint* is a copy of the in-memory indexes on disk.
+//! A *subscription* is a saved query, which produces an *event* when a newly written image matches it.
 //!
 //! | prefix | key | value |
 //! |---|---|---|
@@ -58,7 +59,8 @@ pub(in crate::images) fn log_index_of(version: Version) -> u64 {
 pub(in crate::images) const RAFT_STATE: &[u8] = b"mraft";
 /// Key of the newest applied log index.
 pub(in crate::images) const APPLIED_INDEX: &[u8] = b"mapplied";
-/// Key of the slot states. Absent until a slot moves for the first time.
+/// Key of the record of which hash slots this group owns, and which are moving.
+/// Absent until a slot moves for the first time.
 pub(in crate::images) const SLOTS: &[u8] = b"mslots";
 /// Key of the approximate number of bytes that were removed since the last compaction.
 pub(in crate::images) const REMOVED_BYTES: &[u8] = b"mremoved";

@@ -13,8 +13,8 @@ use crate::format::{damaged, message_with_checksum, read_message, read_payload, 
 use crate::group::state_machine::StateError;
 use crate::store::{Batch, Lookup, Table, TableView};
 
-/// The namespace in which a request ID is unique: the command's `request_scope` unless that is 0, otherwise
-/// the collection's UID. `request_scope` is a hash of the caller and of the collection name or alias in the request.
+/// Returns the namespace in which a request ID is unique. This is normally `request_scope`, a hash of the caller and of
+/// the collection name or alias in the request. If `request_scope` is unset (0), the collection's UID is used instead.
 pub(in crate::images) fn scope(request_scope: u64, collection_uid: u64) -> u64 {
     if request_scope == 0 {
         collection_uid

@@ -165,8 +165,9 @@ impl Slots {
         }
         if step.action() == SlotAction::Accept {
             let cursor = current_move.cursor.unwrap_or_default();
-            // The target copies the source's changes in passes, and `pass_end_index` is 0 between passes. The import is
-            // complete if the finished passes have reached the source's log index that the step requires.
+            // The target copies the source's changes in passes. `pass_end_index` is the index in the source's log at
+            // which the current pass ends, or 0 if no pass is running. The import is complete if no pass is running,
+            // and all changes up to the source's log index `step.imported_index` have been copied.
             let is_import_complete = cursor.pass_end_index == 0 && cursor.imported_index >= step.imported_index;
             if !is_import_complete {
                 return None;

@@ -3,6 +3,8 @@
 //! A stored image, or *document*, has one *record* with its image ID, and a *value* for each field. The *version* of a
 //! field value is the position in the Raft log of the write that stored it. A document's ID (`doc`) is the version of
 //! the write that created the document, so `value.version != doc` means that the value was written later.
+//!
+//! A *digest* is a sum of hashes, which replicas compare to detect divergence. Removing an item subtracts its hash.
 
 use omma_common::ids::FieldId;
 use omma_common::schema::stored;

@@ -1,4 +1,7 @@
 //! Serves backups: a consistent copy of a collection's images at one applied index, read in pages.
+//!
+//! A *document* is a stored image, and `doc` is its internal numeric ID. A *field* holds one value per image, such as
+//! an embedding.
 
 use std::collections::BTreeMap;
 
@@ -78,17 +81,17 @@ impl ImageState {
     pub fn read_group_backup(
         &self,
         id: u64,
-        uid: u64,
+        collection_uid: u64,
         after_doc: u64,
         max_bytes: usize,
     ) -> Result<ReadGroupBackupResponse, StateError> {
         // Fails if the collection was dropped after the snapshot was opened.
-        self.data().view(uid)?;
+        self.data().view(collection_uid)?;
         let BackupSnapshot {
             table,
             collection,
             names,
-        } = &*self.replica.backups.get(id, uid)?;
+        } = &*self.replica.backups.get(id, collection_uid)?;
         let images = DocumentReader { table, collection };
         let fields: Vec<_> = names.keys().copied().collect();
 
@@ -111,13 +114,13 @@ impl ImageState {
     }
 
     /// The disk space in bytes that ending the running backups of a collection would free.
-    pub(crate) fn backup_disk_bytes(&self, uid: u64) -> u64 {
-        self.replica.backups.retained_disk_bytes(uid)
+    pub(crate) fn backup_disk_bytes(&self, collection_uid: u64) -> u64 {
+        self.replica.backups.retained_disk_bytes(collection_uid)
     }
 
     /// Drops the snapshots of a collection's running backups, whose next read then fails as expired.
-    pub(crate) fn abort_backups(&self, uid: u64) {
-        self.replica.backups.drop_for_collection(uid);
+    pub(crate) fn abort_backups(&self, collection_uid: u64) {
+        self.replica.backups.drop_for_collection(collection_uid);
     }
 }
 
@@ -163,7 +166,9 @@ mod tests {
     }
 
     fn begin(state: &ImageState) -> Result<BeginGroupBackupResponse, StateError> {
-        state.begin_backup(&header(DIMENSION, FIRST, &[FIRST]), 0)
+        // `FIRST` is the ID of the test collection's only embedding field.
+        let tenant = 0;
+        state.begin_backup(&header(DIMENSION, FIRST, &[FIRST]), tenant)
     }
 
     /// Reads all pages of a backup.

@@ -5,8 +5,10 @@
 //! entries, all of which are keyed by log position, so that each is one range scan:
 //!
 //! 1. For each collection, the *change log*, which lists the images that were updated or removed during the move.
-//! 2. For each collection, the new documents.
-//! 3. Finally the request *outcomes*, which the target needs to recognize retries.
+//! 2. For each collection, the new *documents*, which are the stored images.
+//! 3. Finally the *outcomes*, the stored results of write requests, which the target group needs to recognize retries.
+//!
+//! A *version* identifies a write by its position in the Raft log. A document's ID is the version that created it.
 //!
 //! Each batch carries its start and end [`SlotCursor`], and the target stores the end cursor atomically with the data.
 //! The task that copies the batches therefore needs no state of its own, and can resume after any failure.
@@ -45,6 +47,7 @@ impl ImageState {
     /// be read.
     pub fn export_slots(&self, move_id: u64, cursor: SlotCursor) -> Result<ExportSlotsResponse, StateError> {
         let data = self.data();
+        // Slots are exported both while they still accept writes (`Leaving`) and once they are read-only (`Frozen`).
         let leaving_slots = moving_slots(&data, move_id, &[SlotState::Leaving, SlotState::Frozen])?;
         let batch = ImportRecords {
             move_id,

@@ -51,8 +51,8 @@ fn state_in_move(id: u64, report: &AdvanceSlotMoveResponse, final_state: SlotSta
 
 /// Decides the next action from the states that both groups report.
 ///
-/// - `is_paused`: resharding is paused. This is ignored while writes to the slots are blocked, so that a
-///   pause never blocks them for longer.
+/// - `is_paused`: resharding is paused. From `Freeze` until `Open`, the move continues anyway, because pausing there
+///   would leave writes to the slots blocked.
 /// - `is_caught_up`: the target has copied nearly everything.
 /// - `is_purged`: the source has deleted the moved images.
 ///
@@ -87,7 +87,8 @@ pub(crate) fn next_action(
         (Some(_), None) => MoveAction::Step(MoveSide::Target, SlotAction::Arrive),
         (Some(Leaving), Some(Arriving)) if is_caught_up => MoveAction::Step(MoveSide::Source, SlotAction::Freeze),
         (Some(Leaving), Some(Arriving)) => MoveAction::Copy(cursor),
-        // The target has finished a copy pass (`pass_end_index` is 0) that includes every write before the freeze.
+        // The target copies changes in passes, and `pass_end_index` is 0 between two passes. Accept once a finished
+        // pass includes every write before the freeze.
         (Some(Frozen), Some(Arriving)) if cursor.pass_end_index == 0 && cursor.imported_index >= step_index(source) => {
             MoveAction::Step(MoveSide::Target, SlotAction::Accept)
         }

@@ -5,7 +5,8 @@
 //! 1. A start item.
 //! 2. The outcomes of recent requests, which are kept for retries.
 //! 3. During a slot move (resharding), the log of the images that have changed since the move began.
-//! 4. The subscription events and the records of each collection.
+//! 4. The subscription events and the records of each collection. A record item holds one stored image, also called a
+//!    document, with its field values.
 //! 5. An end item.
 //!
 //! The snapshot is read from a point-in-time view of the store, so the sender can continue to apply entries. Indexes
@@ -120,7 +121,8 @@ fn records(
     let collection_uid = collection.uid;
     let images = DocumentReader { table, collection };
     let fields: Vec<_> = images.all_fields().collect();
-    images.scan(0, &fields).map(move |document| {
+    let start_doc_id = 0;
+    images.scan(start_doc_id, &fields).map(move |document| {
         let document = document?;
         let values = document.stored_values().collect();
         Ok(Item::Record(SnapshotRecord {
@@ -144,11 +146,12 @@ fn events(table: &TableView, collection_uid: u64) -> impl Iterator<Item = Result
         .map(move |event| event.map(item))
 }
 
-/// The change log of a slot move, as snapshot items: the images that were changed or removed during the export.
+/// The change log of a slot move, as snapshot items: the images that were changed or removed since the move began.
 fn changes(table: &TableView, move_id: u64) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
     table.scan_prefix(&keys::move_log_prefix(move_id)).map(|entry| {
         let (table_key, value) = entry?;
-        // After its prefix, the key holds the move ID, the collection UID and the version.
+        // After a one-byte prefix, the table key holds the move ID, the collection UID and the change's version (its
+        // log position). `SnapshotChange` calls that version `key`.
         let ([_, uid, key], []) = table_key[1..].as_chunks::<8>() else {
             return Err(damaged("a change's key is truncated"));
         };

@@ -80,7 +80,7 @@ pub(crate) fn initial_placement(nodes: &[Node], group_count: u32, replication: u
     }
 
     let first_slot = |index: u32| index * slot_count / group_count;
-    let mut placement = Placement::new(nodes, |_| true);
+    let mut placement = Placement::new(nodes, /* is_usable */ |_| true);
     let mut groups: Vec<Group> = Vec::new();
     for index in 0..group_count {
         let Some(replicas) = placement.place_new_group(&groups, replication as usize) else {
@@ -110,7 +110,7 @@ pub(crate) fn initial_placement(nodes: &[Node], group_count: u32, replication: u
 /// Balances replicas and preferred leaders over the nodes, so that the placement planner has nothing to move right
 /// after the cluster has formed. `groups` must have the IDs 1, 2, 3 and so on.
 fn rebalance(groups: &mut [Group], placement: &mut Placement) {
-    while let Some(best) = placement.best_move(|_| true) {
+    while let Some(best) = placement.best_move(/* is_movable */ |_| true) {
         placement.apply(best, NO_IMAGES);
         for replica in &mut groups[best.group as usize - 1].replicas {
             if *replica == best.from {
@@ -119,7 +119,7 @@ fn rebalance(groups: &mut [Group], placement: &mut Placement) {
         }
     }
 
-    while let Some((group_id, leader)) = better_preferred_leader(groups, |_| true) {
+    while let Some((group_id, leader)) = better_preferred_leader(groups, /* is_usable */ |_| true) {
         // Move the new preferred leader to the front (`false` sorts first).
         groups[group_id as usize - 1]
             .replicas

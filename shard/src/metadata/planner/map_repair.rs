@@ -37,6 +37,7 @@ fn unrecorded_move(view: &ClusterView, group: &Group) -> Option<Step> {
         .voters
         .iter()
         .find(|id| !group.replicas.contains(id) && view.node(**id).is_some())?;
+    // The move's original reason is lost, so infer it from the state of the source node, such as draining or offline.
     let reason = view.eviction_reason(from).unwrap_or(MoveReason::Rebalance);
     Some(Step::StartMove {
         group: group.group_id,
@@ -55,8 +56,8 @@ mod tests {
     use omma_common::ids::NodeId;
     use omma_proto::internal::v1::{Metadata, Node, ReplicaMove};
 
-    /// Returns the repair step and the move step for a group with these voters. The map places the group on nodes 1, 2
-    /// and 3 of five.
+    /// Returns the results of `plan_repair` and `plan_move_step` for a group with these voters. The cluster has five
+    /// nodes, and the map places the group on nodes 1, 2 and 3.
     fn next_steps(voters: &[NodeId], replica_move: Option<ReplicaMove>) -> (Option<Step>, Option<Step>) {
         let group = Group {
             group_id: 1,

@@ -211,6 +211,7 @@ pub(crate) fn plan(view: &ClusterView) -> Vec<Step> {
 }
 
 /// Returns the final step for a draining or replaced node, once it has no replicas and votes in no group.
+/// A node is *replaced* if it has lost its data and rejoined under a new ID.
 fn plan_node_departure(view: &ClusterView, node: &Node) -> Option<Step> {
     let node_id = node.node_id;
     let metadata_voters_are_known = view

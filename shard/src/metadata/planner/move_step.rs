@@ -113,7 +113,8 @@ fn should_continue(view: &ClusterView, replica_move: &ReplicaMove) -> bool {
     }
 
     match replica_move.reason() {
-        // The move is no longer necessary if the source has come back online, or if its drain was canceled.
+        // The move is still necessary while the source node must give up its replicas, or is offline. That ends when
+        // the node comes back online, or when its drain is canceled.
         MoveReason::Offline | MoveReason::Drain => {
             view.eviction_reason(from).is_some() || view.health(from) == Health::Offline
         }
@@ -129,7 +130,7 @@ mod tests {
     use crate::metadata::planner::NodeView;
     use omma_proto::internal::v1::{DiskSpaceLevel, Metadata, Node};
 
-    /// The next step while the replica of the leader, node 1, moves to node 4. All members are ready.
+    /// The next step while the replica of the leader, node 1, moves to node 4. All members are caught up.
     fn next_step(replicas: &[NodeId], eligible_leaders: &[NodeId]) -> Option<Step> {
         let replica_move = ReplicaMove {
             from_node_id: 1,

@@ -284,13 +284,13 @@ fn image_count(view: &ClusterView, group: GroupId) -> u64 {
 /// Whether the group has no move, and its committed Raft membership matches its replicas in the cluster metadata.
 fn is_stable(view: &ClusterView, group: &Group) -> bool {
     let replicas: BTreeSet<NodeId> = group.replicas.iter().copied().collect();
-    let matches_map = |group_view: &GroupView| {
+    let matches_metadata = |group_view: &GroupView| {
         group_view.is_membership_committed
             && !group_view.is_joint_consensus
             && group_view.learners.is_empty()
             && group_view.voters == replicas
     };
-    group.r#move.is_none() && view.groups.get(&group.group_id).is_some_and(matches_map)
+    group.r#move.is_none() && view.groups.get(&group.group_id).is_some_and(matches_metadata)
 }
 
 /// Returns a step that spreads the preferred leaders more evenly over the nodes, provided that all groups are stable.

@@ -14,6 +14,7 @@ pub(super) fn plan_upgrade(view: &ClusterView) -> Option<Step> {
         // Assume the lowest level, which prevents any upgrade.
         _ => 0,
     };
+    // A replaced node has lost its data and rejoined under a new ID, so its old entry is ignored.
     let members = view
         .metadata
         .nodes

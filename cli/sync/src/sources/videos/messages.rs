@@ -77,7 +77,7 @@ fn parse_metadata(metadata: &mut FileMetadata, line: &str) {
     let time = omma_decode::parse_time(value).filter(|_| value > "1970-01-02");
     match (name.trim(), time) {
         // Apple devices also record the local time, which replaces the UTC time below. `TAKEN_ATTRIBUTE` holds the
-        // capture time, and counts as local time if `TAKEN_SOURCE` is absent.
+        // capture time. The attribute `TAKEN_SOURCE` can mark that time as UTC, so it is removed for a local time.
         ("com.apple.quicktime.creationdate", Some(local_time)) => {
             metadata.remove(TAKEN_SOURCE);
             metadata.insert(TAKEN_ATTRIBUTE.to_owned(), local_time);

@@ -135,7 +135,7 @@ pub(crate) struct Video {
     process: Child,
     frames: BufReader<ChildStdout>,
     log: FfmpegLog,
-    /// The time and signature of the previous frame.
+    /// The previous frame's time in seconds, and its signature: a summary of its pixels, used to detect similar frames.
     previous_frame: Option<(f64, FrameSignature)>,
     /// The remaining part of the timeout for the whole video.
     time_left: Duration,
@@ -196,13 +196,13 @@ impl Video {
     /// Returns the next frame and its time in seconds, or `None` if ffmpeg has exited successfully.
     async fn read(&mut self) -> Result<Option<(RawFrame, f64)>, String> {
         if let Some(mut raw_frame) = RawFrame::read(&mut self.frames).await? {
-            let (second, transfer) = self
+            let (second, hdr_transfer_function) = self
                 .log
                 .frame_times
                 .recv()
                 .await
                 .ok_or("ffmpeg did not report the time of a frame")?;
-            raw_frame.transfer = transfer;
+            raw_frame.transfer = hdr_transfer_function;
             return Ok(Some((raw_frame, round_to_tenths(second))));
         }
 

@@ -1,4 +1,5 @@
-//! Collects the training data for a learned projection: the embeddings of labeled images, grouped by class.
+//! Collects the training data for a learned projection: the embeddings of labeled images, grouped by class. A class
+//! is the set of images with one label. The projection is a linear map that moves their embeddings closer together.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -30,15 +31,24 @@ const MAX_REPORTED_IDS: usize = 10;
 type Labels = BTreeMap<String, String>;
 
 pub(super) fn validate_request(request: &pb::LearnProjectionRequest) -> Result<(), ApiError> {
-    validate::at_most("labels", ["has", "entries"], request.labels.len(), "labels", MAX_LABELS)?;
+    validate::check_entry_count(
+        "labels",
+        request.labels.len(),
+        validate::NamedLimit {
+            name: "labels",
+            max: MAX_LABELS,
+        },
+    )?;
     for (id, label) in &request.labels {
         validate::image_id("labels", id)?;
-        validate::at_most(
+        validate::check_limit(
             "labels",
-            ["has a label of", "bytes"],
             label.len(),
-            "label bytes",
-            MAX_ID_BYTES,
+            validate::NamedLimit {
+                name: "label bytes",
+                max: MAX_ID_BYTES,
+            },
+            |count| format!("has a label of {count} bytes"),
         )?;
     }
 
@@ -52,13 +62,14 @@ pub(super) fn validate_request(request: &pb::LearnProjectionRequest) -> Result<(
     }
 }
 
-/// Returns the embeddings of each class, and a response that reports which images were used or skipped.
+/// Returns the embeddings of each class, and a response that reports which images were used or skipped. `input` is the
+/// vector field from which the embeddings are read.
 pub(super) async fn read_classes(
     reader: GroupReader<'_>,
     input: FieldView<'_>,
     request: &pb::LearnProjectionRequest,
 ) -> Result<(Vec<Vec<Vec<f32>>>, pb::LearnProjectionResponse), ApiError> {
-    let (path, labels) = match request.label_attribute.as_str() {
+    let (request_field, labels) = match request.label_attribute.as_str() {
         "" => ("labels", &request.labels),
         attribute => ("label_attribute", &read_labels(reader, attribute).await?),
     };
@@ -87,7 +98,7 @@ pub(super) async fn read_classes(
         ..Default::default()
     };
     if let Some(problem) = describe_shortage(&response) {
-        return Err(ApiError::invalid_field(path, problem));
+        return Err(ApiError::invalid_field(request_field, problem));
     }
     Ok((classes, response))
 }

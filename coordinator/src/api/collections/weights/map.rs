@@ -72,7 +72,7 @@ pub(super) async fn build(
     })
 }
 
-/// Returns the candidate names that the model knows, with their embeddings.
+/// Returns the candidate cluster names with their text embeddings. Names that the model cannot embed are omitted.
 async fn embed_candidates(
     reader: GroupReader<'_>,
     input: FieldView<'_>,

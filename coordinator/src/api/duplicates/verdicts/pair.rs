@@ -26,6 +26,8 @@ pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateIm
     let has_same_pixels = is_identical || kept.quality.has_same_pixels(&copy.quality);
     let losses = data_lost_by_deleting(copy, kept, is_identical);
 
+    // `shares_file` means that another image refers to the same file on disk, so deleting the copy would free no space
+    // or would break a link. `MISSING_FLAG` marks an image whose file is no longer on disk.
     let is_link = copy.shares_file || copy.file().flag(SYMLINK_FLAG);
     let mut image = if is_link && !copy.file().flag(MISSING_FLAG) {
         review_verdict(kept, ReviewReason::SameFile)
@@ -88,6 +90,7 @@ fn has_identical_content(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
     let is_whole_file_covered =
         copy.file().string(FILE_DIGEST).is_some() || !(is_page_or_frame(copy) || is_page_or_frame(kept));
 
+    // A content key is a short hash that all images with the same bytes share.
     copy.content_key() == kept.content_key()
         && copy.member.content_digest == kept.member.content_digest
         && [FILE_DIGEST, "bytes", "page"].into_iter().all(is_equal)
@@ -141,6 +144,7 @@ fn data_lost_by_deleting(copy: &Candidate<'_>, kept: &Candidate<'_>, is_identica
             "name",
             !copy.file().flag(MISSING_FLAG) && (denotes_different_item || copy.name.has_terms_missing_from(&kept.name)),
         ),
+        // The kept image would expire, and be deleted, earlier than the copy.
         ("lifetime", copy.expiry_seconds() > kept.expiry_seconds()),
     ];
     losses.extend(checks.into_iter().filter_map(|(name, is_lost)| is_lost.then_some(name)));

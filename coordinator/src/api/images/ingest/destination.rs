@@ -89,6 +89,8 @@ impl Destination {
         let collection_uid = context.collection(self.scope()).await?.entry.uid;
         // Clients may use the same request ID with different collection names, so the stream's ID includes the name.
         let stream_id = blake3::hash(format!("{}/{request_id}", self.name).as_bytes()).to_hex();
+        // The metadata group recognizes a retry by its request ID and a hash of its message. Use the first 32 hex
+        // digits as that ID, and pass an empty message, so that the stream's content does not matter.
         let identity = request_identity(context, &pb::IngestImagesRequest::default(), &stream_id[..32])?;
         let first_attempt = remember_request(context, &identity, RememberRequest { collection_uid }).await?;
 

@@ -77,6 +77,7 @@ pub(super) async fn write_image(
             .image
             .as_ref()
             .ok_or_else(|| ApiError::invalid_field("image", "must be set"))?;
+        // Limit the client's concurrent writes by their CPU cost, measured in protobuf fields (see `write_cost`).
         let is_read = false;
         let _permit = context
             .coordinator
@@ -92,6 +93,7 @@ pub(super) async fn write_image(
                 Err(error) => collection = destination.reload_collection(context, &collection, error).await?,
             }
         };
+        // A shard group has responded, so all further images of the stream must go to this same collection.
         destination.confirm();
 
         for result in &mut response.results {

@@ -2,6 +2,7 @@
 //!
 //! A request can become invalid after its first attempt has succeeded, for example if a field is dropped. The retry
 //! must then get the results of the first attempt, which the shard groups have saved, instead of a validation error.
+//! *Replaying* an upsert means looking up these saved results.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -75,7 +76,8 @@ pub(crate) async fn replay_or_reject(
         return Err(rejection);
     }
 
-    // Drop the field paths, because they refer to the whole request rather than to one image.
+    // The error is now reported per image. Remove its list of invalid request fields, whose paths (such as
+    // `images[2].id`) refer to the whole request.
     let error = ApiError {
         fields: Vec::new(),
         ..rejection

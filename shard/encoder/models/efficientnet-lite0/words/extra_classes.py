@@ -48,6 +48,7 @@ DEEP_SKY = (
     "n281 n6543 n6960 n7023 ic4592 ic4601 n891 n1333 n2903oleg n3190oleg n4490 n7129 etaCarinae m31 m74 m77 m83 m98 m99"
 )
 PLANETS = ["mars", "jupiter", "earth_cmap", "mercury", "neptune", "uranus", "saturn", "moon"]
+# The (x, y, z) directions of the light source. Each planet is rendered once for each direction.
 LIGHTS = [(-0.5, -0.3, 0.8), (0.8, 0.1, 0.5), (0, 0, 1)]
 
 
@@ -89,6 +90,7 @@ def example_images(folder):
     pattern = "(people/(a_|grandpa|enthus)|plants/flowers|buildings/homes|geography/)"
     for index, path in enumerate(paths):
         name = path.relative_to(clipart).as_posix()
+        # Take the clip art of the subjects in `pattern`, and every 60th image as a sample of clip art in general.
         if re.match(pattern, name) or index % 60 == 0:
             yield f"clipart/{name}", Image.open(path)
     for activity in ("paintings", "details"):
@@ -112,11 +114,14 @@ def resources(path):
     """Extracts the files from a Qt binary resource file, which consists of a tree of nodes, names and data."""
     data = path.read_bytes()
     version, tree, contents, names = struct.unpack(">4I", data[4:20])
+    # The size of a tree node in bytes. `tree`, `contents` and `names` are the offsets of the file's three sections.
     size = 14 if version == 1 else 22
     pending = [0]
     files = {}
     while pending:
         node = data[tree + pending.pop() * size :]
+        # Flag 2 marks a directory: `first` is its number of children, and `second` the index of its first child.
+        # For a file, `second` is the offset of its data, and flag 1 means that the data is compressed.
         name, flags, first, second = struct.unpack(">IHII", node[:14])
         if flags & 2:
             pending += range(second, second + first)

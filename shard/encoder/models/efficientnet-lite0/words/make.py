@@ -43,10 +43,12 @@ MAX_COMPONENTS = 16
 # The minimum cosine similarity between a word and the nearest class name. Abstract words need a higher one.
 MIN_SIMILARITY = 0.46
 MIN_ABSTRACT_SIMILARITY = 0.65
+# The text model maps a word to this many of its nearest classes.
 NEIGHBORS = 4
+# The softmax temperature that turns the similarities of those classes into weights.
 TEMPERATURE = 0.05
 MAX_PHRASE_WORDS = 3
-# "Not" and "without" are deliberately absent, so that they are reported as unknown.
+# Words that queries ignore. "Not" and "without" are left out, so that users are told that the model does not know them.
 STOP_WORDS = """a about above across after against along among an and any are around as at be been before behind being below beneath
 beside between big both but by can depicting down each few find for from front good great had has have her here his i image images
 in inside into is it its large like little looking lots made many me middle more most my near next nice of off old on one onto or
@@ -72,6 +74,7 @@ def read_manual_entries(classes, extra_names):
     for number, (names, _) in enumerate(classes):
         for name in names:
             index.setdefault(name, number)
+    # In everyday.txt, "*name" refers to a class from extra_classes.py, and "?" marks a word to report as unknown.
     index |= {f"*{name}": len(classes) + number for number, name in enumerate(extra_names)}
     entries = {}
     for line in (HERE / "everyday.txt").read_text().splitlines():
@@ -91,8 +94,10 @@ def from_wordnet(net, synsets, classes_by_synset):
         for rank, meaning in enumerate(meanings[:2]):
             covered = classes_by_synset.get(meaning, ())
             if 0 < len(covered) <= MAX_CLASSES:
+                # Sample at most MAX_COMPONENTS classes, evenly spaced. -(-a // b) divides and rounds up.
                 entries[key(word)] = covered[:: -(-len(covered) // MAX_COMPONENTS)], 1.0
                 break
+            # If the word's primary meaning is a subtype of a class, use the closest such class, with less confidence.
             if rank == 0 and not covered:
                 kinds = {broader: steps for broader, steps in net.hypernyms(meaning).items() if broader in classes}
                 if kinds:
@@ -122,6 +127,7 @@ def word_similarities(folder, net, classes, all_names):
         print(f"embedding {len(words)} words with the text model", flush=True)
         np.savez(cache, words=np.array(words), of_words=model.embed(words), of_names=model.embed(names))
     texts = np.load(cache)
+    # A class can have several names. Find the index of each class's first name in the flat list of names.
     first = np.cumsum([0] + [len(names) for names, _ in classes[:-1]])
     return [str(w) for w in texts["words"]], np.maximum.reduceat(texts["of_words"] @ texts["of_names"].T, first, axis=1)
 
@@ -131,6 +137,7 @@ def from_text_model(net, words, cosines):
     entries = {}
     for word, similarities in zip(words, cosines):
         best = np.argsort(-similarities)[:NEIGHBORS]
+        # A word is "visible" if one of its two most common meanings is a concrete noun rather than an abstract one.
         visible = any(net.file[meaning] in wordnet.VISIBLE for meaning in net.meanings.get(word, ())[:2])
         if similarities[best[0]] >= (MIN_SIMILARITY if visible else MIN_ABSTRACT_SIMILARITY):
             weights = np.exp((similarities[best] - similarities[best[0]]) / TEMPERATURE)
@@ -140,6 +147,7 @@ def from_text_model(net, words, cosines):
 
 def pack(directions, meanings):
     """Serializes the table in the format that shard/encoder/src/text/words/table.rs documents."""
+    # Quantize to 4 bits: map three standard deviations on either side to -7..7, and shift that range to 1..15.
     nibbles = np.clip(np.round(directions / (directions.std() * 3 / 7)), -7, 7).astype(int) + 8
     out = []
     for word, (components, confidence) in sorted(meanings.items()):

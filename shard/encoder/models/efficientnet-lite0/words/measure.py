@@ -5,8 +5,8 @@
     python3 measure.py --sheet OUT.png FOLDER ...  # a contact sheet with the top five images for sample queries
 
 The requirements are the same as for make.py. Text is embedded as in shard/encoder/src/text/words.rs. Prints recall@1, 5
-and 10 for captions, the mean average precision for class names, and, as a measure of hubness, how often the most
-frequent image is in the top ten.
+and 10 for captions, and the mean average precision for class names. To reveal images that match almost any query,
+it also prints the largest number of queries that have the same image in their top ten.
 """
 
 import csv
@@ -19,23 +19,30 @@ from pathlib import Path
 import extra_classes
 import numpy as np
 import onnxruntime
-from make import HERE, key
+from make import HERE
+from make import key as normalize_phrase
 from PIL import Image, ImageDraw
 
 QUERIES = ["a vase", "a space shuttle", "a ship on the sea", "mountains", "a statue of Buddha", "a planet", "a nebula"]
 QUERIES += ["a portrait of a woman"]
-SIDE = 130
+# The layout of the contact sheet, in pixels.
+LABEL_HEIGHT = 14
+CELL_SIDE = 130
 
 
 class Words:
     """Embeds text with the table in words.bin."""
 
     def __init__(self, data):
+        # The file has a 20-byte header, a matrix, and a list of words. Each matrix row is the direction of one class in
+        # the embedding space. Its values take four bits each, and are stored with 8 added.
         assert data[:8] == b"OMMAWORD"
         dimension, directions, words = struct.unpack("<3I", data[8:20])
         offset = 20 + directions * dimension // 2
         packed = np.frombuffer(data[20:offset], np.uint8).reshape(directions, -1)
         self.rows = np.stack([packed & 15, packed >> 4], axis=2).reshape(directions, dimension).astype(np.float32) - 8
+        # A word is stored as its length, its text, a confidence byte, and the number of its components. Each component
+        # then takes three bytes: the index of a matrix row, and the weight of that row in the word's vector.
         self.meanings = {}
         for _ in range(words):
             end = offset + 1 + data[offset]
@@ -58,9 +65,10 @@ class Words:
 
     def embed(self, text):
         """Returns a unit vector, or zeros if no word is known."""
-        words = key(text).split()
+        words = normalize_phrase(text).split()
         total = np.zeros(self.rows.shape[1], np.float32)
         while words:
+            # Take the longest known phrase of up to three words. If there is none, skip one word.
             match = next(((n, m) for n in (3, 2, 1) if len(words) >= n and (m := self.find(" ".join(words[:n])))), None)
             length, (confidence, components) = match or (1, (0, []))
             words = words[length:]
@@ -99,24 +107,24 @@ def measure(words, folder):
         names = sorted(set(labels))
         scores = [words.embed(name) @ image_embeddings.T for name in names]
         precision = [average_precision(s, labels == name) for name, s in zip(names, scores)]
-        known = [s for s in scores if s.any()]
-        hub = Counter(i for s in known for i in np.argsort(-s)[:10]).most_common(1)[0][1]
+        known_name_scores = [s for s in scores if s.any()]
+        max_top_ten_count = Counter(i for s in known_name_scores for i in np.argsort(-s)[:10]).most_common(1)[0][1]
         print(
-            f"{dataset}, {len(names)} names ({column}), {len(known)} known, {len(chosen)} photos: mean average precision {np.mean(precision):.2f}, "
-            f"the commonest photo is among the first ten of {hub} names"
+            f"{dataset}, {len(names)} names ({column}), {len(known_name_scores)} known, {len(chosen)} photos: mean average precision {np.mean(precision):.2f}, "
+            f"the commonest photo is among the first ten of {max_top_ten_count} names"
         )
 
 
 def sheet(words, out, folders):
     paths = sorted(p for folder in folders for p in Path(folder).rglob("*") if p.suffix in (".jpg", ".png", ".webp"))
     image_embeddings = embeddings(paths)
-    page = Image.new("RGB", (5 * SIDE, len(QUERIES) * (SIDE + 14)), "white")
+    page = Image.new("RGB", (5 * CELL_SIDE, len(QUERIES) * (CELL_SIDE + LABEL_HEIGHT)), "white")
     for row, query in enumerate(QUERIES):
-        ImageDraw.Draw(page).text((2, row * (SIDE + 14)), query, fill="black")
+        ImageDraw.Draw(page).text((2, row * (CELL_SIDE + LABEL_HEIGHT)), query, fill="black")
         for column, index in enumerate(np.argsort(-(image_embeddings @ words.embed(query)))[:5]):
             image = Image.open(paths[index]).convert("RGB")
-            image.thumbnail((SIDE - 4, SIDE - 4))
-            page.paste(image, (column * SIDE, row * (SIDE + 14) + 14))
+            image.thumbnail((CELL_SIDE - 4, CELL_SIDE - 4))
+            page.paste(image, (column * CELL_SIDE, row * (CELL_SIDE + LABEL_HEIGHT) + LABEL_HEIGHT))
             print(query, column + 1, paths[index].name)
     page.save(out)
 

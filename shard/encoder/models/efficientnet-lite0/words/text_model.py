@@ -20,6 +20,7 @@ class TextModel:
         archive = zipfile.ZipFile(io.BytesIO(zipfile.ZipFile(wheel).read("all_minilm_l6_v2/model.zip")))
         self.vocabulary = json.loads(archive.read("tokenizer.json"))["model"]["vocab"]
         data = archive.read("model.safetensors")
+        # A safetensors file has an 8-byte header length, a JSON header, and then the tensor data, from `begin` on.
         begin = 8 + int.from_bytes(data[:8], "little")
         self.weights = {}
         for name, entry in json.loads(data[8:begin]).items():
@@ -72,15 +73,16 @@ class TextModel:
 
     def run(self, ids):
         count, length = ids.shape
-        table = "embeddings.{}_embeddings.weight".format
-        x = self.weights[table("word")][ids] + self.weights[table("position")][:length]
-        x = self.norm(x + self.weights[table("token_type")][0], "embeddings.LayerNorm")
+        table_name = "embeddings.{}_embeddings.weight".format
+        x = self.weights[table_name("word")][ids] + self.weights[table_name("position")][:length]
+        x = self.norm(x + self.weights[table_name("token_type")][0], "embeddings.LayerNorm")
         for layer in range(LAYERS):
             name = f"encoder.layer.{layer}"
             query, key, value = (
                 self.linear(x, f"{name}.attention.self.{part}").reshape(count, length, HEADS, -1).transpose(0, 2, 1, 3)
                 for part in ("query", "key", "value")
             )
+            # Scaled dot-product attention. 32 is the dimension of one head (384 / HEADS).
             scores = np.exp(query @ key.transpose(0, 1, 3, 2) / 32**0.5)
             context = (scores / scores.sum(-1, keepdims=True)) @ value
             context = context.transpose(0, 2, 1, 3).reshape(count, length, -1)

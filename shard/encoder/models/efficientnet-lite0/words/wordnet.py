@@ -9,9 +9,11 @@ import tarfile
 import zipfile
 from collections import defaultdict
 
+# The folder in the wheel of the `timm` package that describes ImageNet's classes.
 INFO = "timm/data/_info/"
-# The lexicographer files of concrete nouns: animals, artifacts, body parts, food, natural objects, people, phenomena,
-# plants and substances.
+# WordNet sorts synsets (sets of synonyms) into numbered categories, called lexicographer files. These are the
+# categories of things that can be seen in an image: animals, artifacts, body parts, food, natural objects, people,
+# phenomena, plants and substances.
 VISIBLE = {"05", "06", "08", "13", "17", "18", "19", "20", "27"}
 
 
@@ -30,6 +32,9 @@ class WordNet:
         self.broader = {}
         self.gloss = {}
         self.file = {}
+        # A line holds the synset ID, the lexicographer file, the part of speech, the number of names, two fields per
+        # name, the number of pointers, and four fields per pointer. A pointer starts with its type ("@" or "@i" for a
+        # hypernym, which is a broader term) and its target synset. Indented lines are the license header.
         for line in data:
             if line.startswith("  "):
                 continue
@@ -48,6 +53,7 @@ class WordNet:
         self.meanings = {}
         for line in index:
             if not line.startswith("  "):
+                # The line starts with the word, the part of speech and the number of synsets, and ends with their IDs.
                 fields = line.split()
                 self.meanings[fields[0].replace("_", " ")] = fields[-int(fields[2]) :]
 

@@ -8,7 +8,7 @@ use crate::pipeline::Infer;
 pub(crate) struct CanarySession {
     session: Box<dyn Infer>,
     canary_image: Vec<f32>,
-    /// Whether the canary needs a separate run, because the graph only accepts batches of one.
+    /// Whether the canary needs a separate run, because the model only accepts batches of one.
     runs_separately: bool,
     /// The canary's embedding from the first batch. It can be trusted, because the first batch belongs to the GPU's
     /// self-test, whose results are compared with the CPU's.
@@ -17,9 +17,10 @@ pub(crate) struct CanarySession {
 
 impl CanarySession {
     pub(crate) fn new(session: Box<dyn Infer>, shape: [usize; 3], runs_separately: bool) -> Self {
+        let seed = 0;
         Self {
             session,
-            canary_image: synthetic_image(shape, 0).collect(),
+            canary_image: synthetic_image(shape, seed).collect(),
             runs_separately,
             expected_embedding: None,
         }

@@ -87,6 +87,7 @@ impl Infer for SimulatedGpu {
         match (self.simulation.fault.as_str(), is_after_self_test) {
             ("first-run", _) | ("later", true) => return Err("CUDA failure 719: unspecified launch failure".into()),
             ("wrong", _) | ("wrong-later", true) => corrupt(&mut embeddings),
+            // The canary is the last image of the batch.
             ("lies", true) => corrupt(&mut embeddings[..batch_size - 1]),
             // Respond correctly a few times first, so that other nodes start to send their images to this node.
             ("hangs", _) if self.run_count > 2 * SELF_TEST_RUNS => std::thread::sleep(Duration::from_hours(1)),

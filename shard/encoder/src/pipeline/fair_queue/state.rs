@@ -109,6 +109,7 @@ impl<T> State<T> {
         }
 
         self.running.push(lane);
+        // Make all usage values relative to this tenant's usage.
         self.usage.advance_to(lane.flow.tenant);
         self.last_served.record(lane.flow.tenant, now);
         Some((lane, entry))
@@ -160,12 +161,14 @@ impl<T> State<T> {
             .filter(move |lane| lane.flow.tenant == tenant)
     }
 
+    /// Records that a thread of this queue has finished an entry, and adds `elapsed` to the tenant's usage.
     pub(super) fn finish(&mut self, lane: Lane, elapsed: Duration, now: Instant) {
         remove_one(&mut self.running, lane);
         self.usage.charge(lane.flow.tenant, elapsed);
         self.last_served.record(lane.flow.tenant, now);
     }
 
+    /// Records that an entry in `running_elsewhere` has finished, so that it no longer counts toward the limit.
     pub(super) fn release(&mut self, lane: Lane, now: Instant) {
         remove_one(&mut self.running_elsewhere, lane);
         self.last_served.record(lane.flow.tenant, now);

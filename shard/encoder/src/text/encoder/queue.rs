@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_text_overtakes_another_tenants_backlog_even_if_it_contains_the_same_text() {
+    async fn a_text_overtakes_another_tenants_backlog_that_contains_the_same_text() {
         let (release, blocker) = std::sync::mpsc::channel::<()>();
         let mut runs = 0.0;
         // The fake encoder blocks until `release` is dropped. Its "embedding" is the sequence number of the run.

@@ -42,7 +42,8 @@ pub(super) fn parse(json: &[u8]) -> Result<Tokenizer, BoxError> {
 }
 
 impl TextTokenizer {
-    /// Configures a parsed `tokenizer.json`. `fixed_length` is the number of tokens that the graph requires, if any.
+    /// Configures a parsed `tokenizer.json`. `fixed_length` is the number of tokens that the ONNX model requires,
+    /// if its input has a fixed size.
     ///
     /// # Errors
     /// Fails if the tokenizer adds no end token, the length limit is too low, or a required padding token is unknown.

@@ -1,6 +1,7 @@
 //! The word table of the built-in model, which represents each word as a weighted sum of directions in the embedding
 //! space. The *directions* are a shared set of vectors, derived from the weights of the model's classification layer. A
 //! *component* is one term of a word's sum. A word's *confidence* is its weight relative to the other words of a text.
+//! An entry can also be a phrase of several words, which is treated like a single word.
 //!
 //! The file is little-endian, and consists of:
 //!

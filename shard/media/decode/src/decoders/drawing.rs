@@ -14,8 +14,8 @@ const MAX_SHORT_SIDE: u32 = 1600;
 const MAX_LONG_SIDE: f32 = 8192.0;
 /// The memory per pixel for the canvas, a few layers, and the output.
 const BYTES_PER_PIXEL: u64 = 32;
-/// The memory reserved for raster images inside the document. The sandbox process in which decoding runs may use 256
-/// MiB more than it reserves. The two amounts together are enough for an A4 scan at 600 dpi.
+/// The memory reserved for raster images inside the document. The sandboxed decoder process may exceed its
+/// reservation by another 256 MiB. The resulting 512 MiB are enough for an A4 scan at 600 dpi.
 const EMBEDDED_IMAGE_BYTES: u64 = 256 << 20;
 /// The maximum length of the text extracted from a page. Equal to `omma_common::limits::MAX_EXTRACTED_TEXT_BYTES`.
 pub(super) const MAX_TEXT_BYTES: usize = 8 << 10;

@@ -26,8 +26,10 @@ pub(crate) fn first_frame(gif: &[u8]) -> Option<((u32, u32), &[u8])> {
 /// Whether another frame follows `frame`, which starts just after its image separator.
 pub(crate) fn has_next_frame(frame: &[u8]) -> bool {
     let find_next_frame = || {
-        // Skip the position and size (8 bytes), the flags, the optional local color table, and the LZW code size.
-        let data = frame.get(10 + color_table_bytes(*frame.get(8)?)..)?;
+        // The pixel data follows the position and size (8 bytes), the flags (1 byte), the optional local color table,
+        // and the LZW code size (1 byte).
+        let flags = *frame.get(8)?;
+        let data = frame.get(8 + 1 + color_table_bytes(flags) + 1..)?;
         next_frame(skip_sub_blocks(data)?)
     };
     find_next_frame().is_some()
@@ -45,6 +47,7 @@ fn next_frame(mut rest: &[u8]) -> Option<&[u8]> {
     loop {
         let (kind, after) = rest.split_first()?;
         rest = match *kind {
+            // An extension consists of a one-byte label, followed by sub-blocks.
             EXTENSION_INTRODUCER => skip_sub_blocks(after.get(1..)?)?,
             IMAGE_SEPARATOR => return Some(after),
             _ => return None,
@@ -76,10 +79,12 @@ pub(crate) mod tests {
             &[0x80, 0, 0],
         ]
         .concat();
+        // The global color table that the flag 0x80 declares: black and white.
         gif.extend([0, 0, 0, 255, 255, 255]);
         gif.extend(extensions.concat());
         gif.push(IMAGE_SEPARATOR);
         gif.extend([[0, 0], [0, 0], frame.0.to_le_bytes(), frame.1.to_le_bytes()].concat());
+        // The frame's flags, the LZW code size, a sub-block of two bytes, an empty sub-block, and the trailer (0x3B).
         gif.extend([0, 2, 2, 0x4C, 0x01, 0, 0x3B]);
         gif
     }

@@ -185,6 +185,7 @@ mod tests {
     #[test]
     fn only_references_to_several_items_are_disabled() {
         let file = |reference_type: &[u8]| {
+            // Big-endian `u16` values: the source item's ID, the number of targets, and the targets' IDs.
             let one_target = [0, 7, 0, 1, 0, 1];
             let two_targets = [0, 8, 0, 2, 0, 1, 0, 9];
             let references = [

@@ -124,6 +124,7 @@ mod tests {
         );
         assert_eq!(
             without_metadata(&whole[..whole.len() - 1]).0.len(),
+            // One byte was cut off, and the 15-byte `tEXt` chunk is removed. No final chunk is added.
             whole.len() - 1 - 15,
             "the last chunk is cut off"
         );
@@ -134,7 +135,7 @@ mod tests {
         let whole = png_with_chunks(&[b"IHDR", b"tEXt", b"PLTE"]);
         for end in 0..whole.len() {
             let truncated = &whole[..end];
-            // The second chunk is 15 bytes from byte 23 on.
+            // The `tEXt` chunk occupies the bytes 23..38. It is only removed if it is complete.
             let expected = if end < 38 {
                 truncated.to_vec()
             } else {

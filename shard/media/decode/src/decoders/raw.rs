@@ -2,6 +2,8 @@
 //!
 //! Raw files hold sensor data in proprietary formats. Most also contain one or more JPEG previews, as rendered by the
 //! camera. The largest one is decoded in place of the sensor data.
+//!
+//! Most raw formats are based on TIFF, in which a *directory* is a table of tags that describes one embedded image.
 
 use image::metadata::Orientation;
 
@@ -111,6 +113,12 @@ mod tests {
     use super::*;
 
     const NO_PIXEL_LIMIT: u64 = 1 << 30;
+    // Values of the tags `PHOTOMETRIC` and `COMPRESSION`.
+    const RGB: u32 = 2;
+    const OLD_STYLE_JPEG: u32 = 6;
+    const NEW_STYLE_JPEG: u32 = 7;
+    /// The position at which `tiff` stores its data, directly after the header.
+    const DATA_OFFSET: u32 = 8;
     // TIFF tags.
     const STRIP_OFFSETS: u16 = 273;
     const STRIP_BYTE_COUNTS: u16 = 279;
@@ -129,16 +137,16 @@ mod tests {
 
     #[test]
     fn raw_files_are_recognized() {
-        let plain = tiff(&[], &[&[(PHOTOMETRIC, 2)]]);
+        let plain = tiff(&[], &[&[(PHOTOMETRIC, RGB)]]);
         let nested = tiff(
             &[],
             &[
-                &[(PHOTOMETRIC, 2), (SUB_DIRECTORIES, 0)],
+                &[(PHOTOMETRIC, RGB), (SUB_DIRECTORIES, 0)],
                 &[(PHOTOMETRIC, COLOR_FILTER_ARRAY)],
             ],
         );
-        let compressed = tiff(&[], &[&[(COMPRESSION, 34713)]]);
-        let canon = tiff(b"CR\x02\0", &[&[(COMPRESSION, 6)]]);
+        let compressed = tiff(&[], &[&[(COMPRESSION, RAW_COMPRESSIONS[0])]]);
+        let canon = tiff(b"CR\x02\0", &[&[(COMPRESSION, OLD_STYLE_JPEG)]]);
         for (file, raw) in [(&plain, false), (&nested, true), (&compressed, true), (&canon, true)] {
             assert_eq!(is_raw(file), raw, "{file:?}");
         }
@@ -158,11 +166,11 @@ mod tests {
         let listed = tiff(
             &data,
             &[
-                &[(PHOTOMETRIC, 2), (ORIENTATION, 8), (SUB_DIRECTORIES, 0)],
-                &[(JPEG_OFFSET, 8), (JPEG_LENGTH, small_length)],
+                &[(PHOTOMETRIC, RGB), (ORIENTATION, 8), (SUB_DIRECTORIES, 0)],
+                &[(JPEG_OFFSET, DATA_OFFSET), (JPEG_LENGTH, small_length)],
                 &[
-                    (COMPRESSION, 6),
-                    (STRIP_OFFSETS, 8 + small_length),
+                    (COMPRESSION, OLD_STYLE_JPEG),
+                    (STRIP_OFFSETS, DATA_OFFSET + small_length),
                     (STRIP_BYTE_COUNTS, large_length),
                 ],
             ],
@@ -187,8 +195,8 @@ mod tests {
             &data,
             &[&[
                 (PHOTOMETRIC, LINEAR_RAW),
-                (COMPRESSION, 7),
-                (STRIP_OFFSETS, 8 + small_length),
+                (COMPRESSION, NEW_STYLE_JPEG),
+                (STRIP_OFFSETS, DATA_OFFSET + small_length),
                 (STRIP_BYTE_COUNTS, large_length),
             ]],
         );
@@ -200,7 +208,7 @@ mod tests {
         fn damaged_files_cause_no_panic(changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..20)) {
             let data = jpeg(230, 230);
             let root_tags = [(PHOTOMETRIC, COLOR_FILTER_ARRAY), (SUB_DIRECTORIES, 0)];
-            let preview_tags = [(JPEG_OFFSET, 8), (JPEG_LENGTH, data.len() as u32)];
+            let preview_tags = [(JPEG_OFFSET, DATA_OFFSET), (JPEG_LENGTH, data.len() as u32)];
             let mut file = tiff(&data, &[&root_tags, &preview_tags]);
             for (offset, value) in changes {
                 let offset = offset.index(file.len());

@@ -43,7 +43,8 @@ impl FontResolver for BundledFont {
     }
 
     fn load(&self, _: FontKey) -> Option<FontData> {
-        Some(FontData::new(notosans::REGULAR_TTF, 0))
+        let face_index = 0;
+        Some(FontData::new(notosans::REGULAR_TTF, face_index))
     }
 }
 

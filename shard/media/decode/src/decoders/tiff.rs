@@ -218,6 +218,7 @@ mod tests {
             tags.extend(strips);
         }
         tags.sort_unstable();
+        // A little-endian header that points to the directory at offset 0x48, followed by 64 bytes of pixels.
         let mut bytes = b"II*\0\x48\0\0\0".to_vec();
         bytes.extend([7; 64]);
         bytes.extend((tags.len() as u16).to_le_bytes());

@@ -252,6 +252,7 @@ impl<'a> Directory<'a> {
             None
         };
 
+        // Only the candidates that begin with the JPEG signature are returned.
         let candidates = [
             byte_range(JPEG_OFFSET, JPEG_LENGTH),
             single_strip,
@@ -280,6 +281,7 @@ pub(crate) mod tests {
             let end = (bytes.len() + 2 + tags.len() * ENTRY_BYTES + 4) as u32;
             bytes.extend((tags.len() as u16).to_le_bytes());
             for &(tag, value) in *tags {
+                // The tag is followed by the field type (4 = LONG) and the number of values (1).
                 bytes.extend([&tag.to_le_bytes()[..], &[4, 0, 1, 0, 0, 0]].concat());
                 bytes.extend(if tag == SUB_DIRECTORIES { end } else { value }.to_le_bytes());
             }
@@ -315,6 +317,7 @@ pub(crate) mod tests {
     #[test]
     fn a_cycle_of_directories_is_read_once() {
         let mut file = tiff(&[], &[&[(PHOTOMETRIC, 3)]]);
+        // Make the directory, which is at offset 8, its own successor.
         let end = file.len() - 4;
         file[end] = 8;
         assert_eq!(Tiff::new(&file).unwrap().directories().len(), 1);

@@ -139,6 +139,7 @@ impl FileDigests {
 
     /// Adds an Exif block or a whole TIFF, which have the same structure.
     fn add_exif(&mut self, block: &[u8]) {
+        // If the block cannot be split into tags, hash it as a whole.
         if exif::add_tags(self, block).is_none() {
             self.exif.add(OTHER_DIGEST, block);
         }
@@ -168,6 +169,7 @@ fn next_jpeg_segment<'a>(rest: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
     if !matches!(marker, 0xC0..=0xCF | START_OF_SCAN..=APP15 | COMMENT) {
         return None;
     }
+    // The stored length includes its own two bytes.
     let length = usize::from(u16::from_be_bytes([high, low])).checked_sub(2)?;
     let (content, after) = after_header.split_at_checked(length)?;
 
@@ -187,6 +189,7 @@ fn next_riff_chunk<'a>(rest: &mut &'a [u8]) -> Option<(&'a [u8], &'a [u8])> {
     let (length, after_header) = after_kind.split_first_chunk::<4>()?;
     let (content, after) = after_header.split_at_checked(u32::from_le_bytes(*length) as usize)?;
 
+    // A chunk of odd length is followed by one byte of padding.
     *rest = after.get(content.len() % 2..).unwrap_or_default();
     Some((kind, content))
 }

@@ -23,6 +23,7 @@ const VIDEO_SIGNATURES: [&[u8]; 3] = [b"ftypmp4", b"ftypisom", b"ftypqt  "];
 
 /// Measures a file. `decoded` is not rotated upright yet, and `metadata` is the result of [`super::read`].
 pub(crate) fn collect(file: &[u8], format: Format, decoded: &DecoderOutput, metadata: &FileMetadata) -> FileMetadata {
+    // Quality is on the JPEG scale. Formats that are normally lossless get the maximum of 100.
     let quality = match format {
         Format::Jpeg => jpeg::estimate_quality(file),
         Format::Png | Format::Bmp | Format::Tiff => Some(100),
@@ -137,8 +138,8 @@ fn central_region((width, height): (u32, u32)) -> [u32; 4] {
     [width / 4, height / 4, width / 2, height / 2]
 }
 
-/// Decodes the center of a JPEG at full size, and measures it. Returns `None` if that exceeds the decoder's working
-/// memory.
+/// Decodes the center of a JPEG at full size, and returns its power spectrum, with one byte for each of 16 frequencies.
+/// Returns `None` if decoding would exceed the working memory limit.
 fn large_jpeg_spectrum(file: &[u8], size: (u32, u32)) -> Option<[u8; 16]> {
     let [left, top, width, height] = central_region(size);
     // The decoder processes whole rows, from the top of the image to the bottom of the central region.

@@ -41,9 +41,11 @@ const LONGITUDE: u16 = 4;
 /// Searches `bytes` for an Exif block, and returns everything from its TIFF header on.
 pub(super) fn find(bytes: &[u8]) -> Option<&[u8]> {
     const PREFIX: &[u8] = b"Exif\0\0";
+    const BIG_ENDIAN_TIFF_MAGIC: &[u8] = b"MM\0*";
+    const LITTLE_ENDIAN_TIFF_MAGIC: &[u8] = b"II*\0";
     memchr::memmem::find_iter(bytes, PREFIX)
         .map(|offset| &bytes[offset + PREFIX.len()..])
-        .find(|block| block.starts_with(b"MM\0*") || block.starts_with(b"II*\0"))
+        .find(|block| block.starts_with(BIG_ENDIAN_TIFF_MAGIC) || block.starts_with(LITTLE_ENDIAN_TIFF_MAGIC))
 }
 
 /// Returns the root, Exif and GPS directories of an Exif block, a TIFF, or a camera raw file.

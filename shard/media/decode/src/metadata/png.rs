@@ -83,7 +83,9 @@ fn decode_hex_dump(text: &[u8]) -> Option<Vec<u8>> {
     let pairs = digits.as_chunks::<2>().0;
     let bytes: Vec<u8> = pairs.iter().map(|[high, low]| (high << 4 | low) as u8).collect();
 
-    // Prefix bare Exif and IPTC data with the signatures that their parsers search for.
+    // Prefix bare Exif and IPTC data with the signatures that their parsers search for. Exif data starts with its byte
+    // order, "II" or "MM". IPTC data is wrapped in a Photoshop resource: "8BIM", the ID 0x0404, an empty name, and the
+    // length.
     Some(match bytes[..] {
         [b'I', b'I', ..] | [b'M', b'M', ..] => [b"Exif\0\0", &bytes[..]].concat(),
         [iptc::TAG_MARKER, ..] => [b"8BIM\x04\x04\0\0", &(bytes.len() as u32).to_be_bytes()[..], &bytes].concat(),

@@ -55,6 +55,7 @@ pub(super) fn match_features(first: &[Feature], second: &[Feature]) -> Vec<Match
             matches.push(Match {
                 source: query.position,
                 target: neighbor.position,
+                // `orientation` is a vector whose length is the keypoint's scale, so the quotient includes the scaling.
                 rotation_scale: complex_divide(neighbor.orientation, query.orientation),
             });
         }

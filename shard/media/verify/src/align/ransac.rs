@@ -94,6 +94,7 @@ fn fit_to_inliers(matches: &[Match], transform: Affine) -> Affine {
     let mut system = LeastSquares::new([RIDGE_PENALTY; 4]);
     for inlier in inliers(matches, transform) {
         let [x, y] = inlier.source;
+        // Add one equation for each coordinate of the target. The last argument is the equation's weight.
         system.add_equation([x, -y, 1.0, 0.0], inlier.target[0], 1.0);
         system.add_equation([y, x, 0.0, 1.0], inlier.target[1], 1.0);
     }

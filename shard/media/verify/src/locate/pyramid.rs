@@ -8,7 +8,7 @@ use crate::plane::Plane;
 /// A level is halved again only if both of its sides have at least this many pixels.
 const MIN_SIDE_TO_HALVE: usize = 8;
 
-/// A plane at successively halved resolutions.
+/// A plane (a single-channel image) at successively halved resolutions.
 #[derive(Debug)]
 pub(crate) struct Pyramid {
     /// The levels, starting with the full resolution.
@@ -27,7 +27,7 @@ impl Pyramid {
     }
 
     /// Samples a plane of `width` x `height` pixels from the level that is closest in scale.
-    /// `output_to_image` maps its pixels to pixels of the full-resolution image.
+    /// `output_to_image` maps the pixels of the returned plane to pixels of the full-resolution image.
     pub(super) fn resample(&self, output_to_image: Affine, [width, height]: [usize; 2]) -> Plane {
         // Level `n` is downscaled by a factor of 2^n. Adding 0.5 rounds to the nearest level.
         let nearest_level = (output_to_image.scale().log2() + 0.5) as usize;

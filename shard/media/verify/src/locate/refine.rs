@@ -89,7 +89,8 @@ fn gauss_newton_update(template: &Plane, warped: &Plane) -> Affine {
 
             let level = template.at(x, y);
             let jacobian = [gx, gy, gx * u + gy * v, gy * u - gx * v, level - template_mean, 1.0];
-            system.add_equation(jacobian, level - warped.at(x, y), 1.0);
+            let weight = 1.0;
+            system.add_equation(jacobian, level - warped.at(x, y), weight);
         }
     }
 

@@ -15,7 +15,8 @@ const MIN_AREA_FRACTION: f32 = 0.012;
 /// The ratio between successive scales. The true scale is at most half a step away from one that is tried, and the
 /// later refinement of the candidates (module `refine`) can correct that much.
 const SCALE_STEP: f32 = 0.87;
-/// The minimum NCC of a candidate. It is low enough for a true match that falls between two cells and two scales.
+/// The minimum NCC of a candidate. It is low, because a true match correlates less if its position and scale lie
+/// between the ones that are tried.
 const MIN_NCC: f32 = 0.45;
 /// The weight of the logarithm of the scale in a candidate's score. Larger candidates are slightly preferred: there are
 /// fewer of them, so they correlate less often by chance.
@@ -45,6 +46,7 @@ pub(super) fn find_candidates(part: &Thumbnail, whole: &Thumbnail) -> Vec<Candid
             for (x, &ncc) in ncc_map.row(y).iter().enumerate() {
                 if ncc > MIN_NCC && is_local_maximum(&ncc_map, x, y) {
                     candidates.push(Candidate {
+                        // A 2 x 2 scaling matrix, followed by the translation in x and y.
                         transform: Affine([scale, 0.0, 0.0, scale, x as f32 * cell_size[0], y as f32 * cell_size[1]]),
                         score: ncc + SCALE_BONUS * scale.ln(),
                     });

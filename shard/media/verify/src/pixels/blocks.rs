@@ -101,8 +101,8 @@ pub(super) fn measure(overlap: &Overlap) -> Vec<Block> {
 /// Both axes must match because, for example, two different lines of text correlate well vertically.
 pub(super) fn gradient_correlation(blocks: &[Block]) -> f32 {
     let along_axis = |axis: usize| {
-        // Start with half a block of perfect correlation, so that an axis without any texture does not lower the
-        // result.
+        // Start with a prior: a perfect correlation of 1, with a weight of 0.5. An axis without any texture then has a
+        // mean of 1, and does not lower the result.
         let mut weighted_sum = 0.5;
         let mut total_weight = 0.5;
         for block in blocks {

@@ -35,7 +35,7 @@ const VISIBLE_TINT: f32 = 4.0;
 const VISIBLE_LOG_GAIN: f32 = 0.2;
 /// The chroma difference that is tolerated in every cell.
 const BASE_TOLERANCE: f32 = 6.0;
-/// The additional chroma tolerance per gray level of noise.
+/// The additional chroma tolerance per unit of image noise. Noise is measured in gray levels, on a scale of 0 to 255.
 const TOLERANCE_PER_NOISE: f32 = 3.0;
 /// The additional chroma tolerance, as a fraction of the cell's saturation.
 const RELATIVE_TOLERANCE: f32 = 0.12;
@@ -57,8 +57,8 @@ const MIN_HUE_CONCENTRATION: f32 = 0.97;
 const MAX_CHROMA_LEAKAGE: f32 = 0.4;
 /// The tone change, in gray levels, at which the leakage reaches [`MAX_CHROMA_LEAKAGE`].
 const STRONG_TONE_CHANGE: f32 = 25.0;
-/// Photo filters change each RGB channel separately, but this crate compensates with one curve for the luma. This is
-/// the error that remains, as a fraction of the tone change.
+/// Photo filters change each RGB channel separately, but this crate equalizes the images with a single tone curve for
+/// the luma. This constant is the luma error that remains afterward, as a fraction of the tone change.
 const TONE_CURVE_ERROR: f32 = 0.15;
 /// The value of [`TONE_CURVE_ERROR`] for cells in which a channel is clipped.
 const CLIPPED_TONE_CURVE_ERROR: f32 = 0.7;

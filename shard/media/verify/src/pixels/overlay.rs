@@ -13,7 +13,8 @@ use super::region::Region;
 use crate::affine::{dot, norm};
 use crate::statistics::quantile;
 
-/// An edge is exclusive to an image if its strength in the other image is below this fraction.
+/// An edge is exclusive to an image if its strength in the other image is below this fraction of its strength in this
+/// image.
 const EXCLUSIVE_EDGE_RATIO: f32 = 0.5;
 /// More than this fraction of an overlay's outline must be exclusive to the image that has the overlay.
 const MIN_OUTLINE_FRACTION: f32 = 0.55;
@@ -68,7 +69,7 @@ pub(super) fn classify_changes(overlap: &Overlap, regions: &[Region], is_documen
         return ChangeKind::Unchanged;
     };
 
-    // If there is an overlay, it is on the image that has more of the main region's outline.
+    // If there is an overlay, it is on the image with more exclusive edges along the main region's outline.
     let outline = measure_outline(overlap, main_region);
     let image: usize = if outline.exclusive[1] > outline.exclusive[0] {
         1

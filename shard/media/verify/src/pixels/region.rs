@@ -21,7 +21,7 @@ const SOLID_ROW_RUN_FRACTION: f32 = 0.6;
 const MIN_BANNER_SOLID_ROW_FRACTION: f32 = 0.15;
 /// The minimum width of a banner in pixels, which exceeds that of any single letter.
 const MIN_BANNER_WIDTH: f32 = 48.0;
-/// The minimum height of a banner in pixels. A lower region may be tiny text, whose letters merge into solid rows.
+/// The minimum height of a banner in pixels. A thinner region may be tiny text, whose letters merge into solid rows.
 const MIN_BANNER_HEIGHT: f32 = 11.0;
 
 /// A group of changed pixels that are close to each other.

@@ -12,7 +12,8 @@ use crate::statistics::weighted_median;
 const MAX_ITERATIONS: usize = 4;
 /// A blur with a lower variance than this, in squared pixels, has no noticeable effect on a sharp image.
 const MIN_VARIANCE: f32 = 0.2;
-/// Once this much variance has been applied, a further step must be twice [`MIN_VARIANCE`] to be noticeable.
+/// The smallest noticeable blurring step starts at [`MIN_VARIANCE`], and grows linearly with the blur that has already
+/// been applied. This is the applied variance at which it has doubled.
 const MIN_STEP_DOUBLING_VARIANCE: f32 = 4.0;
 /// The maximum total variance, which is a sigma of 4 pixels. With more blur, unrelated images begin to match.
 const MAX_VARIANCE: f32 = 16.0;
@@ -25,7 +26,7 @@ pub(super) struct BlurDifference {
     pub(super) blurrier_image: usize,
 }
 
-/// Blurs the sharper plane of `overlap` until it matches the other one, and updates `blocks` accordingly.
+/// Blurs the sharper image of `overlap` until it matches the other one, and updates `blocks` accordingly.
 pub(super) fn equalize(overlap: &mut Overlap, blocks: &mut Vec<Block>) -> BlurDifference {
     // The estimate is positive if image 1 is sharper, and negative if image 0 is. Multiplying it by `sign` gives the
     // blur that the sharper image still needs.

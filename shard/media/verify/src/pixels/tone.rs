@@ -24,8 +24,8 @@ const RIDGE: [f32; 4] = [0.001, 0.001, 0.01, 0.02];
 const MAX_RESIDUAL_RATIO: f32 = 0.7;
 /// A mean change of more than this many gray levels is visible.
 const VISIBLE_CHANGE: f32 = 3.0;
-/// The factors by which a filter plausibly scales the contrast. Outside this range, the images more likely show a black
-/// and a white variant of one product.
+/// The factors by which a photo filter plausibly scales the contrast. Outside this range, the images are more likely
+/// different photos, for example of the same product in black and in white.
 const CONTRAST_GAIN_RANGE: RangeInclusive<f32> = 0.4..=2.5;
 /// The slope of the curve is checked between this many gray levels below and above the mean level.
 const SLOPE_CHECK_RADIUS: f32 = 16.0;

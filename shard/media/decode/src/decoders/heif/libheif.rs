@@ -120,7 +120,7 @@ static LIBHEIF: LazyLock<Option<Functions>> = LazyLock::new(|| {
 
 /// Loads libheif and its plugins, and returns whether it is installed.
 ///
-/// Call this before entering a sandbox, which cannot open libraries.
+/// Call this before entering a sandbox, because a sandboxed process cannot open libraries.
 pub fn load() -> bool {
     LIBHEIF.is_some()
 }

@@ -14,8 +14,9 @@ const MAX_COMPONENTS: usize = 4;
 /// A bit mask with one bit for each of the 64 coefficients of a block.
 const ALL_COEFFICIENTS: u64 = u64::MAX;
 
-/// The bytes that are appended to data without an end marker. They consist of 64 one bits (longer than any Huffman code
-/// plus its value), the end marker, and zeros for decoders that read ahead.
+/// The bytes that are appended to data without an end marker. They consist of 64 bits set to 1 (longer than any Huffman
+/// code plus its value), the end marker, and zeros for decoders that read ahead. JPEG escapes each 0xFF data byte by
+/// appending a zero byte.
 const SYNTHETIC_END: &[u8] = b"\xFF\0\xFF\0\xFF\0\xFF\0\xFF\0\xFF\0\xFF\0\xFF\0\xFF\xD9\0\0\0\0\0\0\0\0";
 
 /// Where the compressed data ends.
@@ -64,7 +65,8 @@ impl ScanCoverage {
         }
     }
 
-    /// Records a scan, given its `header` starting at the length. Returns `None` if the header is invalid.
+    /// Records a scan, given its `header`, which starts with a two-byte length and the number of components. Returns
+    /// `None` if the header is invalid.
     pub(super) fn add(&mut self, header: &[u8]) -> Option<()> {
         // Each component has two bytes: its ID and its table selectors.
         let component_bytes = 3..3 + 2 * usize::from(*header.get(2)?);

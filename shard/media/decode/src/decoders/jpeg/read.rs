@@ -1,6 +1,6 @@
 //! Decodes a JPEG with one of three decoders:
 //!
-//! - The *scaled* decoder reads a large image directly at a reduced size.
+//! - The *scaled* decoder reads a large image directly at a reduced size, and records this as the output's `reduction`.
 //! - The *regular* decoder reads the image at full size, and fails on most kinds of corrupt data.
 //! - The *lenient* decoder is the fallback, which recovers what it can from a damaged file.
 //!

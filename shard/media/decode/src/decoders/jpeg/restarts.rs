@@ -10,6 +10,7 @@ const MAX_SKIPPED_RESTARTS: u8 = 5;
 
 /// Whether the header has a DRI segment, which announces restart markers.
 pub(super) fn has_restart_interval(jpeg: &[u8]) -> bool {
+    // FF DD is the DRI (define restart interval) marker, and 00 04 is the length of its segment.
     memchr::memmem::find(&jpeg[..Markers::header_len(jpeg)], b"\xFF\xDD\0\x04").is_some()
 }
 
@@ -24,6 +25,7 @@ pub(super) fn repair(jpeg: &[u8]) -> Option<Vec<u8>> {
     }
 
     let data = header.scan_data;
+    // 0xFF starts a marker, unless it is followed by 0x00 (an escaped data byte) or by another 0xFF (padding).
     let is_marker = |offset: &usize| data.get(offset + 1).is_some_and(|next| !matches!(next, 0x00 | 0xFF));
     let mut markers = memchr::memchr_iter(0xFF, data)
         .filter(is_marker)
@@ -66,6 +68,7 @@ pub(super) fn repair(jpeg: &[u8]) -> Option<Vec<u8>> {
 
 /// Returns how many restart markers are missing before `marker`, or `None` if it is not a restart marker.
 fn skipped_restarts(marker: u8, expected_number: u8) -> Option<u8> {
+    // The low three bits of a restart marker are its number.
     let is_restart_marker = marker & 0xF8 == RST0;
     is_restart_marker.then(|| marker.wrapping_sub(expected_number) % 8)
 }

@@ -125,9 +125,10 @@ mod tests {
 
     #[test]
     fn previews_and_masks_are_not_pages() {
+        // The subfile types (tag 254) are: preview, full image, mask, and page. The width (tag 256) tells them apart.
         let kinds = [1, 0, 4, 2].map(|kind| [(254, kind), (256, 10 + kind)]);
         let mut file = tiff(&[], &kinds.each_ref().map(|tags| &tags[..]));
-        // The last directory leads back to the first.
+        // The last directory leads back to the first, which is at offset 8.
         let end = file.len() - 4;
         file[end] = 8;
         let width = |n| {

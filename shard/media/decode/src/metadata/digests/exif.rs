@@ -13,6 +13,7 @@ const MAX_TAGS: usize = 256;
 
 /// Adds each tag of `block` to the digests. Returns `None` if a part of the block cannot be read.
 pub(super) fn add_tags(digests: &mut FileDigests, block: &[u8]) -> Option<()> {
+    // The block must begin with a little-endian or big-endian TIFF signature.
     if !block.starts_with(b"II*\0") && !block.starts_with(b"MM\0*") {
         return None;
     }
