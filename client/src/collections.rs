@@ -4,8 +4,8 @@
 //! model, preprocessing and dimension of a field's embeddings.
 
 use omma_proto::v1::{
-    Collection, CreateCollectionRequest, DeleteCollectionRequest, Field, GetCollectionRequest, ListCollectionsRequest,
-    Quantization, UpdateCollectionRequest, VectorSpace,
+    Collection, CreateCollectionRequest, DeleteCollectionRequest, Field, GetCollectionRequest, IndexType,
+    ListCollectionsRequest, Quantization, UpdateCollectionRequest, VectorSpace,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -23,6 +23,8 @@ pub struct CollectionOptions {
     pub fields: Vec<Field>,
     /// The precision of the vectors in HNSW graphs. `Unspecified` uses the shard nodes' setting.
     pub quantization: Quantization,
+    /// The type of the vector indexes. `Unspecified` means `Auto`. See also [`Field::query_sample`].
+    pub index: IndexType,
     /// Whether to skip storing thumbnails.
     pub without_thumbnails: bool,
     /// Whether to store the GPS locations of images.
@@ -94,6 +96,7 @@ impl Omma {
             fields: options.fields,
             request_id: new_request_id(),
             quantization: options.quantization.into(),
+            index: options.index.into(),
             without_thumbnails: options.without_thumbnails,
             keep_gps: options.keep_gps,
             image_url: options.image_url,

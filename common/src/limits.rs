@@ -22,7 +22,11 @@ pub const MAX_FIELDS: usize = 16;
 pub const MAX_VECTOR_FIELDS: usize = 8;
 /// The maximum input dimension of a projection.
 pub const MAX_PROJECTION_INPUT_DIMENSION: usize = 2048;
-/// Maximum size of the weights of all projections in a cluster, in bytes. Each shard node keeps them in memory.
+/// The minimum number of queries in a field's query sample.
+pub const MIN_SAMPLE_QUERIES: usize = 32;
+/// The maximum number of queries in a field's query sample.
+pub const MAX_SAMPLE_QUERIES: usize = 1024;
+/// Maximum size of all projections and query samples in a cluster, in bytes. Each shard node keeps them in memory.
 pub const MAX_PROJECTION_BYTES: u64 = 128 << 20;
 /// The maximum size of the projection matrices of one collection. A restore sends them in one message, together with
 /// the collection's subscriptions.

@@ -22,8 +22,10 @@ use crate::scatter::read_consistency::ReadConsistency;
 use crate::scatter::replica::send_to_replica;
 use crate::scatter::retry_budget::RetryBudget;
 
-/// Returns whether a request failed because slots have moved, and must be retried with a newer cluster map. If an
-/// earlier attempt may have been applied, the reason is `OUTCOME_UNKNOWN`, and only `error.metadata` records the move.
+/// Returns whether a request failed because slots have moved, and must be retried with a newer cluster map.
+///
+/// Checking `error.reason` is not enough, because it is set to `OUTCOME_UNKNOWN` if an earlier attempt may have been
+/// applied. In that case, only `error.metadata` records the move.
 pub(crate) fn is_slots_moved_error(error: &ApiError) -> bool {
     error.reason == Reason::SlotsMoved || error.metadata.iter().any(|(key, _)| *key == SLOTS_MOVED_KEY)
 }

@@ -13,13 +13,13 @@ use bytes::Bytes;
 use crate::v1::{Field, Weights};
 
 impl Field {
-    /// Returns the weights of a projection, the embeddings of tags, or the layout of a map.
+    /// Returns the weights of a projection, the embeddings of tags, the layout of a map, or a query sample.
     pub fn weights(&self) -> Option<&Weights> {
         match (&self.projection, &self.tags, &self.map) {
             (Some(projection), _, _) => projection.weights.as_ref(),
             (_, Some(tags), _) => tags.embeddings.as_ref(),
             (_, _, Some(map)) => map.layout.as_ref(),
-            _ => None,
+            _ => self.query_sample.as_ref(),
         }
     }
 
@@ -29,7 +29,7 @@ impl Field {
             (Some(projection), _, _) => projection.weights.as_mut(),
             (_, Some(tags), _) => tags.embeddings.as_mut(),
             (_, _, Some(map)) => map.layout.as_mut(),
-            _ => None,
+            _ => self.query_sample.as_mut(),
         }
     }
 

@@ -16,7 +16,7 @@ use crate::images::{ImagesConfig, RecordCache};
 use crate::memory::{MIN_MEMORY_MIB, MemoryMonitor, MemoryShares};
 use crate::runtime::core_count;
 use omma_encoder::{Device, EncoderConfig, ModelSource};
-use omma_index::{DEFAULT_CODES_ABOVE_BYTES, DEFAULT_EXACT_BELOW, DEFAULT_SEGMENT_ROWS, Quantization};
+use omma_index::{DEFAULT_FULL_SCAN_THRESHOLD, DEFAULT_IVF_THRESHOLD, DEFAULT_MAX_SEGMENT_SIZE, Quantization};
 
 /// Without `--memory-limit-mib`, each cache defaults to at most the total memory divided by this.
 const CACHE_MEMORY_DIVISOR: u64 = 32;
@@ -81,24 +81,23 @@ pub struct ShardArgs {
     /// 100 MiB per node.
     #[arg(long, default_value_t = 256, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
     pub keep_logs_mib: u64,
-    /// Vector precision in the index, for collections that do not set one: i16 (2 bytes per dimension, the default) or
-    /// i8 (1 byte: less memory, but searches rescore more candidates). Hits are always ranked by the stored embeddings.
-    /// Changing it rebuilds the graphs.
+    /// Vector precision in HNSW indexes, for collections that do not set one: i16 (2 bytes per dimension, the default)
+    /// or i8 (1 byte: less memory, but searches rescore more candidates). Hits are always ranked by the stored
+    /// embeddings. Changing it rebuilds the indexes.
     #[arg(long)]
     pub quantization: Option<Quantization>,
-    /// Use exact search instead of the graph while a collection has fewer than this many images in a shard group.
-    #[arg(long, default_value_t = DEFAULT_EXACT_BELOW, value_name = "IMAGES")]
+    /// Scan a segment of a vector index exhaustively if fewer than this many of its vectors pass the search's filter.
+    #[arg(long, default_value_t = DEFAULT_FULL_SCAN_THRESHOLD, value_name = "VECTORS")]
     pub exact_search_below: usize,
-    /// Quantize a vector index to 2 bits per dimension once that saves this much memory in one shard group. Searches
-    /// then rescore their top candidates from disk. If half of the node's memory is in use, the threshold drops to
-    /// 1/32.
-    #[arg(long, default_value_t = DEFAULT_CODES_ABOVE_BYTES >> 20, value_name = "MIB")]
-    pub codes_above_mib: usize,
-    /// Size of the first segments of an index, each of which has its own graph. Later ones are up to eight times as
-    /// large. Smaller segments need less memory to be built, and make searches slower.
-    #[arg(long, alias = "index-part-size", default_value_t = DEFAULT_SEGMENT_ROWS as u32, value_name = "EMBEDDINGS",
-          value_parser = clap::value_parser!(u32).range(1..=1 << 23))]
-    pub index_segment_size: u32,
+    /// Switch a vector index from HNSW to IVF once it has this many vectors in one shard group. If half of the node's
+    /// memory is in use, the threshold drops to a quarter. Does not apply to collections with the index type hnsw.
+    #[arg(long, default_value_t = DEFAULT_IVF_THRESHOLD as u32, value_name = "VECTORS",
+          value_parser = clap::value_parser!(u32).range(1..))]
+    pub ivf_threshold: u32,
+    /// Maximum size of a merged IVF segment. Larger segments make searches faster, but need more memory to be merged.
+    #[arg(long, default_value_t = DEFAULT_MAX_SEGMENT_SIZE as u32, value_name = "VECTORS",
+          value_parser = clap::value_parser!(u32).range(1..=1 << 26))]
+    pub max_segment_size: u32,
     /// Maximum indexing backlog per collection and shard group. Above it, writes are delayed and then rejected.
     #[arg(long, default_value_t = 75_000, value_name = "IMAGES")]
     pub max_unindexed: usize,
@@ -288,9 +287,10 @@ impl ShardArgs {
                 default_quantization: self.quantization,
                 index_threads: core_count() + 1,
                 full_scan_threshold: self.exact_search_below,
-                quantize_above_bytes: self.codes_above_mib.saturating_mul(1 << 20),
-                segment_rows: self.index_segment_size as usize,
+                ivf_threshold: self.ivf_threshold as usize,
+                max_segment_size: self.max_segment_size as usize,
                 recall_targets: Default::default(),
+                query_samples: Default::default(),
                 memory: process_memory,
                 disk_space: disk_space.clone(),
                 record_cache: RecordCache::new(cache_bytes),
@@ -363,6 +363,7 @@ mod tests {
             "SECONDS",
             "MILLISECONDS",
             "IMAGES",
+            "VECTORS",
             "CONNECTIONS",
             "HANDSHAKES",
             "PERCENT",

@@ -11,7 +11,7 @@ pub use crate::log::fuzzing::segments;
 pub use crate::metadata::fuzzing::metadata;
 pub use omma_encoder::fuzzing::{image_file, reduced_jpeg};
 pub use omma_index::attributes::fuzzing::attributes;
-pub use omma_index::fuzzing::graph;
+pub use omma_index::fuzzing::vector_index;
 
 #[cfg(test)]
 mod tests;

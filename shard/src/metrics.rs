@@ -28,7 +28,7 @@ omma_common::metrics! {
         Histogram::new("omma_search_seconds", "Time to run one query on one group, excluding queuing.", DURATION_BUCKETS);
     CHECKPOINT_SECONDS: Histogram =
         Histogram::new("omma_checkpoint_seconds", "Time to write one index checkpoint.", DURATION_BUCKETS);
-    REBUILDS: Counter = Counter::new("omma_index_rebuilds_total", "Graphs rebuilt without their tombstones.");
+    REBUILDS: Counter = Counter::new("omma_index_rebuilds_total", "Merges and rebuilds of vector index segments.");
     SNAPSHOTS: Counter = Counter::new("omma_snapshots_installed_total", "Snapshots received and installed.");
     REPLICAS_REBUILT: Counter =
         Counter::new("omma_replicas_rebuilt_total", "Damaged replicas that were discarded and rebuilt from others.");

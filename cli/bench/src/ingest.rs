@@ -69,12 +69,12 @@ pub(crate) async fn run(args: IngestArgs) -> Result<ExitCode> {
         wait_until_indexed(&omma, timeout).await?;
     }
 
-    let settled_seconds = args.settle.map(|_| start.elapsed().as_secs_f64());
+    let seconds_until_indexed = args.settle.map(|_| start.elapsed().as_secs_f64());
     let usages = load.servers.resource_usage_since(&usage_before).await?;
     Ok(report::print(
         &stats,
         &usages,
-        json!({ "settled_seconds": settled_seconds }),
+        json!({ "settled_seconds": seconds_until_indexed }),
     ))
 }
 

@@ -377,7 +377,7 @@ async fn shrink_images(targets: &mut [(Target, f32)], limits: ImageSizeLimits) {
 }
 
 /// Parses numbers in a JSON array, or separated by spaces, commas and line breaks.
-fn parse_embedding(text: &str, path: &Path) -> Result<Vec<f32>, CliError> {
+pub(super) fn parse_embedding(text: &str, path: &Path) -> Result<Vec<f32>, CliError> {
     let parse_number = |word: &str| {
         word.parse::<f32>()
             .map_err(|_| CliError::Usage(format!("{}: {word:?} is not a number", path.display())))

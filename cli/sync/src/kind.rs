@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn content_takes_precedence_over_extension() {
+    fn sniffed_header_overrides_extension_once_it_has_been_read() {
         let jpeg = b"\xFF\xD8\xFF\xE1\0\0Exif";
         for (extension, header, kind) in [
             ("", jpeg.as_slice(), FileKind::Image),

@@ -26,7 +26,7 @@ const (
 type BackupMetadata struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection *Collection            `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// Ordered by creation time. Their events are not backed up.
+	// The saved queries, ordered by creation time. Their events (the matches that they have found) are not backed up.
 	Subscriptions []*BackupSubscription `protobuf:"bytes,2,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -307,7 +307,7 @@ type BeginBackupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The snapshots contain exactly the fields listed here, even if the schema changes later.
 	Metadata *BackupMetadata `protobuf:"bytes,1,opt,name=metadata,proto3" json:"metadata,omitempty"`
-	// Epoch of the cluster map during the snapshots.
+	// The version of the cluster's routing map when the snapshots were taken.
 	MapEpoch     uint64         `protobuf:"varint,2,opt,name=map_epoch,json=mapEpoch,proto3" json:"map_epoch,omitempty"`
 	GroupBackups []*GroupBackup `protobuf:"bytes,3,rep,name=group_backups,json=groupBackups,proto3" json:"group_backups,omitempty"`
 	// See GetClusterStatusResponse.cluster_id. Collection UIDs and epochs are only unique within a cluster.
@@ -562,7 +562,8 @@ type RestoreCollectionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of the restored collection.
 	Collection string `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// Its fields must include their weights (see GetFieldWeights), and their models must be loaded in the cluster.
+	// The metadata from BeginBackup. Fields that are computed with a weight matrix must include that matrix (see
+	// GetFieldWeights). All models that the fields use must be loaded in the cluster.
 	Metadata *BackupMetadata `protobuf:"bytes,2,opt,name=metadata,proto3" json:"metadata,omitempty"`
 	// See CreateCollectionRequest.request_id.
 	RequestId     string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`

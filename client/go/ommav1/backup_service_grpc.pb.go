@@ -38,7 +38,8 @@ type BackupServiceClient interface {
 	ReadBackup(ctx context.Context, in *ReadBackupRequest, opts ...grpc.CallOption) (*ReadBackupResponse, error)
 	// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
 	// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
-	// fields differ. After RestoreImages, call AddField for each field that was still backfilling.
+	// fields differ. After RestoreImages, call AddField for each field that was still being computed for existing
+	// images when the backup was taken. This restarts the computation.
 	RestoreCollection(ctx context.Context, in *RestoreCollectionRequest, opts ...grpc.CallOption) (*RestoreCollectionResponse, error)
 	// Stores images exactly as they were backed up, replacing images with the same IDs. IDs and attributes are checked
 	// against the default limits, even if server flags set lower ones, because the backup may predate the flags.
@@ -106,7 +107,8 @@ type BackupServiceServer interface {
 	ReadBackup(context.Context, *ReadBackupRequest) (*ReadBackupResponse, error)
 	// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
 	// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
-	// fields differ. After RestoreImages, call AddField for each field that was still backfilling.
+	// fields differ. After RestoreImages, call AddField for each field that was still being computed for existing
+	// images when the backup was taken. This restarts the computation.
 	RestoreCollection(context.Context, *RestoreCollectionRequest) (*RestoreCollectionResponse, error)
 	// Stores images exactly as they were backed up, replacing images with the same IDs. IDs and attributes are checked
 	// against the default limits, even if server flags set lower ones, because the backup may predate the flags.

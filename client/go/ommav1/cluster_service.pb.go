@@ -1896,9 +1896,9 @@ type ReplicaStatus struct {
 	ImageCount uint64 `protobuf:"varint,7,opt,name=image_count,json=imageCount,proto3" json:"image_count,omitempty"`
 	// Digest of all records, independent of their order.
 	Digest []byte `protobuf:"bytes,8,opt,name=digest,proto3" json:"digest,omitempty"`
-	// Images in the HNSW graphs, including tombstones.
+	// Images in the vector indexes, including tombstones.
 	GraphCount uint64 `protobuf:"varint,9,opt,name=graph_count,json=graphCount,proto3" json:"graph_count,omitempty"`
-	// Images that are applied but not in a graph yet. Searches scan them exactly.
+	// Images that are applied but not indexed yet. Searches scan them exactly.
 	UnindexedCount uint64 `protobuf:"varint,10,opt,name=unindexed_count,json=unindexedCount,proto3" json:"unindexed_count,omitempty"`
 	TombstoneCount uint64 `protobuf:"varint,11,opt,name=tombstone_count,json=tombstoneCount,proto3" json:"tombstone_count,omitempty"`
 	// Applied index that the newest checkpoint covers.

@@ -22,8 +22,61 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// The precision of the vectors in the index. Candidates are always rescored with the stored embeddings, so quantization
-// affects recall, but not scores.
+// The data structure of a collection's vector indexes.
+type IndexType int32
+
+const (
+	// Equivalent to AUTO.
+	IndexType_INDEX_TYPE_UNSPECIFIED IndexType = 0
+	// An HNSW graph while the index is small, and inverted lists (IVF) of quantized vectors once it is large.
+	IndexType_INDEX_TYPE_AUTO IndexType = 1
+	// One HNSW graph at any size. A large index needs more memory, and text queries usually end in a full scan.
+	IndexType_INDEX_TYPE_HNSW IndexType = 2
+)
+
+// Enum value maps for IndexType.
+var (
+	IndexType_name = map[int32]string{
+		0: "INDEX_TYPE_UNSPECIFIED",
+		1: "INDEX_TYPE_AUTO",
+		2: "INDEX_TYPE_HNSW",
+	}
+	IndexType_value = map[string]int32{
+		"INDEX_TYPE_UNSPECIFIED": 0,
+		"INDEX_TYPE_AUTO":        1,
+		"INDEX_TYPE_HNSW":        2,
+	}
+)
+
+func (x IndexType) Enum() *IndexType {
+	p := new(IndexType)
+	*p = x
+	return p
+}
+
+func (x IndexType) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (IndexType) Descriptor() protoreflect.EnumDescriptor {
+	return file_omma_v1_collection_service_proto_enumTypes[0].Descriptor()
+}
+
+func (IndexType) Type() protoreflect.EnumType {
+	return &file_omma_v1_collection_service_proto_enumTypes[0]
+}
+
+func (x IndexType) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use IndexType.Descriptor instead.
+func (IndexType) EnumDescriptor() ([]byte, []int) {
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{0}
+}
+
+// The precision of the vectors in HNSW graphs. It does not apply to the inverted lists of a large index: see IndexType.
+// Candidates are always rescored with the stored embeddings, so quantization affects recall, but not scores.
 type Quantization int32
 
 const (
@@ -61,11 +114,11 @@ func (x Quantization) String() string {
 }
 
 func (Quantization) Descriptor() protoreflect.EnumDescriptor {
-	return file_omma_v1_collection_service_proto_enumTypes[0].Descriptor()
+	return file_omma_v1_collection_service_proto_enumTypes[1].Descriptor()
 }
 
 func (Quantization) Type() protoreflect.EnumType {
-	return &file_omma_v1_collection_service_proto_enumTypes[0]
+	return &file_omma_v1_collection_service_proto_enumTypes[1]
 }
 
 func (x Quantization) Number() protoreflect.EnumNumber {
@@ -74,7 +127,7 @@ func (x Quantization) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Quantization.Descriptor instead.
 func (Quantization) EnumDescriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{0}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{1}
 }
 
 // How a projection is fitted.
@@ -117,11 +170,11 @@ func (x LearningMethod) String() string {
 }
 
 func (LearningMethod) Descriptor() protoreflect.EnumDescriptor {
-	return file_omma_v1_collection_service_proto_enumTypes[1].Descriptor()
+	return file_omma_v1_collection_service_proto_enumTypes[2].Descriptor()
 }
 
 func (LearningMethod) Type() protoreflect.EnumType {
-	return &file_omma_v1_collection_service_proto_enumTypes[1]
+	return &file_omma_v1_collection_service_proto_enumTypes[2]
 }
 
 func (x LearningMethod) Number() protoreflect.EnumNumber {
@@ -130,7 +183,7 @@ func (x LearningMethod) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LearningMethod.Descriptor instead.
 func (LearningMethod) EnumDescriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{1}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{2}
 }
 
 // A named set of images.
@@ -178,12 +231,14 @@ type Collection struct {
 	Tenant string `protobuf:"bytes,17,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches.
 	TextAttributes []string `protobuf:"bytes,18,rep,name=text_attributes,json=textAttributes,proto3" json:"text_attributes,omitempty"`
-	// The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
-	// cheapest search parameters that reach the target. Default: 0.97.
+	// The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
+	// and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
 	TargetRecall *float64 `protobuf:"fixed64,19,opt,name=target_recall,json=targetRecall,proto3,oneof" json:"target_recall,omitempty"`
 	// The measured recall of each field's index, by field name. Omits fields that have not been measured yet. Not
 	// returned by ListCollections.
-	Recalls       map[string]float64 `protobuf:"bytes,20,rep,name=recalls,proto3" json:"recalls,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	Recalls map[string]float64 `protobuf:"bytes,20,rep,name=recalls,proto3" json:"recalls,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	// The type of the vector indexes. Default: AUTO.
+	Index         IndexType `protobuf:"varint,21,opt,name=index,proto3,enum=omma.v1.IndexType" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -358,6 +413,13 @@ func (x *Collection) GetRecalls() map[string]float64 {
 	return nil
 }
 
+func (x *Collection) GetIndex() IndexType {
+	if x != nil {
+		return x.Index
+	}
+	return IndexType_INDEX_TYPE_UNSPECIFIED
+}
+
 type CreateCollectionRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
@@ -388,7 +450,9 @@ type CreateCollectionRequest struct {
 	// See Collection.text_attributes.
 	TextAttributes []string `protobuf:"bytes,11,rep,name=text_attributes,json=textAttributes,proto3" json:"text_attributes,omitempty"`
 	// See Collection.target_recall.
-	TargetRecall  *float64 `protobuf:"fixed64,12,opt,name=target_recall,json=targetRecall,proto3,oneof" json:"target_recall,omitempty"`
+	TargetRecall *float64 `protobuf:"fixed64,12,opt,name=target_recall,json=targetRecall,proto3,oneof" json:"target_recall,omitempty"`
+	// See Collection.index. Cannot be changed later.
+	Index         IndexType `protobuf:"varint,13,opt,name=index,proto3,enum=omma.v1.IndexType" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -505,6 +569,13 @@ func (x *CreateCollectionRequest) GetTargetRecall() float64 {
 		return *x.TargetRecall
 	}
 	return 0
+}
+
+func (x *CreateCollectionRequest) GetIndex() IndexType {
+	if x != nil {
+		return x.Index
+	}
+	return IndexType_INDEX_TYPE_UNSPECIFIED
 }
 
 type CreateCollectionResponse struct {
@@ -2108,7 +2179,7 @@ var File_omma_v1_collection_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\n" +
-	" omma/v1/collection_service.proto\x12\aomma.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13omma/v1/field.proto\"\xa9\a\n" +
+	" omma/v1/collection_service.proto\x12\aomma.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13omma/v1/field.proto\"\xd3\a\n" +
 	"\n" +
 	"Collection\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
@@ -2133,14 +2204,15 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\x06tenant\x18\x11 \x01(\tR\x06tenant\x12'\n" +
 	"\x0ftext_attributes\x18\x12 \x03(\tR\x0etextAttributes\x12(\n" +
 	"\rtarget_recall\x18\x13 \x01(\x01H\x03R\ftargetRecall\x88\x01\x01\x12:\n" +
-	"\arecalls\x18\x14 \x03(\v2 .omma.v1.Collection.RecallsEntryR\arecalls\x1a:\n" +
+	"\arecalls\x18\x14 \x03(\v2 .omma.v1.Collection.RecallsEntryR\arecalls\x12(\n" +
+	"\x05index\x18\x15 \x01(\x0e2\x12.omma.v1.IndexTypeR\x05index\x1a:\n" +
 	"\fRecallsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01B\x0e\n" +
 	"\f_image_countB\x12\n" +
 	"\x10_thumbnail_bytesB\x0f\n" +
 	"\r_memory_bytesB\x10\n" +
-	"\x0e_target_recall\"\x83\x04\n" +
+	"\x0e_target_recall\"\xad\x04\n" +
 	"\x17CreateCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2157,7 +2229,8 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\x06tenant\x18\n" +
 	" \x01(\tR\x06tenant\x12'\n" +
 	"\x0ftext_attributes\x18\v \x03(\tR\x0etextAttributes\x12(\n" +
-	"\rtarget_recall\x18\f \x01(\x01H\x00R\ftargetRecall\x88\x01\x01B\x10\n" +
+	"\rtarget_recall\x18\f \x01(\x01H\x00R\ftargetRecall\x88\x01\x01\x12(\n" +
+	"\x05index\x18\r \x01(\x0e2\x12.omma.v1.IndexTypeR\x05indexB\x10\n" +
 	"\x0e_target_recall\"O\n" +
 	"\x18CreateCollectionResponse\x123\n" +
 	"\n" +
@@ -2306,7 +2379,11 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\x05alias\x18\x01 \x01(\tR\x05alias\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\"\x15\n" +
-	"\x13DeleteAliasResponse*W\n" +
+	"\x13DeleteAliasResponse*Q\n" +
+	"\tIndexType\x12\x1a\n" +
+	"\x16INDEX_TYPE_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fINDEX_TYPE_AUTO\x10\x01\x12\x13\n" +
+	"\x0fINDEX_TYPE_HNSW\x10\x02*W\n" +
 	"\fQuantization\x12\x1c\n" +
 	"\x18QUANTIZATION_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10QUANTIZATION_I16\x10\x02\x12\x13\n" +
@@ -2343,105 +2420,108 @@ func file_omma_v1_collection_service_proto_rawDescGZIP() []byte {
 	return file_omma_v1_collection_service_proto_rawDescData
 }
 
-var file_omma_v1_collection_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_omma_v1_collection_service_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
 var file_omma_v1_collection_service_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_omma_v1_collection_service_proto_goTypes = []any{
-	(Quantization)(0),                // 0: omma.v1.Quantization
-	(LearningMethod)(0),              // 1: omma.v1.LearningMethod
-	(*Collection)(nil),               // 2: omma.v1.Collection
-	(*CreateCollectionRequest)(nil),  // 3: omma.v1.CreateCollectionRequest
-	(*CreateCollectionResponse)(nil), // 4: omma.v1.CreateCollectionResponse
-	(*GetCollectionRequest)(nil),     // 5: omma.v1.GetCollectionRequest
-	(*GetCollectionResponse)(nil),    // 6: omma.v1.GetCollectionResponse
-	(*ListCollectionsRequest)(nil),   // 7: omma.v1.ListCollectionsRequest
-	(*ListCollectionsResponse)(nil),  // 8: omma.v1.ListCollectionsResponse
-	(*DeleteCollectionRequest)(nil),  // 9: omma.v1.DeleteCollectionRequest
-	(*DeleteCollectionResponse)(nil), // 10: omma.v1.DeleteCollectionResponse
-	(*UpdateCollectionRequest)(nil),  // 11: omma.v1.UpdateCollectionRequest
-	(*UpdateCollectionResponse)(nil), // 12: omma.v1.UpdateCollectionResponse
-	(*AddFieldRequest)(nil),          // 13: omma.v1.AddFieldRequest
-	(*AddFieldResponse)(nil),         // 14: omma.v1.AddFieldResponse
-	(*DropFieldRequest)(nil),         // 15: omma.v1.DropFieldRequest
-	(*DropFieldResponse)(nil),        // 16: omma.v1.DropFieldResponse
-	(*LearnProjectionRequest)(nil),   // 17: omma.v1.LearnProjectionRequest
-	(*LearnProjectionResponse)(nil),  // 18: omma.v1.LearnProjectionResponse
-	(*Evaluation)(nil),               // 19: omma.v1.Evaluation
-	(*Quality)(nil),                  // 20: omma.v1.Quality
-	(*GetFieldWeightsRequest)(nil),   // 21: omma.v1.GetFieldWeightsRequest
-	(*GetFieldWeightsResponse)(nil),  // 22: omma.v1.GetFieldWeightsResponse
-	(*Alias)(nil),                    // 23: omma.v1.Alias
-	(*SetAliasRequest)(nil),          // 24: omma.v1.SetAliasRequest
-	(*SetAliasResponse)(nil),         // 25: omma.v1.SetAliasResponse
-	(*GetAliasRequest)(nil),          // 26: omma.v1.GetAliasRequest
-	(*GetAliasResponse)(nil),         // 27: omma.v1.GetAliasResponse
-	(*ListAliasesRequest)(nil),       // 28: omma.v1.ListAliasesRequest
-	(*ListAliasesResponse)(nil),      // 29: omma.v1.ListAliasesResponse
-	(*DeleteAliasRequest)(nil),       // 30: omma.v1.DeleteAliasRequest
-	(*DeleteAliasResponse)(nil),      // 31: omma.v1.DeleteAliasResponse
-	nil,                              // 32: omma.v1.Collection.RecallsEntry
-	nil,                              // 33: omma.v1.LearnProjectionRequest.LabelsEntry
-	(*VectorSpace)(nil),              // 34: omma.v1.VectorSpace
-	(*timestamppb.Timestamp)(nil),    // 35: google.protobuf.Timestamp
-	(*Field)(nil),                    // 36: omma.v1.Field
-	(*Weights)(nil),                  // 37: omma.v1.Weights
+	(IndexType)(0),                   // 0: omma.v1.IndexType
+	(Quantization)(0),                // 1: omma.v1.Quantization
+	(LearningMethod)(0),              // 2: omma.v1.LearningMethod
+	(*Collection)(nil),               // 3: omma.v1.Collection
+	(*CreateCollectionRequest)(nil),  // 4: omma.v1.CreateCollectionRequest
+	(*CreateCollectionResponse)(nil), // 5: omma.v1.CreateCollectionResponse
+	(*GetCollectionRequest)(nil),     // 6: omma.v1.GetCollectionRequest
+	(*GetCollectionResponse)(nil),    // 7: omma.v1.GetCollectionResponse
+	(*ListCollectionsRequest)(nil),   // 8: omma.v1.ListCollectionsRequest
+	(*ListCollectionsResponse)(nil),  // 9: omma.v1.ListCollectionsResponse
+	(*DeleteCollectionRequest)(nil),  // 10: omma.v1.DeleteCollectionRequest
+	(*DeleteCollectionResponse)(nil), // 11: omma.v1.DeleteCollectionResponse
+	(*UpdateCollectionRequest)(nil),  // 12: omma.v1.UpdateCollectionRequest
+	(*UpdateCollectionResponse)(nil), // 13: omma.v1.UpdateCollectionResponse
+	(*AddFieldRequest)(nil),          // 14: omma.v1.AddFieldRequest
+	(*AddFieldResponse)(nil),         // 15: omma.v1.AddFieldResponse
+	(*DropFieldRequest)(nil),         // 16: omma.v1.DropFieldRequest
+	(*DropFieldResponse)(nil),        // 17: omma.v1.DropFieldResponse
+	(*LearnProjectionRequest)(nil),   // 18: omma.v1.LearnProjectionRequest
+	(*LearnProjectionResponse)(nil),  // 19: omma.v1.LearnProjectionResponse
+	(*Evaluation)(nil),               // 20: omma.v1.Evaluation
+	(*Quality)(nil),                  // 21: omma.v1.Quality
+	(*GetFieldWeightsRequest)(nil),   // 22: omma.v1.GetFieldWeightsRequest
+	(*GetFieldWeightsResponse)(nil),  // 23: omma.v1.GetFieldWeightsResponse
+	(*Alias)(nil),                    // 24: omma.v1.Alias
+	(*SetAliasRequest)(nil),          // 25: omma.v1.SetAliasRequest
+	(*SetAliasResponse)(nil),         // 26: omma.v1.SetAliasResponse
+	(*GetAliasRequest)(nil),          // 27: omma.v1.GetAliasRequest
+	(*GetAliasResponse)(nil),         // 28: omma.v1.GetAliasResponse
+	(*ListAliasesRequest)(nil),       // 29: omma.v1.ListAliasesRequest
+	(*ListAliasesResponse)(nil),      // 30: omma.v1.ListAliasesResponse
+	(*DeleteAliasRequest)(nil),       // 31: omma.v1.DeleteAliasRequest
+	(*DeleteAliasResponse)(nil),      // 32: omma.v1.DeleteAliasResponse
+	nil,                              // 33: omma.v1.Collection.RecallsEntry
+	nil,                              // 34: omma.v1.LearnProjectionRequest.LabelsEntry
+	(*VectorSpace)(nil),              // 35: omma.v1.VectorSpace
+	(*timestamppb.Timestamp)(nil),    // 36: google.protobuf.Timestamp
+	(*Field)(nil),                    // 37: omma.v1.Field
+	(*Weights)(nil),                  // 38: omma.v1.Weights
 }
 var file_omma_v1_collection_service_proto_depIdxs = []int32{
-	34, // 0: omma.v1.Collection.vector_space:type_name -> omma.v1.VectorSpace
-	35, // 1: omma.v1.Collection.create_time:type_name -> google.protobuf.Timestamp
-	0,  // 2: omma.v1.Collection.quantization:type_name -> omma.v1.Quantization
-	36, // 3: omma.v1.Collection.fields:type_name -> omma.v1.Field
-	32, // 4: omma.v1.Collection.recalls:type_name -> omma.v1.Collection.RecallsEntry
-	34, // 5: omma.v1.CreateCollectionRequest.vector_space:type_name -> omma.v1.VectorSpace
-	0,  // 6: omma.v1.CreateCollectionRequest.quantization:type_name -> omma.v1.Quantization
-	36, // 7: omma.v1.CreateCollectionRequest.fields:type_name -> omma.v1.Field
-	2,  // 8: omma.v1.CreateCollectionResponse.collection:type_name -> omma.v1.Collection
-	2,  // 9: omma.v1.GetCollectionResponse.collection:type_name -> omma.v1.Collection
-	2,  // 10: omma.v1.ListCollectionsResponse.collections:type_name -> omma.v1.Collection
-	2,  // 11: omma.v1.UpdateCollectionResponse.collection:type_name -> omma.v1.Collection
-	36, // 12: omma.v1.AddFieldRequest.field:type_name -> omma.v1.Field
-	2,  // 13: omma.v1.AddFieldResponse.collection:type_name -> omma.v1.Collection
-	2,  // 14: omma.v1.DropFieldResponse.collection:type_name -> omma.v1.Collection
-	33, // 15: omma.v1.LearnProjectionRequest.labels:type_name -> omma.v1.LearnProjectionRequest.LabelsEntry
-	19, // 16: omma.v1.LearnProjectionResponse.evaluations:type_name -> omma.v1.Evaluation
-	1,  // 17: omma.v1.LearnProjectionResponse.method:type_name -> omma.v1.LearningMethod
-	1,  // 18: omma.v1.Evaluation.method:type_name -> omma.v1.LearningMethod
-	20, // 19: omma.v1.Evaluation.known_classes:type_name -> omma.v1.Quality
-	20, // 20: omma.v1.Evaluation.new_classes:type_name -> omma.v1.Quality
-	37, // 21: omma.v1.GetFieldWeightsResponse.weights:type_name -> omma.v1.Weights
-	23, // 22: omma.v1.SetAliasResponse.alias:type_name -> omma.v1.Alias
-	23, // 23: omma.v1.GetAliasResponse.alias:type_name -> omma.v1.Alias
-	23, // 24: omma.v1.ListAliasesResponse.aliases:type_name -> omma.v1.Alias
-	3,  // 25: omma.v1.CollectionService.CreateCollection:input_type -> omma.v1.CreateCollectionRequest
-	5,  // 26: omma.v1.CollectionService.GetCollection:input_type -> omma.v1.GetCollectionRequest
-	7,  // 27: omma.v1.CollectionService.ListCollections:input_type -> omma.v1.ListCollectionsRequest
-	9,  // 28: omma.v1.CollectionService.DeleteCollection:input_type -> omma.v1.DeleteCollectionRequest
-	11, // 29: omma.v1.CollectionService.UpdateCollection:input_type -> omma.v1.UpdateCollectionRequest
-	13, // 30: omma.v1.CollectionService.AddField:input_type -> omma.v1.AddFieldRequest
-	15, // 31: omma.v1.CollectionService.DropField:input_type -> omma.v1.DropFieldRequest
-	17, // 32: omma.v1.CollectionService.LearnProjection:input_type -> omma.v1.LearnProjectionRequest
-	21, // 33: omma.v1.CollectionService.GetFieldWeights:input_type -> omma.v1.GetFieldWeightsRequest
-	24, // 34: omma.v1.CollectionService.SetAlias:input_type -> omma.v1.SetAliasRequest
-	26, // 35: omma.v1.CollectionService.GetAlias:input_type -> omma.v1.GetAliasRequest
-	28, // 36: omma.v1.CollectionService.ListAliases:input_type -> omma.v1.ListAliasesRequest
-	30, // 37: omma.v1.CollectionService.DeleteAlias:input_type -> omma.v1.DeleteAliasRequest
-	4,  // 38: omma.v1.CollectionService.CreateCollection:output_type -> omma.v1.CreateCollectionResponse
-	6,  // 39: omma.v1.CollectionService.GetCollection:output_type -> omma.v1.GetCollectionResponse
-	8,  // 40: omma.v1.CollectionService.ListCollections:output_type -> omma.v1.ListCollectionsResponse
-	10, // 41: omma.v1.CollectionService.DeleteCollection:output_type -> omma.v1.DeleteCollectionResponse
-	12, // 42: omma.v1.CollectionService.UpdateCollection:output_type -> omma.v1.UpdateCollectionResponse
-	14, // 43: omma.v1.CollectionService.AddField:output_type -> omma.v1.AddFieldResponse
-	16, // 44: omma.v1.CollectionService.DropField:output_type -> omma.v1.DropFieldResponse
-	18, // 45: omma.v1.CollectionService.LearnProjection:output_type -> omma.v1.LearnProjectionResponse
-	22, // 46: omma.v1.CollectionService.GetFieldWeights:output_type -> omma.v1.GetFieldWeightsResponse
-	25, // 47: omma.v1.CollectionService.SetAlias:output_type -> omma.v1.SetAliasResponse
-	27, // 48: omma.v1.CollectionService.GetAlias:output_type -> omma.v1.GetAliasResponse
-	29, // 49: omma.v1.CollectionService.ListAliases:output_type -> omma.v1.ListAliasesResponse
-	31, // 50: omma.v1.CollectionService.DeleteAlias:output_type -> omma.v1.DeleteAliasResponse
-	38, // [38:51] is the sub-list for method output_type
-	25, // [25:38] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	35, // 0: omma.v1.Collection.vector_space:type_name -> omma.v1.VectorSpace
+	36, // 1: omma.v1.Collection.create_time:type_name -> google.protobuf.Timestamp
+	1,  // 2: omma.v1.Collection.quantization:type_name -> omma.v1.Quantization
+	37, // 3: omma.v1.Collection.fields:type_name -> omma.v1.Field
+	33, // 4: omma.v1.Collection.recalls:type_name -> omma.v1.Collection.RecallsEntry
+	0,  // 5: omma.v1.Collection.index:type_name -> omma.v1.IndexType
+	35, // 6: omma.v1.CreateCollectionRequest.vector_space:type_name -> omma.v1.VectorSpace
+	1,  // 7: omma.v1.CreateCollectionRequest.quantization:type_name -> omma.v1.Quantization
+	37, // 8: omma.v1.CreateCollectionRequest.fields:type_name -> omma.v1.Field
+	0,  // 9: omma.v1.CreateCollectionRequest.index:type_name -> omma.v1.IndexType
+	3,  // 10: omma.v1.CreateCollectionResponse.collection:type_name -> omma.v1.Collection
+	3,  // 11: omma.v1.GetCollectionResponse.collection:type_name -> omma.v1.Collection
+	3,  // 12: omma.v1.ListCollectionsResponse.collections:type_name -> omma.v1.Collection
+	3,  // 13: omma.v1.UpdateCollectionResponse.collection:type_name -> omma.v1.Collection
+	37, // 14: omma.v1.AddFieldRequest.field:type_name -> omma.v1.Field
+	3,  // 15: omma.v1.AddFieldResponse.collection:type_name -> omma.v1.Collection
+	3,  // 16: omma.v1.DropFieldResponse.collection:type_name -> omma.v1.Collection
+	34, // 17: omma.v1.LearnProjectionRequest.labels:type_name -> omma.v1.LearnProjectionRequest.LabelsEntry
+	20, // 18: omma.v1.LearnProjectionResponse.evaluations:type_name -> omma.v1.Evaluation
+	2,  // 19: omma.v1.LearnProjectionResponse.method:type_name -> omma.v1.LearningMethod
+	2,  // 20: omma.v1.Evaluation.method:type_name -> omma.v1.LearningMethod
+	21, // 21: omma.v1.Evaluation.known_classes:type_name -> omma.v1.Quality
+	21, // 22: omma.v1.Evaluation.new_classes:type_name -> omma.v1.Quality
+	38, // 23: omma.v1.GetFieldWeightsResponse.weights:type_name -> omma.v1.Weights
+	24, // 24: omma.v1.SetAliasResponse.alias:type_name -> omma.v1.Alias
+	24, // 25: omma.v1.GetAliasResponse.alias:type_name -> omma.v1.Alias
+	24, // 26: omma.v1.ListAliasesResponse.aliases:type_name -> omma.v1.Alias
+	4,  // 27: omma.v1.CollectionService.CreateCollection:input_type -> omma.v1.CreateCollectionRequest
+	6,  // 28: omma.v1.CollectionService.GetCollection:input_type -> omma.v1.GetCollectionRequest
+	8,  // 29: omma.v1.CollectionService.ListCollections:input_type -> omma.v1.ListCollectionsRequest
+	10, // 30: omma.v1.CollectionService.DeleteCollection:input_type -> omma.v1.DeleteCollectionRequest
+	12, // 31: omma.v1.CollectionService.UpdateCollection:input_type -> omma.v1.UpdateCollectionRequest
+	14, // 32: omma.v1.CollectionService.AddField:input_type -> omma.v1.AddFieldRequest
+	16, // 33: omma.v1.CollectionService.DropField:input_type -> omma.v1.DropFieldRequest
+	18, // 34: omma.v1.CollectionService.LearnProjection:input_type -> omma.v1.LearnProjectionRequest
+	22, // 35: omma.v1.CollectionService.GetFieldWeights:input_type -> omma.v1.GetFieldWeightsRequest
+	25, // 36: omma.v1.CollectionService.SetAlias:input_type -> omma.v1.SetAliasRequest
+	27, // 37: omma.v1.CollectionService.GetAlias:input_type -> omma.v1.GetAliasRequest
+	29, // 38: omma.v1.CollectionService.ListAliases:input_type -> omma.v1.ListAliasesRequest
+	31, // 39: omma.v1.CollectionService.DeleteAlias:input_type -> omma.v1.DeleteAliasRequest
+	5,  // 40: omma.v1.CollectionService.CreateCollection:output_type -> omma.v1.CreateCollectionResponse
+	7,  // 41: omma.v1.CollectionService.GetCollection:output_type -> omma.v1.GetCollectionResponse
+	9,  // 42: omma.v1.CollectionService.ListCollections:output_type -> omma.v1.ListCollectionsResponse
+	11, // 43: omma.v1.CollectionService.DeleteCollection:output_type -> omma.v1.DeleteCollectionResponse
+	13, // 44: omma.v1.CollectionService.UpdateCollection:output_type -> omma.v1.UpdateCollectionResponse
+	15, // 45: omma.v1.CollectionService.AddField:output_type -> omma.v1.AddFieldResponse
+	17, // 46: omma.v1.CollectionService.DropField:output_type -> omma.v1.DropFieldResponse
+	19, // 47: omma.v1.CollectionService.LearnProjection:output_type -> omma.v1.LearnProjectionResponse
+	23, // 48: omma.v1.CollectionService.GetFieldWeights:output_type -> omma.v1.GetFieldWeightsResponse
+	26, // 49: omma.v1.CollectionService.SetAlias:output_type -> omma.v1.SetAliasResponse
+	28, // 50: omma.v1.CollectionService.GetAlias:output_type -> omma.v1.GetAliasResponse
+	30, // 51: omma.v1.CollectionService.ListAliases:output_type -> omma.v1.ListAliasesResponse
+	32, // 52: omma.v1.CollectionService.DeleteAlias:output_type -> omma.v1.DeleteAliasResponse
+	40, // [40:53] is the sub-list for method output_type
+	27, // [27:40] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_collection_service_proto_init() }
@@ -2458,7 +2538,7 @@ func file_omma_v1_collection_service_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_collection_service_proto_rawDesc), len(file_omma_v1_collection_service_proto_rawDesc)),
-			NumEnums:      2,
+			NumEnums:      3,
 			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,

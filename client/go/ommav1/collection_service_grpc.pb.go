@@ -66,7 +66,7 @@ type CollectionServiceClient interface {
 	// Fits a linear projection that brings images with the same label closer together, and evaluates it on held-out
 	// images and classes. If it improves retrieval, it is added as a new field: see AddField. This takes several seconds.
 	LearnProjection(ctx context.Context, in *LearnProjectionRequest, opts ...grpc.CallOption) (*LearnProjectionResponse, error)
-	// Returns the matrix that a "projection", "tags" or "map" field applies to embeddings.
+	// Returns the matrix that a "projection", "tags" or "map" field applies to embeddings, or a field's query_sample.
 	GetFieldWeights(ctx context.Context, in *GetFieldWeightsRequest, opts ...grpc.CallOption) (*GetFieldWeightsResponse, error)
 	// Creates an alias, or atomically switches it to another collection. Every RPC accepts an alias in place of a
 	// collection name, except those that create, update or delete collections. Access is checked against the collection.
@@ -250,7 +250,7 @@ type CollectionServiceServer interface {
 	// Fits a linear projection that brings images with the same label closer together, and evaluates it on held-out
 	// images and classes. If it improves retrieval, it is added as a new field: see AddField. This takes several seconds.
 	LearnProjection(context.Context, *LearnProjectionRequest) (*LearnProjectionResponse, error)
-	// Returns the matrix that a "projection", "tags" or "map" field applies to embeddings.
+	// Returns the matrix that a "projection", "tags" or "map" field applies to embeddings, or a field's query_sample.
 	GetFieldWeights(context.Context, *GetFieldWeightsRequest) (*GetFieldWeightsResponse, error)
 	// Creates an alias, or atomically switches it to another collection. Every RPC accepts an alias in place of a
 	// collection name, except those that create, update or delete collections. Access is checked against the collection.

@@ -275,12 +275,13 @@ func (Decision) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_duplicate_service_proto_rawDescGZIP(), []int{3}
 }
 
-// A representative image with its duplicates and similar shots. An image belongs to at most one group.
+// A representative image with its duplicates and similar shots (other photos of the same scene). The representative is
+// the member that is most likely the original. An image belongs to at most one group.
 type DuplicateGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The ID of the representative.
 	GroupId string `protobuf:"bytes,1,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
-	// 2 to 1000. The representative comes first, then the others by kind and ID.
+	// 2 to 1000 images. The representative comes first, then the others by kind and ID.
 	Images        []*DuplicateImage `protobuf:"bytes,2,rep,name=images,proto3" json:"images,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -581,7 +582,7 @@ type ListDuplicatesRequest struct {
 	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// The next_page_token of the previous page. All other fields must be the same.
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Lists every frame and page of identical videos and documents. By default, the first one represents the whole file.
+	// Lists every frame and page of identical videos and documents. By default, only the first frame or page is listed.
 	IncludeParts  bool `protobuf:"varint,5,opt,name=include_parts,json=includeParts,proto3" json:"include_parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -208,7 +208,12 @@ type Field struct {
 	// The settings of the source "map".
 	Map *MapSettings `protobuf:"bytes,19,opt,name=map,proto3" json:"map,omitempty"`
 	// The settings of the source "mislabeled".
-	Mislabeled    *MislabeledSettings `protobuf:"bytes,20,opt,name=mislabeled,proto3" json:"mislabeled,omitempty"`
+	Mislabeled *MislabeledSettings `protobuf:"bytes,20,opt,name=mislabeled,proto3" json:"mislabeled,omitempty"`
+	// For the sources "supplied" and "model": the embeddings of typical queries, as a matrix of shape [queries,
+	// dimension] with 32 to 1024 finite, nonzero rows, and at most 16 MiB. A large index is clustered and calibrated for
+	// these queries. This speeds up queries that differ from the stored embeddings, such as text queries for images.
+	// It cannot be changed later. Default: built-in prompts, if the field's model has a text encoder.
+	QuerySample   *Weights `protobuf:"bytes,21,opt,name=query_sample,json=querySample,proto3" json:"query_sample,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -351,6 +356,13 @@ func (x *Field) GetMap() *MapSettings {
 func (x *Field) GetMislabeled() *MislabeledSettings {
 	if x != nil {
 		return x.Mislabeled
+	}
+	return nil
+}
+
+func (x *Field) GetQuerySample() *Weights {
+	if x != nil {
+		return x.QuerySample
 	}
 	return nil
 }
@@ -988,7 +1000,7 @@ var File_omma_v1_field_proto protoreflect.FileDescriptor
 
 const file_omma_v1_field_proto_rawDesc = "" +
 	"\n" +
-	"\x13omma/v1/field.proto\x12\aomma.v1\x1a\x13omma/v1/types.proto\"\xe5\x04\n" +
+	"\x13omma/v1/field.proto\x12\aomma.v1\x1a\x13omma/v1/types.proto\"\x9a\x05\n" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\rR\x02id\x12&\n" +
@@ -1015,7 +1027,8 @@ const file_omma_v1_field_proto_rawDesc = "" +
 	"\x03map\x18\x13 \x01(\v2\x14.omma.v1.MapSettingsR\x03map\x12;\n" +
 	"\n" +
 	"mislabeled\x18\x14 \x01(\v2\x1b.omma.v1.MislabeledSettingsR\n" +
-	"mislabeledB\x0e\n" +
+	"mislabeled\x123\n" +
+	"\fquery_sample\x18\x15 \x01(\v2\x10.omma.v1.WeightsR\vquerySampleB\x0e\n" +
 	"\f_image_count\";\n" +
 	"\vVectorSpace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
@@ -1120,19 +1133,20 @@ var file_omma_v1_field_proto_depIdxs = []int32{
 	6,  // 5: omma.v1.Field.tags:type_name -> omma.v1.TagSettings
 	7,  // 6: omma.v1.Field.map:type_name -> omma.v1.MapSettings
 	8,  // 7: omma.v1.Field.mislabeled:type_name -> omma.v1.MislabeledSettings
-	9,  // 8: omma.v1.ProjectionSettings.weights:type_name -> omma.v1.Weights
-	9,  // 9: omma.v1.TagSettings.embeddings:type_name -> omma.v1.Weights
-	9,  // 10: omma.v1.MapSettings.layout:type_name -> omma.v1.Weights
-	11, // 11: omma.v1.EmbeddingsValue.parts:type_name -> omma.v1.PartEmbedding
-	15, // 12: omma.v1.PartEmbedding.box:type_name -> omma.v1.BoundingBox
-	14, // 13: omma.v1.AttributesValue.attributes:type_name -> omma.v1.AttributesValue.AttributesEntry
-	15, // 14: omma.v1.TextValue.boxes:type_name -> omma.v1.BoundingBox
-	16, // 15: omma.v1.AttributesValue.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	9,  // 8: omma.v1.Field.query_sample:type_name -> omma.v1.Weights
+	9,  // 9: omma.v1.ProjectionSettings.weights:type_name -> omma.v1.Weights
+	9,  // 10: omma.v1.TagSettings.embeddings:type_name -> omma.v1.Weights
+	9,  // 11: omma.v1.MapSettings.layout:type_name -> omma.v1.Weights
+	11, // 12: omma.v1.EmbeddingsValue.parts:type_name -> omma.v1.PartEmbedding
+	15, // 13: omma.v1.PartEmbedding.box:type_name -> omma.v1.BoundingBox
+	14, // 14: omma.v1.AttributesValue.attributes:type_name -> omma.v1.AttributesValue.AttributesEntry
+	15, // 15: omma.v1.TextValue.boxes:type_name -> omma.v1.BoundingBox
+	16, // 16: omma.v1.AttributesValue.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_field_proto_init() }

@@ -301,7 +301,7 @@ func (*Filter_HasWords) isFilter_Condition() {}
 
 func (*Filter_BeginsWith) isFilter_Condition() {}
 
-// Values of any type except lists of strings. It may be empty.
+// A list of values, which may be empty. Each value can have any type except a list of strings.
 type ValueList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Values        []*AttributeValue      `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty"`
@@ -394,7 +394,7 @@ func (x *IdCondition) GetIds() []string {
 // The operands of a string condition.
 type TextCondition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: the image's ID.
+	// The attribute to match. If empty, the condition applies to the image's ID.
 	Attribute     string `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
 	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields

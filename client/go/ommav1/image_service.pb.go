@@ -165,8 +165,9 @@ type NewImage struct {
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,10,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Reports stored duplicates in WriteResult.duplicates. The image is stored either way. Requires read permission.
 	FindDuplicates bool `protobuf:"varint,11,opt,name=find_duplicates,json=findDuplicates,proto3" json:"find_duplicates,omitempty"`
-	// Up to 16 bounding boxes, for example from an object detector. They replace the default grid of regions, and are
-	// kept until the content changes. The collection must have a regions field: see Field.source.
+	// Up to 16 bounding boxes, for example from an object detector. Each box is embedded separately, so that searches
+	// can match a part of the image. Without boxes, a default grid of regions is embedded. The boxes are kept until the
+	// content changes. The collection must have a field for these region embeddings: see Field.source.
 	Boxes []*BoundingBox `protobuf:"bytes,12,rep,name=boxes,proto3" json:"boxes,omitempty"`
 	// For renaming an image within a collection: the Image.rename_token of its old ID. If the content is the same, the
 	// new image inherits the duplicate information, and the embeddings, boxes and file attributes that clients supplied.
@@ -440,7 +441,7 @@ type UpsertImagesRequest struct {
 	//
 	// Retries are recognized even after an alias is switched. Images that the first attempt did not store then go to the
 	// alias's new collection. The retry is rejected if the collection or the alias was deleted, or if the new collection
-	// has a different vector space.
+	// has a different vector space (that is, its embeddings are not comparable with the old collection's).
 	RequestId     string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

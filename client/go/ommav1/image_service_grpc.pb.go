@@ -37,6 +37,9 @@ const (
 //
 // Writes and reads images. A write is acknowledged when a majority of its shard group's replicas has it on disk. Every
 // search that starts afterwards can find the image.
+//
+// Attributes are the key-value pairs that clients set on an image. A field is a value that the collection's schema
+// defines for each image, such as an embedding or OCR text. A shard group is a shard with its replicas.
 type ImageServiceClient interface {
 	// Inserts or replaces a batch of images, with a separate result for each. Shortly before the deadline (30 s by
 	// default), the images that have been processed are stored, and the others fail with OVERLOADED. Resend those, or
@@ -186,6 +189,9 @@ func (c *imageServiceClient) DeleteMatchingImages(ctx context.Context, in *Delet
 //
 // Writes and reads images. A write is acknowledged when a majority of its shard group's replicas has it on disk. Every
 // search that starts afterwards can find the image.
+//
+// Attributes are the key-value pairs that clients set on an image. A field is a value that the collection's schema
+// defines for each image, such as an embedding or OCR text. A shard group is a shard with its replicas.
 type ImageServiceServer interface {
 	// Inserts or replaces a batch of images, with a separate result for each. Shortly before the deadline (30 s by
 	// default), the images that have been processed are stored, and the others fail with OVERLOADED. Resend those, or

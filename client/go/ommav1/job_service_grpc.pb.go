@@ -43,10 +43,10 @@ type JobServiceClient interface {
 	// Lists the images that a job skipped and that are still unprocessed, ordered by ID. Requires read permission.
 	ListSkippedImages(ctx context.Context, in *ListSkippedImagesRequest, opts ...grpc.CallOption) (*ListSkippedImagesResponse, error)
 	// Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds.
-	// Fails with JOB_ENDED if the job is done or canceled. Only admins can control backfills.
+	// Fails with JOB_ENDED if the job is done or canceled. Only admins can pause, resume or cancel backfill jobs.
 	PauseJob(ctx context.Context, in *PauseJobRequest, opts ...grpc.CallOption) (*PauseJobResponse, error)
-	// Resumes a paused or failed job where it stopped. As with PauseJob and CancelJob, a retry returns the job's current
-	// state.
+	// Resumes a paused or failed job where it stopped. Retrying a ResumeJob, PauseJob or CancelJob request returns the
+	// job's current state.
 	ResumeJob(ctx context.Context, in *ResumeJobRequest, opts ...grpc.CallOption) (*ResumeJobResponse, error)
 	// Permanently stops a job after its current step. Completed work is not rolled back.
 	CancelJob(ctx context.Context, in *CancelJobRequest, opts ...grpc.CallOption) (*CancelJobResponse, error)
@@ -136,10 +136,10 @@ type JobServiceServer interface {
 	// Lists the images that a job skipped and that are still unprocessed, ordered by ID. Requires read permission.
 	ListSkippedImages(context.Context, *ListSkippedImagesRequest) (*ListSkippedImagesResponse, error)
 	// Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds.
-	// Fails with JOB_ENDED if the job is done or canceled. Only admins can control backfills.
+	// Fails with JOB_ENDED if the job is done or canceled. Only admins can pause, resume or cancel backfill jobs.
 	PauseJob(context.Context, *PauseJobRequest) (*PauseJobResponse, error)
-	// Resumes a paused or failed job where it stopped. As with PauseJob and CancelJob, a retry returns the job's current
-	// state.
+	// Resumes a paused or failed job where it stopped. Retrying a ResumeJob, PauseJob or CancelJob request returns the
+	// job's current state.
 	ResumeJob(context.Context, *ResumeJobRequest) (*ResumeJobResponse, error)
 	// Permanently stops a job after its current step. Completed work is not rolled back.
 	CancelJob(context.Context, *CancelJobRequest) (*CancelJobResponse, error)

@@ -102,8 +102,8 @@ type Query struct {
 	Filter *Filter `protobuf:"bytes,6,opt,name=filter,proto3" json:"filter,omitempty"`
 	// Limits the hits for each value of an attribute, for example to one per product.
 	GroupBy *GroupBy `protobuf:"bytes,9,opt,name=group_by,json=groupBy,proto3" json:"group_by,omitempty"`
-	// Multiplies the number of candidates (`ef`) that was calibrated for Collection.target_recall: 0.1 to 100. A value of
-	// 2 improves recall, at up to twice the latency. 100 is an exact search. Default: 1.
+	// Trades latency for recall: 0.1 to 100. At 1, the search is calibrated for Collection.target_recall. Doubling the
+	// value roughly doubles the work. 100 is an exact search. Default: 1.
 	Accuracy *float32 `protobuf:"fixed32,10,opt,name=accuracy,proto3,oneof" json:"accuracy,omitempty"`
 	// Omits hits with a lower relevance: 0 to 1. With 0.5, only good matches remain, so the result may be empty. Fails
 	// with FAILED_PRECONDITION if the model is not calibrated.
@@ -129,7 +129,7 @@ type Query struct {
 	// Default: 1.
 	TextWeight *float32 `protobuf:"fixed32,18,opt,name=text_weight,json=textWeight,proto3,oneof" json:"text_weight,omitempty"`
 	// For measuring recall: searches as if the stored image that is the first target were not indexed (leave-one-out).
-	// Otherwise its graph links lead directly to its neighbors, which overestimates the recall of new queries.
+	// Otherwise the index leads directly from it to its neighbors, which overestimates the recall of new queries.
 	TreatAsUnseen bool `protobuf:"varint,19,opt,name=treat_as_unseen,json=treatAsUnseen,proto3" json:"treat_as_unseen,omitempty"`
 	// Turns a date in the query text, such as "in March 2022" or "2019", into a filter on the capture time (`taken`).
 	// Parsing does not depend on the stored images. A date in quotation marks is not parsed. SearchResponse.parsed_query

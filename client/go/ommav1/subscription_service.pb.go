@@ -253,7 +253,8 @@ type CreateSubscriptionRequest struct {
 	Embedding *Embedding `protobuf:"bytes,6,opt,name=embedding,proto3" json:"embedding,omitempty"`
 	// See Query.box.
 	Box *BoundingBox `protobuf:"bytes,7,opt,name=box,proto3" json:"box,omitempty"`
-	// The field to search, which must not be a background field. The default is the same as for a search.
+	// The field to search. Its values must be computed during the write, not later by a job (see Field.background).
+	// The default is the same as for a search.
 	Field string `protobuf:"bytes,8,opt,name=field,proto3" json:"field,omitempty"`
 	// Up to 4 KiB.
 	Filter *Filter `protobuf:"bytes,9,opt,name=filter,proto3" json:"filter,omitempty"`

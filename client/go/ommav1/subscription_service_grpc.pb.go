@@ -33,7 +33,7 @@ const (
 // Manages stored queries that produce an event whenever a matching image is written, like Elasticsearch's percolator.
 type SubscriptionServiceClient interface {
 	// Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces
-	// exactly one event. Restores produce none. Fails with SUBSCRIPTION_EXISTS if the name is taken.
+	// exactly one event. Restoring a backup produces no events. Fails with SUBSCRIPTION_EXISTS if the name is taken.
 	CreateSubscription(ctx context.Context, in *CreateSubscriptionRequest, opts ...grpc.CallOption) (*CreateSubscriptionResponse, error)
 	// Lists the subscriptions of a collection, the oldest first.
 	ListSubscriptions(ctx context.Context, in *ListSubscriptionsRequest, opts ...grpc.CallOption) (*ListSubscriptionsResponse, error)
@@ -120,7 +120,7 @@ type SubscriptionService_FollowEventsClient = grpc.ServerStreamingClient[FollowE
 // Manages stored queries that produce an event whenever a matching image is written, like Elasticsearch's percolator.
 type SubscriptionServiceServer interface {
 	// Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces
-	// exactly one event. Restores produce none. Fails with SUBSCRIPTION_EXISTS if the name is taken.
+	// exactly one event. Restoring a backup produces no events. Fails with SUBSCRIPTION_EXISTS if the name is taken.
 	CreateSubscription(context.Context, *CreateSubscriptionRequest) (*CreateSubscriptionResponse, error)
 	// Lists the subscriptions of a collection, the oldest first.
 	ListSubscriptions(context.Context, *ListSubscriptionsRequest) (*ListSubscriptionsResponse, error)

@@ -33,7 +33,8 @@ const (
 	Consistency_CONSISTENCY_LINEARIZABLE Consistency = 1
 	// Sees every write whose session token the request has.
 	Consistency_CONSISTENCY_SESSION Consistency = 2
-	// Reads from any replica, which may lag behind. The fastest, and works while a group has no leader.
+	// Reads from any replica, which may lag behind. This level is the fastest, and works even while a shard group has no
+	// leader.
 	Consistency_CONSISTENCY_ANY Consistency = 3
 )
 
@@ -414,11 +415,13 @@ type Image struct {
 	// File metadata, where available. It can be filtered, counted and sorted like `attributes`, which take precedence if
 	// a name occurs in both.
 	//   - All formats: taken, taken_source, year, camera, exposure, software, width, height, format, bytes, quality,
-	//     traits, title, caption, keywords, rating, has_place, page and pages.
+	//     traits, title, caption, keywords, rating, has_place, page and pages. `taken` is the capture time, `traits` lists
+	//     properties such as animation or transparency, and `has_place` says whether the file has a GPS location.
 	//   - PDF and SVG: page_text.
 	//   - DICOM: modality, body_part and series.
 	//   - With Collection.keep_gps: place.latitude and place.longitude.
-	//   - If the client sent them: folder, boxes, link, missing and file_digest.
+	//   - If the client sent them: folder, boxes, link (the file is a symbolic link), missing (the file was absent when its
+	//     folder was last indexed) and file_digest (the digest of the original, if a smaller copy was uploaded).
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,10,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// To rename the image, upsert it under the new ID with this opaque value as NewImage.rename_token. Only returned on
 	// request, and empty if the image has no values to carry over.

@@ -152,6 +152,20 @@ def to_embedding_matrix(value: Any) -> Any:
     return matrix
 
 
+def pack_query_sample(queries: Any, dimension: int) -> bytes:
+    """Serializes a query sample as float32. Raises InvalidArgumentError unless its shape is (queries, dimension)."""
+    import numpy as np
+
+    requirement = f"query_sample= must be an array of floats with the shape (queries, {dimension})"
+    try:
+        matrix = np.asarray(queries, "<f4")
+    except (TypeError, ValueError):
+        raise invalid_argument(requirement) from None
+    if matrix.shape[1:] != (dimension,):
+        raise invalid_argument(f"{requirement}, not {matrix.shape}")
+    return matrix.tobytes()
+
+
 def _serialize_float32(values: Any) -> bytes | None:
     """Serializes a float32 buffer as an Embedding without creating Python floats. Returns None for other values."""
     try:

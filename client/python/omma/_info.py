@@ -11,11 +11,19 @@ from omma._proto import api_pb2 as pb
 from omma._values import to_datetime
 
 Quantization: TypeAlias = Literal["i16", "i8"]
-"""The precision of the embeddings in the search index. `i8` takes half as much memory as `i16`."""
+"""The precision of the embeddings in HNSW graphs. `i8` takes half as much memory as `i16`."""
 
 QUANTIZATIONS: Mapping[Quantization, pb.Quantization] = {
     "i16": pb.QUANTIZATION_I16,
     "i8": pb.QUANTIZATION_I8,
+}
+
+IndexType: TypeAlias = Literal["auto", "hnsw"]
+"""The type of a vector index. `auto` switches from HNSW to IVF once the index is large. `hnsw` never does."""
+
+INDEX_TYPES: Mapping[IndexType, pb.IndexType] = {
+    "auto": pb.INDEX_TYPE_AUTO,
+    "hnsw": pb.INDEX_TYPE_HNSW,
 }
 
 
@@ -54,10 +62,13 @@ class Field:
     """For the source `mislabeled`: the attribute with the labels."""
     attributes: tuple[str, ...] = ()
     """For the kind `attributes`: the names of the values in filters, such as `map.x`."""
+    query_sample_size: int = 0
+    """The number of queries in the query sample that you supplied, or 0."""
 
     @staticmethod
     def _from_proto(message: pb.Field) -> Field:
         kinds = {number: name.removeprefix("FIELD_KIND_").lower() for name, number in pb.FieldKind.items()}
+        embedding_bytes = 4 * message.vector_space.dimension
         return Field(
             name=message.name,
             kind=kinds.get(message.kind, ""),
@@ -74,6 +85,7 @@ class Field:
             min_score=message.tags.min_score if message.source == "tags" else None,
             labels=message.mislabeled.label_attribute,
             attributes=tuple(message.attributes),
+            query_sample_size=message.query_sample.size_bytes // embedding_bytes if embedding_bytes else 0,
         )
 
 
@@ -106,11 +118,13 @@ class CollectionInfo:
     expiry_attribute: str
     """Attribute with the time at which an image expires. Empty if images do not expire."""
     quantization: Quantization | None
-    """The precision of the embeddings in the search index; None for the server's default."""
+    """The precision of the embeddings in HNSW graphs; None for the server's default."""
     tenant: str = ""
     """The tenant whose quota the collection counts against. Empty if it was created without credentials."""
     text_attributes: tuple[str, ...] = ()
     """Additional attributes that keyword search covers."""
+    index: IndexType = "auto"
+    """The type of the vector indexes."""
     target_recall: float = 0.97
     """The recall@10 that the vector index is tuned for."""
     recalls: dict[str, float] = field(default_factory=dict, compare=False)
@@ -138,6 +152,7 @@ class CollectionInfo:
             image_url=collection.image_url,
             expiry_attribute=collection.expiry_attribute,
             quantization=next((name for name, number in QUANTIZATIONS.items() if number == collection.quantization), None),
+            index="hnsw" if collection.index == pb.INDEX_TYPE_HNSW else "auto",
             tenant=collection.tenant,
             text_attributes=tuple(collection.text_attributes),
             target_recall=collection.target_recall or CollectionInfo.target_recall,

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, SupportsIndex, TypeVar, overload
 from omma._boxes import Box, box_from_proto
 from omma._evaluation import Evaluation
 from omma._facets import Facet
-from omma._info import CollectionInfo, Field, Job, Node, Quantization, Status
+from omma._info import CollectionInfo, Field, IndexType, Job, Node, Quantization, Status
 from omma._learning import Event, LearnResult, ProjectionMethod, RankingMetrics, Subscription
 from omma._matrices import Classification, Embeddings
 from omma._proto import api_pb2 as pb
@@ -55,6 +55,7 @@ __all__ = [
     "Hits",
     "Image",
     "Images",
+    "IndexType",
     "Job",
     "LearnResult",
     "Node",

@@ -348,3 +348,16 @@ def test_target_recall_and_measured_recall(db: omma.Client) -> None:
     assert collection.update(target_recall=0.99).target_recall == 0.99
     with pytest.raises(errors.InvalidArgumentError, match="target_recall"):
         collection.update(target_recall=1.0)
+
+
+def test_index_type_and_query_sample(db: omma.Client) -> None:
+    collection = db.collection("sampled", create=True, dimension=4, index="hnsw", query_sample=np.ones((32, 4)))
+    collection.add_field("second", 2, query_sample=[[1, 2]] * 40)
+    info = collection.add_field("plain", 2)
+    assert info.index == "hnsw"
+    assert [field.query_sample_size for field in info.fields.values()] == [32, 40, 0]
+
+    with pytest.raises(errors.InvalidArgumentError, match=r"shape \(queries, 2\)"):
+        collection.add_field("wrong", 2, query_sample=np.ones((32, 4)))
+    with pytest.raises(errors.InvalidArgumentError, match="at least 32"):
+        collection.add_field("short", 2, query_sample=np.ones((31, 2)))

@@ -408,7 +408,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Returns the matrix that a "projection", "tags" or "map" field applies to embeddings. */
+        /** @description Returns the matrix that a "projection", "tags" or "map" field applies to embeddings, or a field's query_sample. */
         get: operations["GetFieldWeights"];
         put?: never;
         post?: never;
@@ -584,7 +584,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists, only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or fields differ. After RestoreImages, call AddField for each field that was still backfilling. */
+        /** @description Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists, only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or fields differ. After RestoreImages, call AddField for each field that was still being computed for existing images when the backup was taken. This restarts the computation. */
         post: operations["RestoreCollection"];
         delete?: never;
         options?: never;
@@ -669,7 +669,7 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** @description Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces exactly one event. Restores produce none. Fails with SUBSCRIPTION_EXISTS if the name is taken. */
+        /** @description Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces exactly one event. Restoring a backup produces no events. Fails with SUBSCRIPTION_EXISTS if the name is taken. */
         put: operations["CreateSubscription"];
         post?: never;
         /** @description Deletes a subscription and its events. */
@@ -807,7 +807,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds. Fails with JOB_ENDED if the job is done or canceled. Only admins can control backfills. */
+        /** @description Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds. Fails with JOB_ENDED if the job is done or canceled. Only admins can pause, resume or cancel backfill jobs. */
         post: operations["PauseJob"];
         delete?: never;
         options?: never;
@@ -824,7 +824,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Resumes a paused or failed job where it stopped. As with PauseJob and CancelJob, a retry returns the job's current state. */
+        /** @description Resumes a paused or failed job where it stopped. Retrying a ResumeJob, PauseJob or CancelJob request returns the job's current state. */
         post: operations["ResumeJob"];
         delete?: never;
         options?: never;
@@ -950,6 +950,11 @@ export interface components {
              */
             image_url?: string;
             /**
+             * @description The type of the vector indexes. Default: AUTO.
+             * @default unspecified
+             */
+            index?: components["schemas"]["IndexType"];
+            /**
              * Format: uint64
              * @description The job that backfills the field, or 0 if clients supply its values.
              */
@@ -984,8 +989,8 @@ export interface components {
             };
             /**
              * Format: double
-             * @description The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
-             *     cheapest search parameters that reach the target. Default: 0.97.
+             * @description The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
+             *     and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
              */
             target_recall?: number;
             /**
@@ -1109,7 +1114,7 @@ export interface components {
         BackupMetadata: {
             collection?: components["schemas"]["Collection"];
             /**
-             * @description Ordered by creation time. Their events are not backed up.
+             * @description The saved queries, ordered by creation time. Their events (the matches that they have found) are not backed up.
              * @default []
              */
             subscriptions?: components["schemas"]["BackupSubscription"][];
@@ -1186,7 +1191,7 @@ export interface components {
             group_backups: components["schemas"]["GroupBackup"][];
             /**
              * Format: uint64
-             * @description Epoch of the cluster map during the snapshots.
+             * @description The version of the cluster's routing map when the snapshots were taken.
              */
             map_epoch: number;
             /** @description The snapshots contain exactly the fields listed here, even if the schema changes later. */
@@ -1347,6 +1352,11 @@ export interface components {
              */
             image_url?: string;
             /**
+             * @description The type of the vector indexes. Default: AUTO.
+             * @default unspecified
+             */
+            index?: components["schemas"]["IndexType"];
+            /**
              * @description Stores the GPS coordinates from the image files: see Image.file_attributes.
              * @default false
              */
@@ -1376,8 +1386,8 @@ export interface components {
             };
             /**
              * Format: double
-             * @description The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
-             *     cheapest search parameters that reach the target. Default: 0.97.
+             * @description The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
+             *     and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
              */
             target_recall?: number;
             /**
@@ -1429,7 +1439,8 @@ export interface components {
          *     - "unspecified": Same as CONSISTENCY_LINEARIZABLE.
          *     - "linearizable": Sees every write that was acknowledged to any client before the read began.
          *     - "session": Sees every write whose session token the request has.
-         *     - "any": Reads from any replica, which may lag behind. The fastest, and works while a group has no leader.
+         *     - "any": Reads from any replica, which may lag behind. This level is the fastest, and works even while a shard group has no
+         *     leader.
          * @enum {string}
          */
         Consistency: "unspecified" | "linearizable" | "session" | "any";
@@ -1509,6 +1520,11 @@ export interface components {
              */
             image_url?: string;
             /**
+             * @description The type of the vector indexes. Default: AUTO.
+             * @default unspecified
+             */
+            index?: components["schemas"]["IndexType"];
+            /**
              * @description Stores the GPS coordinates from the image files: see Image.file_attributes.
              * @default false
              */
@@ -1538,8 +1554,8 @@ export interface components {
             };
             /**
              * Format: double
-             * @description The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
-             *     cheapest search parameters that reach the target. Default: 0.97.
+             * @description The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
+             *     and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
              */
             target_recall?: number;
             /**
@@ -1691,6 +1707,11 @@ export interface components {
              */
             image_url?: string;
             /**
+             * @description The type of the vector indexes. Default: AUTO.
+             * @default unspecified
+             */
+            index?: components["schemas"]["IndexType"];
+            /**
              * @description Stores the GPS coordinates from the image files: see Image.file_attributes.
              * @default false
              */
@@ -1720,8 +1741,8 @@ export interface components {
             };
             /**
              * Format: double
-             * @description The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
-             *     cheapest search parameters that reach the target. Default: 0.97.
+             * @description The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
+             *     and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
              */
             target_recall?: number;
             /**
@@ -1762,11 +1783,14 @@ export interface components {
              */
             score: number;
         };
-        /** @description A representative image with its duplicates and similar shots. An image belongs to at most one group. */
+        /**
+         * @description A representative image with its duplicates and similar shots (other photos of the same scene). The representative is
+         *     the member that is most likely the original. An image belongs to at most one group.
+         */
         DuplicateGroup: {
             /** @description The ID of the representative. */
             group_id: string;
-            /** @description 2 to 1000. The representative comes first, then the others by kind and ID. */
+            /** @description 2 to 1000 images. The representative comes first, then the others by kind and ID. */
             images: components["schemas"]["DuplicateImage"][];
         };
         /** @description A member of a duplicate group. */
@@ -2009,6 +2033,13 @@ export interface components {
             /** @description The settings of the source "projection". This and the following settings are only allowed with the matching source. */
             projection?: components["schemas"]["ProjectionSettings"];
             /**
+             * @description For the sources "supplied" and "model": the embeddings of typical queries, as a matrix of shape [queries,
+             *     dimension] with 32 to 1024 finite, nonzero rows, and at most 16 MiB. A large index is clustered and calibrated for
+             *     these queries. This speeds up queries that differ from the stored embeddings, such as text queries for images.
+             *     It cannot be changed later. Default: built-in prompts, if the field's model has a text encoder.
+             */
+            query_sample?: components["schemas"]["Weights"];
+            /**
              * @description How the values are computed. If empty, it is inferred from model, projection or vector_space.
              *     - "supplied": clients send embeddings in the given vector_space.
              *     - "model": the model embeds the image.
@@ -2190,6 +2221,11 @@ export interface components {
              */
             image_url?: string;
             /**
+             * @description The type of the vector indexes. Default: AUTO.
+             * @default unspecified
+             */
+            index?: components["schemas"]["IndexType"];
+            /**
              * @description Stores the GPS coordinates from the image files: see Image.file_attributes.
              * @default false
              */
@@ -2219,8 +2255,8 @@ export interface components {
             };
             /**
              * Format: double
-             * @description The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
-             *     cheapest search parameters that reach the target. Default: 0.97.
+             * @description The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
+             *     and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
              */
             target_recall?: number;
             /**
@@ -2282,11 +2318,13 @@ export interface components {
              * @description File metadata, where available. It can be filtered, counted and sorted like `attributes`, which take precedence if
              *     a name occurs in both.
              *     - All formats: taken, taken_source, year, camera, exposure, software, width, height, format, bytes, quality,
-             *        traits, title, caption, keywords, rating, has_place, page and pages.
+             *        traits, title, caption, keywords, rating, has_place, page and pages. `taken` is the capture time, `traits` lists
+             *        properties such as animation or transparency, and `has_place` says whether the file has a GPS location.
              *     - PDF and SVG: page_text.
              *     - DICOM: modality, body_part and series.
              *     - With Collection.keep_gps: place.latitude and place.longitude.
-             *     - If the client sent them: folder, boxes, link, missing and file_digest.
+             *     - If the client sent them: folder, boxes, link (the file is a symbolic link), missing (the file was absent when its
+             *        folder was last indexed) and file_digest (the digest of the original, if a smaller copy was uploaded).
              */
             file_attributes: {
                 [key: string]: components["schemas"]["AttributeValue"];
@@ -2482,11 +2520,13 @@ export interface components {
              * @description File metadata, where available. It can be filtered, counted and sorted like `attributes`, which take precedence if
              *     a name occurs in both.
              *     - All formats: taken, taken_source, year, camera, exposure, software, width, height, format, bytes, quality,
-             *        traits, title, caption, keywords, rating, has_place, page and pages.
+             *        traits, title, caption, keywords, rating, has_place, page and pages. `taken` is the capture time, `traits` lists
+             *        properties such as animation or transparency, and `has_place` says whether the file has a GPS location.
              *     - PDF and SVG: page_text.
              *     - DICOM: modality, body_part and series.
              *     - With Collection.keep_gps: place.latitude and place.longitude.
-             *     - If the client sent them: folder, boxes, link, missing and file_digest.
+             *     - If the client sent them: folder, boxes, link (the file is a symbolic link), missing (the file was absent when its
+             *        folder was last indexed) and file_digest (the digest of the original, if a smaller copy was uploaded).
              */
             file_attributes: {
                 [key: string]: components["schemas"]["AttributeValue"];
@@ -2515,6 +2555,14 @@ export interface components {
              */
             ids?: string[];
         };
+        /**
+         * @description The data structure of a collection's vector indexes.
+         *     - "unspecified": Equivalent to AUTO.
+         *     - "auto": An HNSW graph while the index is small, and inverted lists (IVF) of quantized vectors once it is large.
+         *     - "hnsw": One HNSW graph at any size. A large index needs more memory, and text queries usually end in a full scan.
+         * @enum {string}
+         */
+        IndexType: "unspecified" | "auto" | "hnsw";
         /** @description The result for one input line. If `line` is absent, the whole stream has failed. */
         IngestResult: {
             /** @description The image's existing duplicates, if the line set `find_duplicates`. */
@@ -3107,8 +3155,8 @@ export interface components {
             precision_at_1: number;
         };
         /**
-         * @description The precision of the vectors in the index. Candidates are always rescored with the stored embeddings, so quantization
-         *     affects recall, but not scores.
+         * @description The precision of the vectors in HNSW graphs. It does not apply to the inverted lists of a large index: see IndexType.
+         *     Candidates are always rescored with the stored embeddings, so quantization affects recall, but not scores.
          *     - "unspecified": The shard nodes' setting. Their default is I16.
          *     - "i16": 2 bytes per dimension, as scaled 16-bit integers.
          *     - "i8": 1 byte per dimension. Uses less memory, but a search rescores more candidates. Recall is lower than with I16 if
@@ -3298,7 +3346,7 @@ export interface components {
             digest: string;
             /**
              * Format: uint64
-             * @description Images in the HNSW graphs, including tombstones.
+             * @description Images in the vector indexes, including tombstones.
              */
             graph_count: number;
             /**
@@ -3325,7 +3373,7 @@ export interface components {
             tombstone_count: number;
             /**
              * Format: uint64
-             * @description Images that are applied but not in a graph yet. Searches scan them exactly.
+             * @description Images that are applied but not indexed yet. Searches scan them exactly.
              */
             unindexed_count: number;
         };
@@ -3380,6 +3428,11 @@ export interface components {
              */
             image_url?: string;
             /**
+             * @description The type of the vector indexes. Default: AUTO.
+             * @default unspecified
+             */
+            index?: components["schemas"]["IndexType"];
+            /**
              * @description Stores the GPS coordinates from the image files: see Image.file_attributes.
              * @default false
              */
@@ -3409,8 +3462,8 @@ export interface components {
             };
             /**
              * Format: double
-             * @description The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
-             *     cheapest search parameters that reach the target. Default: 0.97.
+             * @description The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
+             *     and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
              */
             target_recall?: number;
             /**
@@ -3786,6 +3839,11 @@ export interface components {
              */
             image_url?: string;
             /**
+             * @description The type of the vector indexes. Default: AUTO.
+             * @default unspecified
+             */
+            index?: components["schemas"]["IndexType"];
+            /**
              * @description Stores the GPS coordinates from the image files: see Image.file_attributes.
              * @default false
              */
@@ -3815,8 +3873,8 @@ export interface components {
             };
             /**
              * Format: double
-             * @description The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
-             *     cheapest search parameters that reach the target. Default: 0.97.
+             * @description The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
+             *     and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
              */
             target_recall?: number;
             /**
@@ -4486,6 +4544,11 @@ export interface operations {
                      * @default
                      */
                     image_url?: string;
+                    /**
+                     * @description See Collection.index. Cannot be changed later.
+                     * @default unspecified
+                     */
+                    index?: components["schemas"]["IndexType"];
                     /**
                      * @description See Collection.keep_gps.
                      * @default false
@@ -5934,7 +5997,10 @@ export interface operations {
         requestBody?: {
             content: {
                 "application/json": {
-                    /** @description Its fields must include their weights (see GetFieldWeights), and their models must be loaded in the cluster. */
+                    /**
+                     * @description The metadata from BeginBackup. Fields that are computed with a weight matrix must include that matrix (see
+                     *     GetFieldWeights). All models that the fields use must be loaded in the cluster.
+                     */
                     metadata?: components["schemas"]["BackupMetadata"];
                 };
             };
@@ -6226,7 +6292,8 @@ export interface operations {
                     box?: components["schemas"]["BoundingBox"];
                     embedding?: number[];
                     /**
-                     * @description The field to search, which must not be a background field. The default is the same as for a search.
+                     * @description The field to search. Its values must be computed during the write, not later by a job (see Field.background).
+                     *     The default is the same as for a search.
                      * @default
                      */
                     field?: string;

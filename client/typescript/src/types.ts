@@ -6,6 +6,14 @@ export type Schemas = components["schemas"];
 /** The bytes of an image file, such as a `Buffer` or a `File`. */
 export type ImageFile = Uint8Array | ArrayBuffer | Blob;
 
+/** The properties that are sent as base64, and the types that a request accepts for them. */
+type BinaryInputs = {
+  content: ImageFile;
+  image: ImageFile;
+  /** The queries in row-major order, such as `new Float32Array(queries.flat()).buffer`. */
+  query_sample: { data?: Uint8Array | ArrayBuffer | string };
+};
+
 /** The request form of `T`: image files are bytes, timestamps may be `Date`s, and embeddings may be typed arrays. */
 export type Input<T> = T extends { time: string }
   ? T | Date
@@ -14,7 +22,7 @@ export type Input<T> = T extends { time: string }
     : T extends (infer Item)[]
       ? readonly Input<Item>[]
       : T extends object
-        ? { [Key in keyof T]: Key extends "content" | "image" ? ImageFile : Input<T[Key]> }
+        ? { [Key in keyof T]: Key extends keyof BinaryInputs ? BinaryInputs[Key] : Input<T[Key]> }
         : T;
 
 /** The body of an operation of the REST API. */

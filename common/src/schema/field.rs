@@ -10,7 +10,7 @@ use omma_proto::internal::v1::Origin;
 use omma_proto::v1::{Field, FieldKind, FieldState};
 
 use super::built_in;
-use crate::limits::MAP_PCA_DIMENSION;
+use crate::limits::{MAP_PCA_DIMENSION, MAX_SAMPLE_QUERIES, MIN_SAMPLE_QUERIES};
 use crate::models::is_uncropped_space;
 
 /// The values of `Field.source` that shared code needs to recognize. Shard nodes implement further sources.
@@ -77,11 +77,17 @@ impl<'a> FieldView<'a> {
         scalar_name.into_iter().chain(&self.field.attributes)
     }
 
-    /// Whether `float_count` is a valid size for the weights with which this derived field transforms its input
-    /// embeddings. `field.proto` specifies their layout.
+    /// Whether `float_count` is a valid size for the field's weights: its query sample, or the matrix with which a
+    /// derived field transforms its input embeddings. `field.proto` specifies their layout.
     pub fn is_valid_weight_count(self, float_count: usize) -> bool {
+        if self.query_sample.is_some() {
+            let dimension = self.dimension();
+            return float_count.is_multiple_of(dimension)
+                && (MIN_SAMPLE_QUERIES * dimension..=MAX_SAMPLE_QUERIES * dimension).contains(&float_count);
+        }
+
         let input_dimension = self.base_field().dimension();
-        // All weights begin with one row that holds the mean embedding.
+        // All other weights begin with one row that holds the mean embedding.
         match self.source.as_str() {
             // One row follows for each tag.
             source::TAGS => float_count == input_dimension * (1 + self.class_names().len()),

@@ -17,7 +17,7 @@ pub mod values;
 
 pub use field::{FieldView, source};
 use omma_proto::internal::v1::GroupRequestHeader;
-use omma_proto::v1::{Collection, Field};
+use omma_proto::v1::{Collection, Field, IndexType};
 
 use crate::ids::FieldId;
 
@@ -128,6 +128,7 @@ pub fn group_request_header(collection: &Collection, last_field_id: FieldId) -> 
         default_field: collection.default_field.clone(),
         embedding_field: collection.embedding_field.clone(),
         quantization: collection.quantization,
+        index: collection.index,
         without_thumbnails: collection.without_thumbnails,
         keep_gps: collection.keep_gps,
         expiry_attribute: collection.expiry_attribute.clone(),
@@ -147,10 +148,11 @@ pub fn incompatible_settings(actual: &Collection, expected: &Collection) -> Vec<
 }
 
 /// Returns the name and the value of each setting that must match for a restore.
-fn describe_settings(collection: &Collection) -> [(&'static str, String); 8] {
+fn describe_settings(collection: &Collection) -> [(&'static str, String); 9] {
     // The pattern is exhaustive, so that a new setting does not compile until it is considered here.
     let Collection {
         quantization: _,
+        index: _,
         without_thumbnails,
         keep_gps,
         image_url,
@@ -174,10 +176,15 @@ fn describe_settings(collection: &Collection) -> [(&'static str, String); 8] {
     } = collection;
 
     let fields: Vec<String> = Schema::from(collection).user_fields().map(describe_field).collect();
+    let index = match collection.index() {
+        IndexType::Unspecified | IndexType::Auto => "auto",
+        IndexType::Hnsw => "hnsw",
+    };
     [
         ("its schema", fields.join(" and ")),
         ("embedding_field", format!("{embedding_field:?}")),
         ("quantization", collection.quantization().as_str_name().to_owned()),
+        ("index", index.to_owned()),
         ("without_thumbnails", without_thumbnails.to_string()),
         ("keep_gps", keep_gps.to_string()),
         ("image_url", format!("{image_url:?}")),

@@ -35,6 +35,7 @@ pub fn from_header(header: &GroupRequestHeader) -> StoredSchema {
         last_field_id: header.last_field_id,
         fields,
         quantization: header.quantization,
+        index: header.index,
     }
 }
 

@@ -98,9 +98,11 @@ mod tests {
 
     #[test]
     fn errors_mention_the_server_limit_that_shortened_the_deadline() {
+        let original_message = "late";
         // The request started 20 s ago. `seconds` is the time left for the request, and for a new stream message.
         for (client_timeout, seconds, expected_suffix) in [
-            (Some("200S"), [180, 180], "late"),
+            // The client's own timeout applies, so nothing is appended to the message.
+            (Some("200S"), [180, 180], original_message),
             (Some("1H"), [580, 600], "600 s (--max-request-seconds)"),
             (None, [10, 30], "30 s unless it sets a deadline (grpc-timeout)"),
         ] {
@@ -116,7 +118,7 @@ mod tests {
             );
             assert!(
                 timeout
-                    .add_limit_to_error(ApiError::new(Reason::DeadlineExceeded, "late"))
+                    .add_limit_to_error(ApiError::new(Reason::DeadlineExceeded, original_message))
                     .message
                     .ends_with(expected_suffix)
             );

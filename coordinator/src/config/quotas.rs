@@ -38,7 +38,7 @@ pub struct QuotaArgs {
     #[arg(long, value_name = "FIELDS", default_value_t = MAX_BACKGROUND_FIELDS,
           value_parser = parse_in_range(0, MAX_BACKGROUND_FIELDS))]
     pub max_background_fields: usize,
-    /// Maximum total size of the weights of all tags, map and projection fields in the cluster.
+    /// Maximum total size of the weights of all tags, map and projection fields in the cluster, plus query samples.
     #[arg(long, value_name = "MIB", default_value_t = MAX_PROJECTION_MIB,
           value_parser = parse_in_range(0, MAX_PROJECTION_MIB))]
     pub max_projection_mib: usize,

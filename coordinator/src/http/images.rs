@@ -27,7 +27,7 @@ use super::endpoint::{BodyKind, Endpoint};
 use super::error::RestError;
 use super::form::{Form, FormFile, UPLOAD_FILE_PART};
 use super::gateway::RestCall;
-use super::request::{COMMON_PARAMETERS, NO_PATH_PREFIX, RestRequest, repeated_parameter_error};
+use super::request::{COMMON_PARAMETERS, NO_FIELD_PATH_PREFIX, RestRequest, repeated_parameter_error};
 use super::response::{RestResult, cached_response, json_response};
 
 /// An image to store, given as an image file or as precomputed embeddings.
@@ -242,7 +242,9 @@ fn add_attributes<'a>(
 fn parse_image(rest_request: &RestRequest) -> Result<pb::NewImage, ApiError> {
     let mut image = match &rest_request.form {
         Some(form) => image_from_file(&rest_request.image_id(), form.single_file()?),
-        None if rest_request.is_json() => rest_request.parse_json_body::<NewImage>()?.into_proto(NO_PATH_PREFIX)?,
+        None if rest_request.is_json() => rest_request
+            .parse_json_body::<NewImage>()?
+            .into_proto(NO_FIELD_PATH_PREFIX)?,
         None => image_from_file(&rest_request.image_id(), rest_request.body.clone()),
     };
     if !image.id.is_empty() && image.id != rest_request.image_id() {

@@ -21,7 +21,7 @@ use super::endpoint::{BodyKind, Endpoint};
 use super::error::RestError;
 use super::gateway::{Gateway, RestCall, next_chunk};
 use super::images::NewImage;
-use super::request::{NO_PATH_PREFIX, check_json_complexity};
+use super::request::{NO_FIELD_PATH_PREFIX, check_json_complexity};
 use super::response::RestResult;
 use crate::access::ClientId;
 
@@ -187,7 +187,7 @@ fn parse_line(line: &[u8]) -> Result<pb::NewImage, (String, ApiError)> {
     check_json_complexity("line", line).map_err(|error| (String::new(), error))?;
     serde_json::from_slice::<NewImage>(line)
         .map_err(|e| ApiError::invalid_field("line", format!("is not valid JSON for an image: {e}")))
-        .and_then(|image| image.into_proto(NO_PATH_PREFIX))
+        .and_then(|image| image.into_proto(NO_FIELD_PATH_PREFIX))
         .map_err(|error| (serde_json::from_slice::<LineId>(line).unwrap_or_default().id, error))
 }
 

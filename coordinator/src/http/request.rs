@@ -17,7 +17,7 @@ pub(super) const SESSION_HEADER: &str = "omma-session-token";
 /// Query parameters that every route accepts, even if its RPC ignores them.
 pub(super) const COMMON_PARAMETERS: [&str; 2] = ["consistency", "allow_partial"];
 /// The prefix of field paths in errors, for an object at the top level of the body.
-pub(super) const NO_PATH_PREFIX: &str = "";
+pub(super) const NO_FIELD_PATH_PREFIX: &str = "";
 
 /// The JSON schemas of a route's path parameters, query parameters and body fields, by name.
 #[derive(Debug, Default)]

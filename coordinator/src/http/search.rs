@@ -16,7 +16,7 @@ use super::boxes::JsonBox;
 use super::endpoint::{BodyKind, Endpoint, schema_properties};
 use super::gateway::RestCall;
 use super::images::decode_base64;
-use super::request::{NO_PATH_PREFIX, RestRequest, repeated_parameter_error};
+use super::request::{NO_FIELD_PATH_PREFIX, RestRequest, repeated_parameter_error};
 use super::response::RestResult;
 
 /// A search query. Set exactly one of `image`, `embedding`, `image_id`, `text` and `targets`.
@@ -286,7 +286,7 @@ fn build_request(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiErr
         page_token: json_query.page_token.take().unwrap_or_default(),
         ..rest_request.parse_parameters()?
     };
-    let mut query = json_query.into_proto(NO_PATH_PREFIX)?;
+    let mut query = json_query.into_proto(NO_FIELD_PATH_PREFIX)?;
 
     // The query image may also be uploaded as the file of a multipart form, or as the raw request body.
     let image = match &rest_request.form {

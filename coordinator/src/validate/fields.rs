@@ -15,9 +15,9 @@ use omma_common::limits::{MAX_COLLECTION_NAME_BYTES, MAX_DIMENSION};
 use omma_common::models::{base_space_id, is_ocr_model, is_uncropped_space, uncropped_space};
 use omma_common::schema::{FieldView, Schema, built_in, source};
 use omma_proto::internal::v1::{FieldSource, Origin};
-use omma_proto::v1::{self as pb, Field, FieldKind, FieldState, Model, Quantization, VectorSpace};
+use omma_proto::v1::{self as pb, Field, FieldKind, FieldState, Model, VectorSpace};
 
-use super::{derived, map_name_error, projection, resource_name};
+use super::{derived, map_name_error, projection, query_sample, resource_name};
 
 /// The default name of a field whose embeddings the client supplies.
 const DEFAULT_NAME: &str = "default";
@@ -46,6 +46,12 @@ pub(crate) fn new_field(path: &str, requested: Field, context: FieldContext) -> 
         ));
     }
     field.background |= requested.background;
+
+    if let Some(sample) = &requested.query_sample {
+        let dimension = schema.view(&field).dimension();
+        let sample = query_sample::resolve(&format!("{path}query_sample"), sample.clone(), dimension)?;
+        field.query_sample = Some(sample);
+    }
 
     let is_backfilling = requested.state() == FieldState::Backfilling;
     field.set_state(if is_backfilling {
@@ -152,6 +158,9 @@ pub(super) fn check_settings_match_source(path: &str, requested: &Field, source:
         if is_set && name != source {
             return Err(unsupported_setting(path, name, source));
         }
+    }
+    if requested.query_sample.is_some() && ![source::MODEL, source::CLIENT_SUPPLIED].contains(&source) {
+        return Err(unsupported_setting(path, "query_sample", source));
     }
     Ok(())
 }
@@ -419,9 +428,9 @@ pub(crate) fn vector_space(path: &str, space: &VectorSpace) -> Result<(), ApiErr
     Ok(())
 }
 
-/// Checks that `value` is a variant of [`Quantization`] that this version of the server supports.
-pub(crate) fn quantization(path: &str, value: i32) -> Result<(), ApiError> {
-    match Quantization::try_from(value) {
+/// Checks that `value` is a variant of the Protobuf enum `E` that this version of the server supports.
+pub(crate) fn enum_value<E: TryFrom<i32>>(path: &str, value: i32) -> Result<(), ApiError> {
+    match E::try_from(value) {
         Ok(_) => Ok(()),
         Err(_) => Err(ApiError::invalid_field(
             path,

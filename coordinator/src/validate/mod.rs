@@ -11,6 +11,7 @@ pub(crate) mod filter;
 mod images;
 pub(crate) mod mistyped;
 mod projection;
+mod query_sample;
 mod reads;
 mod targets;
 pub(crate) mod updates;
@@ -24,7 +25,7 @@ use omma_common::limits::{MAX_IDS, MAX_IMAGE_URL_BYTES, MAX_TEXT_ATTRIBUTE_NAME_
 use omma_proto::v1 as pb;
 
 pub(crate) use self::derived::check_tags_or_map_settings;
-pub(crate) use self::fields::{FieldContext, check_has_model, new_field, quantization, vector_space};
+pub(crate) use self::fields::{FieldContext, check_has_model, enum_value, new_field, vector_space};
 pub(crate) use self::images::{embedding, etags, image, image_count, image_file, images};
 pub(crate) use self::reads::{
     accuracy, diversity, group_by, k, min_relevance, min_score, query_count, read_consistency, text_weight,

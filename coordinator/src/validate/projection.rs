@@ -114,7 +114,7 @@ pub(super) fn check_weight_sizes(path: &str, definition: &Field) -> Result<(), A
     if let Some(map) = &definition.map {
         check("map.layout", map.layout.as_ref())?;
     }
-    Ok(())
+    check("query_sample", definition.query_sample.as_ref())
 }
 
 /// Returns the field called `name`, if other fields can be derived from it. It must have one embedding per image, be

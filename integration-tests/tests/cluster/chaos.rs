@@ -26,14 +26,10 @@ const CLIENTS: usize = 6;
 /// Few enough clients to leave CPU time for background work, which speeds up tests that wait for it.
 const FEW_CLIENTS: usize = 2;
 
-/// Returns cluster options that, for even seeds, force a quantized index with several segments.
+/// Returns cluster options that, for even seeds, force an IVF index with small segments and frequent merges.
 fn options_for_seed(name: &str, seed: u64) -> ClusterOptions {
-    let quantization_flags = ["--codes-above-mib", "0", "--index-segment-size", "60"];
-    cluster_options(name).shard_flags(if seed.is_multiple_of(2) {
-        &quantization_flags
-    } else {
-        &[]
-    })
+    let ivf_flags = ["--ivf-threshold", "40", "--max-segment-size", "200"];
+    cluster_options(name).shard_flags(if seed.is_multiple_of(2) { &ivf_flags } else { &[] })
 }
 
 fn report_json(seed: u64, report: &Report) -> serde_json::Value {

@@ -396,8 +396,12 @@ async fn sole_replica_is_never_discarded_and_its_index_is_rebuilt() -> Result<()
     let original_digests = digests(&cluster.status().await?);
     cluster.kill(0)?;
 
-    let checkpoint = files(&state, "/checkpoints/")?.remove(0);
-    flip_bits(&checkpoint, 4096, &mut rng)?;
+    // The node may have begun another checkpoint, so the largest file need not belong to the complete one.
+    for file in files(&state.join("checkpoints"), "/slabs/")? {
+        if file.metadata()?.len() > 4096 {
+            flip_bits(&file, 4096, &mut rng)?;
+        }
+    }
     cluster.restart(0)?;
     cluster.wait_ready(TIMEOUT).await?;
     let process = cluster.shard_process(0)?;

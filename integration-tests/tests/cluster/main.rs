@@ -54,6 +54,7 @@ mod partial_results;
 mod peer_bytes;
 mod placement;
 mod power_loss;
+mod query_samples;
 mod raft_log;
 mod real_models;
 mod recall;

@@ -27,7 +27,7 @@ fn options(target_recall: Option<f64>) -> CollectionOptions {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> {
-    let flags = ["--codes-above-mib", "0", "--exact-search-below", "1"];
+    let flags = ["--ivf-threshold", "400", "--exact-search-below", "1"];
     let cluster = Cluster::start(
         ClusterOptions {
             groups: 3,
@@ -60,7 +60,7 @@ async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> 
     };
     wait_for_recall(|recall| recall < 0.95).await?;
 
-    // The index may retune itself at any time, so measure recall both before and after the command.
+    // The index may be calibrated again at any time, so measure recall both before and after the command.
     let before = count_true_neighbors(&omma, rng).await? as f64 / 1_500.0;
     let measured = measure_with_cli(&cluster)?;
     let after = count_true_neighbors(&omma, rng).await? as f64 / 1_500.0;

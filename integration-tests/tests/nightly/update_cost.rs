@@ -46,6 +46,7 @@ async fn an_update_costs_at_most_a_fifth_of_storing_an_embedding() -> Result<()>
         upserts.buffer_unordered(CONCURRENCY).try_for_each(async |_| Ok(())),
     )
     .await?;
+    let upsert_cost = upsert_cost + wait_until_idle(cluster).await?;
     let graphs = graph_metrics(cluster).await?;
 
     // Update the images in a different order than they were stored.
@@ -108,6 +109,24 @@ async fn measure_cpu(cluster: &Cluster, name: &str, work: impl Future<Output = R
     let cpu_until_indexed = cpu().await? - before;
     note!("| {name} | {seconds:.1} | {cpu_until_acknowledged:.1} | {cpu_until_indexed:.1} |");
     Ok(cpu_until_indexed)
+}
+
+/// Waits for the merges and the calibration that follow a bulk load, and returns their CPU seconds.
+async fn wait_until_idle(cluster: &Cluster) -> Result<f64> {
+    const INTERVAL: Duration = Duration::from_secs(10);
+    const MAX_IDLE_CPU_SECONDS: f64 = 0.5;
+
+    let cpu = || metric(cluster, "omma_process_cpu_seconds_total");
+    let start = Instant::now();
+    let initial_cpu = cpu().await?;
+    loop {
+        let before = cpu().await?;
+        tokio::time::sleep(INTERVAL).await;
+        if cpu().await? - before <= MAX_IDLE_CPU_SECONDS {
+            return Ok(before - initial_cpu);
+        }
+        ensure!(start.elapsed() < TIMEOUT, "the servers are still busy");
+    }
 }
 
 async fn graph_metrics(cluster: &Cluster) -> Result<Vec<f64>> {

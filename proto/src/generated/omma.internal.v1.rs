@@ -22,7 +22,7 @@ pub struct GroupQuery {
     /// If absent, hits are not collapsed.
     #[prost(message, optional, tag = "7")]
     pub collapse: ::core::option::Option<Collapse>,
-    /// Multiplies the number of candidates (`ef`) that was calibrated for the collection's target recall. Default: 1.
+    /// See omma.v1.Query.accuracy. Default: 1.
     #[prost(float, optional, tag = "8")]
     pub accuracy: ::core::option::Option<f32>,
     /// The maximum number of candidates to read in order to break ties by ID. Default: 10,000.
@@ -344,13 +344,13 @@ pub struct SubscriptionEntry {
     pub collection_uid: u64,
     #[prost(message, optional, tag = "3")]
     pub subscription: ::core::option::Option<super::super::v1::Subscription>,
-    /// The field and the query embedding, as in Knn. Both are unset if the subscription only has a filter. The embedding
-    /// is not sent to coordinators.
+    /// The vector field to compare with, and the query embedding. Both are unset if the subscription only has a filter.
+    /// The embedding is not sent to coordinators.
     #[prost(uint32, tag = "4")]
     pub field_id: u32,
     #[prost(bytes = "bytes", tag = "5")]
     pub embedding: ::prost::bytes::Bytes,
-    /// See Signal.baseline.
+    /// The typical score of unrelated images. See Signal.baseline.
     #[prost(float, tag = "6")]
     pub baseline: f32,
     /// An encoded omma.v1.Filter: the parsed filter, combined with the colors that the query names. Empty if there is
@@ -403,8 +403,8 @@ pub struct EventPosition {
     /// Another group then imports them, and this ID stays the same.
     #[prost(uint32, tag = "2")]
     pub origin_group_id: u32,
-    /// Orders the events in the log. It is the version of the write that produced the event. Key 0 is reserved for the
-    /// log's header, which is not an event.
+    /// Orders the events in the log. It is the position in the Raft log of the write that produced the event. Key 0 is
+    /// reserved for the event log's header, which is not an event.
     #[prost(uint64, tag = "3")]
     pub key: u64,
 }
@@ -429,7 +429,7 @@ pub struct StoredEvent {
     pub score: f32,
     #[prost(message, optional, tag = "4")]
     pub r#box: ::core::option::Option<super::super::v1::BoundingBox>,
-    /// See UpsertRecords.write_micros.
+    /// The time of the write, in microseconds since the Unix epoch. See UpsertRecords.write_micros.
     #[prost(int64, tag = "5")]
     pub write_micros: i64,
     /// For a header: the key of the last event that was removed from the log.
@@ -531,7 +531,8 @@ pub struct Metadata {
     /// Groups that were emptied and removed. Nodes delete what is left of them on their disks.
     #[prost(uint32, repeated, tag = "15")]
     pub retired_group_ids: ::prost::alloc::vec::Vec<u32>,
-    /// Determines how commands are applied. It is only raised once every node supports the new level, and never lowered.
+    /// The version of the rules by which commands are applied, which keeps replicas identical during a rolling upgrade.
+    /// It is only raised once every node supports the new level, and never lowered.
     #[prost(uint32, tag = "16")]
     pub feature_level: u32,
     /// Ordered by name.
@@ -565,7 +566,7 @@ impl ::prost::Name for Metadata {
         "/omma.internal.v1.Metadata".into()
     }
 }
-/// A job, with its progress in each range of slots.
+/// A background job on a collection, with its progress in each range of slots.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JobEntry {
     #[prost(uint64, tag = "1")]
@@ -579,7 +580,7 @@ pub struct JobEntry {
     pub field: ::prost::alloc::string::String,
     #[prost(enumeration = "super::super::v1::JobState", tag = "7")]
     pub state: i32,
-    /// A partition of all slots.
+    /// The job's progress. Each slot belongs to exactly one part.
     #[prost(message, repeated, tag = "8")]
     pub parts: ::prost::alloc::vec::Vec<JobPart>,
     #[prost(uint64, tag = "9")]
@@ -607,7 +608,7 @@ pub mod job_entry {
         /// An encoded omma.v1.Filter. Empty once the job has ended: filters may be large.
         #[prost(bytes, tag = "5")]
         DeleteMatching(::prost::bytes::Bytes),
-        /// The ID of the field.
+        /// The ID of the field whose values the job computes for the images that are already stored.
         #[prost(uint32, tag = "6")]
         Backfill(u32),
         #[prost(enumeration = "super::DuplicatesStage", tag = "12")]
@@ -632,10 +633,10 @@ impl ::prost::Name for JobEntry {
 pub struct JobPart {
     #[prost(message, repeated, tag = "1")]
     pub slots: ::prost::alloc::vec::Vec<SlotRange>,
-    /// The group that reported, or 0 before the first report. The cursor and the index are only valid in this group.
+    /// The group that reported, or 0 before the first report. Only in this group are cursor and applied_index valid.
     #[prost(uint32, tag = "2")]
     pub group_id: u32,
-    /// The job has processed all documents up to this ID.
+    /// The job has processed all documents (stored images) up to this group-local numeric ID.
     #[prost(uint64, tag = "3")]
     pub cursor: u64,
     /// A replica that has applied this log index has all of the job's writes so far.
@@ -1277,7 +1278,7 @@ impl ::prost::Name for StartDuplicates {
         "/omma.internal.v1.StartDuplicates".into()
     }
 }
-/// Completes a duplicate detection job after its groups have been stored.
+/// Completes a duplicate detection job after the groups of duplicates that it found have been stored.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CompleteDuplicates {
     #[prost(uint64, tag = "1")]
@@ -1791,7 +1792,7 @@ pub enum MetadataRejection {
     TooManyFields = 26,
     JobNotFound = 27,
     JobEnded = 28,
-    /// A projection or a subscription needs the field.
+    /// The field cannot be dropped, because a projected field or a subscription (a stored query) reads it.
     FieldNeeded = 30,
     TooManyProjections = 31,
     SubscriptionExists = 32,
@@ -1955,9 +1956,12 @@ pub struct StoredSchema {
     /// By field ID.
     #[prost(btree_map = "uint32, message", tag = "2")]
     pub fields: ::prost::alloc::collections::BTreeMap<u32, StoredField>,
-    /// The precision of the vectors in the collection's indexes. It never changes.
+    /// The precision of the vectors in the collection's HNSW graphs. It never changes.
     #[prost(enumeration = "super::super::v1::Quantization", tag = "3")]
     pub quantization: i32,
+    /// The type of the collection's vector indexes. It never changes.
+    #[prost(enumeration = "super::super::v1::IndexType", tag = "4")]
+    pub index: i32,
 }
 impl ::prost::Name for StoredSchema {
     const NAME: &'static str = "StoredSchema";
@@ -2206,12 +2210,16 @@ pub struct CheckpointManifest {
     /// One for each field with embeddings.
     #[prost(message, repeated, tag = "1")]
     pub graphs: ::prost::alloc::vec::Vec<CheckpointGraph>,
-    /// The files hold a sequence of parts: first the attribute index (a StoredAttributes), and then each graph.
+    /// The files hold a sequence of parts: first the attribute index (a StoredAttributes), and then each vector index
+    /// without its sealed segments.
     #[prost(message, optional, tag = "4")]
     pub files: ::core::option::Option<CheckpointFiles>,
-    /// Provides the dimensions and the quantization, so that the graphs can be loaded before the store is opened.
+    /// Provides the settings of the indexes, so that they can be loaded before the store is opened.
     #[prost(message, optional, tag = "5")]
     pub collection: ::core::option::Option<StoredCollection>,
+    /// The sealed segments of all vector indexes.
+    #[prost(message, repeated, tag = "6")]
+    pub segments: ::prost::alloc::vec::Vec<CheckpointSegment>,
 }
 impl ::prost::Name for CheckpointManifest {
     const NAME: &'static str = "CheckpointManifest";
@@ -2223,12 +2231,31 @@ impl ::prost::Name for CheckpointManifest {
         "/omma.internal.v1.CheckpointManifest".into()
     }
 }
-/// An HNSW graph in a checkpoint.
+/// A sealed segment of a vector index. It has its own files, which successive checkpoints share.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CheckpointSegment {
+    /// A hash of the segment's content.
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    #[prost(message, optional, tag = "2")]
+    pub files: ::core::option::Option<CheckpointFiles>,
+}
+impl ::prost::Name for CheckpointSegment {
+    const NAME: &'static str = "CheckpointSegment";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.CheckpointSegment".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.CheckpointSegment".into()
+    }
+}
+/// A vector index in a checkpoint.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckpointGraph {
     #[prost(uint32, tag = "1")]
     pub field_id: u32,
-    /// The graph has all live embeddings with versions up to this one.
+    /// The index has all live embeddings with versions up to this one.
     #[prost(uint64, tag = "2")]
     pub watermark: u64,
     #[prost(uint64, tag = "3")]
@@ -2624,7 +2651,7 @@ pub struct ImageCommand {
     pub request_id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub collection_uid: u64,
-    /// See GroupRequestHeader.request_scope.
+    /// The namespace in which request_id is unique. See GroupRequestHeader.request_scope.
     #[prost(fixed64, tag = "100")]
     pub request_scope: u64,
     #[prost(oneof = "image_command::Command", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
@@ -2694,7 +2721,7 @@ pub struct UpsertRecords {
     /// The command has only some of the request's images. The others follow in later commands, or in a retry.
     #[prost(bool, tag = "7")]
     pub is_partial: bool,
-    /// The limits for records that have an update.
+    /// The limits that an image's attributes must meet after a partial update (UpsertRecord.update).
     #[prost(message, optional, tag = "8")]
     pub limits: ::core::option::Option<AttributeLimits>,
 }
@@ -2786,14 +2813,16 @@ impl ::prost::Name for SetFields {
         "/omma.internal.v1.SetFields".into()
     }
 }
-/// The value for one document. It has no effect if the document was deleted, or already has a value.
+/// The value for one stored image, which is identified by its internal document ID (doc). It has no effect if the image
+/// was deleted, or already has a value.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ComputedValue {
     #[prost(uint64, tag = "1")]
     pub doc: u64,
     #[prost(bytes = "bytes", tag = "2")]
     pub value: ::prost::bytes::Bytes,
-    /// The version of the input field's value, if the field has an input. The value is discarded if the input has changed.
+    /// If the value was computed from another field, the version of that input. The value is discarded if the input has
+    /// changed since.
     #[prost(uint64, tag = "3")]
     pub input_version: u64,
     /// The values of the fields that are derived from this one, by field ID.
@@ -2861,7 +2890,7 @@ pub struct AdvanceSlotMove {
     pub move_id: u64,
     #[prost(enumeration = "SlotAction", tag = "2")]
     pub action: i32,
-    /// For LEAVE and ARRIVE.
+    /// The slots that move. Only set for the actions LEAVE and ARRIVE.
     #[prost(message, repeated, tag = "3")]
     pub slots: ::prost::alloc::vec::Vec<SlotRange>,
     /// For ACCEPT: the target must have imported everything up to this log index of the source.
@@ -3219,8 +3248,8 @@ pub struct DuplicateState {
     /// For a hidden image: the Membership.content_key of the copy that is shown in its place.
     #[prost(sfixed64, tag = "3")]
     pub kept_copy_key: i64,
-    /// A separation is a user's decision that some images are not duplicates. Each of those images stores its ID here,
-    /// and images that share an ID are never grouped together.
+    /// A separation is a user's decision that some images are not duplicates. Each of those images stores the
+    /// separation's ID here. Images that share a separation ID are never grouped together.
     #[prost(string, repeated, tag = "4")]
     pub separations: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -3318,7 +3347,7 @@ pub struct Membership {
     /// The ID that the representative had when the group was formed.
     #[prost(string, tag = "1")]
     pub group_id: ::prost::alloc::string::String,
-    /// The match with the representative, without its ID. Absent for the representative.
+    /// The match with the representative, with Match.id left empty. Absent for the representative.
     #[prost(message, optional, tag = "2")]
     pub representative_match: ::core::option::Option<Match>,
     /// How the image relates to the representative. Absent for the representative.
@@ -3358,10 +3387,10 @@ pub struct GetMetadataRequest {
     /// If the node's cluster has a different ID, the metadata is returned regardless of known_version.
     #[prost(string, tag = "3")]
     pub known_cluster_id: ::prost::alloc::string::String,
-    /// Includes the query embeddings of this collection's subscriptions, for a backup.
+    /// Includes the query embeddings of this collection's subscriptions (stored queries), for a backup.
     #[prost(uint64, tag = "4")]
     pub backup_collection_uid: u64,
-    /// Also returns the saved response to this request.
+    /// Identifies a client request that may be a retry. If the response to an earlier attempt was saved, it is returned.
     #[prost(message, optional, tag = "5")]
     pub saved_response_for: ::core::option::Option<RequestIdentity>,
 }
@@ -3390,7 +3419,7 @@ pub struct GetMetadataResponse {
         ::prost::alloc::string::String,
         ModelTraits,
     >,
-    /// The field sources in this node's registry. Only set together with metadata.
+    /// The field sources that this node supports. Only set together with metadata.
     #[prost(message, repeated, tag = "4")]
     pub sources: ::prost::alloc::vec::Vec<FieldSource>,
     /// See GetMetadataRequest.saved_response_for. Absent if there is none.
@@ -3528,11 +3557,13 @@ pub struct Quotas {
     pub collections: u64,
     #[prost(uint64, tag = "2")]
     pub aliases: u64,
-    /// Jobs that have not ended, except for the jobs of background fields.
+    /// Jobs that have not ended, except for the permanent jobs that compute background fields.
     #[prost(uint64, tag = "3")]
     pub jobs: u64,
+    /// Jobs that update or delete images by filter.
     #[prost(uint64, tag = "4")]
     pub filter_jobs: u64,
+    /// Fields whose values are computed by a job after each write, instead of during the write.
     #[prost(uint64, tag = "5")]
     pub background_fields: u64,
     #[prost(uint64, tag = "7")]
@@ -3602,7 +3633,8 @@ pub struct DiscoverResponse {
     /// The node's metadata group has started: a cluster exists or is being formed.
     #[prost(bool, tag = "6")]
     pub forming: bool,
-    /// The highest feature level that the node supports.
+    /// The highest feature level that the node supports. A feature level is a version number for the behavior of metadata
+    /// commands.
     #[prost(uint32, tag = "7")]
     pub feature_level: u32,
 }
@@ -4272,10 +4304,13 @@ impl ::prost::Name for EncoderReport {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EncoderModel {
+    /// Identifies the model by the vector space of its embeddings.
     #[prost(string, tag = "1")]
     pub vector_space_id: ::prost::alloc::string::String,
+    /// The load of the pipeline that serves client requests.
     #[prost(message, optional, tag = "2")]
     pub request_load: ::core::option::Option<EncoderLoad>,
+    /// The load of the pipeline that serves background jobs.
     #[prost(message, optional, tag = "3")]
     pub job_load: ::core::option::Option<EncoderLoad>,
 }
@@ -5869,7 +5904,8 @@ pub struct ObserveNodeResponse {
     /// Unspecified counts as ample.
     #[prost(enumeration = "DiskSpaceLevel", tag = "4")]
     pub disk_space_level: i32,
-    /// The highest feature level that the node supports.
+    /// The highest feature level that the node supports. Feature levels version the behavior of metadata commands, so
+    /// that all replicas agree during a rolling upgrade.
     #[prost(uint32, tag = "5")]
     pub feature_level: u32,
 }
@@ -5997,9 +6033,10 @@ impl ::prost::Name for AdvanceSlotMoveRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AdvanceSlotMoveResponse {
-    /// State after the step, even if the step was rejected.
+    /// The state of the group's slot move after the request. Also returned if the step was rejected.
     #[prost(message, optional, tag = "1")]
     pub r#move: ::core::option::Option<StoredSlotMove>,
+    /// The ID of the latest slot move in which the group has taken part.
     #[prost(uint64, tag = "2")]
     pub last_move_id: u64,
 }
@@ -6091,7 +6128,8 @@ pub struct PurgeSlotsRequest {
     pub group_id: u32,
     #[prost(uint64, tag = "2")]
     pub move_id: u64,
-    /// Where to continue: from the previous response, or 0 at first.
+    /// The collection, and the key within it, at which the purge resumes. Both are copied from the previous response, and
+    /// are 0 in the first request.
     #[prost(uint64, tag = "3")]
     pub collection_uid: u64,
     #[prost(uint64, tag = "4")]
@@ -6112,7 +6150,7 @@ pub struct PurgeSlotsResponse {
     /// All images from the given position to the end are removed.
     #[prost(bool, tag = "1")]
     pub done: bool,
-    /// Where to continue.
+    /// The position to send in the next request.
     #[prost(uint64, tag = "2")]
     pub collection_uid: u64,
     #[prost(uint64, tag = "3")]
@@ -6152,7 +6190,7 @@ impl ::prost::Name for ExportEventsRequest {
 pub struct ExportEventsResponse {
     #[prost(uint64, tag = "1")]
     pub collection_uid: u64,
-    /// Absent if there are no more.
+    /// Absent if there are no more events.
     #[prost(message, optional, tag = "2")]
     pub batch: ::core::option::Option<ImportEvents>,
 }
@@ -6203,7 +6241,8 @@ impl ::prost::Name for ImportEventsResponse {
 pub enum DiskSpaceLevel {
     Unspecified = 0,
     Ample = 1,
-    /// Low, but still sufficient. This level provides hysteresis, so that leadership does not flap.
+    /// Low, but still sufficient. This level provides hysteresis, so that the node does not repeatedly lose and regain
+    /// Raft leadership while its free space is near the limit.
     Low = 2,
     /// The node rejects new images.
     Exhausted = 3,
@@ -7418,7 +7457,7 @@ pub struct GroupRequestHeader {
     /// Epoch of the sender's cluster map.
     #[prost(uint64, tag = "5")]
     pub epoch: u64,
-    /// The precision of the vectors in the collection's indexes.
+    /// The precision of the vectors in the collection's HNSW graphs.
     #[prost(enumeration = "super::super::v1::Quantization", tag = "6")]
     pub quantization: i32,
     /// See Group.slot_assignment_log_index. A replica that has not applied this index cannot serve the request yet.
@@ -7448,6 +7487,8 @@ pub struct GroupRequestHeader {
     pub default_field: ::prost::alloc::string::String,
     #[prost(string, tag = "15")]
     pub embedding_field: ::prost::alloc::string::String,
+    #[prost(enumeration = "super::super::v1::IndexType", tag = "16")]
+    pub index: i32,
 }
 impl ::prost::Name for GroupRequestHeader {
     const NAME: &'static str = "GroupRequestHeader";

@@ -147,11 +147,13 @@ pub struct Image {
     /// File metadata, where available. It can be filtered, counted and sorted like `attributes`, which take precedence if
     /// a name occurs in both.
     /// - All formats: taken, taken_source, year, camera, exposure, software, width, height, format, bytes, quality,
-    ///    traits, title, caption, keywords, rating, has_place, page and pages.
+    ///    traits, title, caption, keywords, rating, has_place, page and pages. `taken` is the capture time, `traits` lists
+    ///    properties such as animation or transparency, and `has_place` says whether the file has a GPS location.
     /// - PDF and SVG: page_text.
     /// - DICOM: modality, body_part and series.
     /// - With Collection.keep_gps: place.latitude and place.longitude.
-    /// - If the client sent them: folder, boxes, link, missing and file_digest.
+    /// - If the client sent them: folder, boxes, link (the file is a symbolic link), missing (the file was absent when its
+    ///    folder was last indexed) and file_digest (the digest of the original, if a smaller copy was uploaded).
     #[prost(btree_map = "string, message", tag = "10")]
     pub file_attributes: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -276,7 +278,8 @@ pub enum Consistency {
     Linearizable = 1,
     /// Sees every write whose session token the request has.
     Session = 2,
-    /// Reads from any replica, which may lag behind. The fastest, and works while a group has no leader.
+    /// Reads from any replica, which may lag behind. This level is the fastest, and works even while a shard group has no
+    /// leader.
     Any = 3,
 }
 impl Consistency {
@@ -380,7 +383,7 @@ impl ::prost::Name for Filter {
         "/omma.v1.Filter".into()
     }
 }
-/// Values of any type except lists of strings. It may be empty.
+/// A list of values, which may be empty. Each value can have any type except a list of strings.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ValueList {
     #[prost(message, repeated, tag = "1")]
@@ -415,7 +418,7 @@ impl ::prost::Name for IdCondition {
 /// The operands of a string condition.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TextCondition {
-    /// Empty: the image's ID.
+    /// The attribute to match. If empty, the condition applies to the image's ID.
     #[prost(string, tag = "1")]
     pub attribute: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -588,8 +591,8 @@ pub struct Query {
     /// Limits the hits for each value of an attribute, for example to one per product.
     #[prost(message, optional, tag = "9")]
     pub group_by: ::core::option::Option<GroupBy>,
-    /// Multiplies the number of candidates (`ef`) that was calibrated for Collection.target_recall: 0.1 to 100. A value of
-    /// 2 improves recall, at up to twice the latency. 100 is an exact search. Default: 1.
+    /// Trades latency for recall: 0.1 to 100. At 1, the search is calibrated for Collection.target_recall. Doubling the
+    /// value roughly doubles the work. 100 is an exact search. Default: 1.
     #[prost(float, optional, tag = "10")]
     pub accuracy: ::core::option::Option<f32>,
     /// Omits hits with a lower relevance: 0 to 1. With 0.5, only good matches remain, so the result may be empty. Fails
@@ -624,7 +627,7 @@ pub struct Query {
     #[prost(float, optional, tag = "18")]
     pub text_weight: ::core::option::Option<f32>,
     /// For measuring recall: searches as if the stored image that is the first target were not indexed (leave-one-out).
-    /// Otherwise its graph links lead directly to its neighbors, which overestimates the recall of new queries.
+    /// Otherwise the index leads directly from it to its neighbors, which overestimates the recall of new queries.
     #[prost(bool, tag = "19")]
     pub treat_as_unseen: bool,
     /// Turns a date in the query text, such as "in March 2022" or "2019", into a filter on the capture time (`taken`).
@@ -2002,7 +2005,8 @@ pub struct CreateSubscriptionRequest {
     /// See Query.box.
     #[prost(message, optional, tag = "7")]
     pub r#box: ::core::option::Option<BoundingBox>,
-    /// The field to search, which must not be a background field. The default is the same as for a search.
+    /// The field to search. Its values must be computed during the write, not later by a job (see Field.background).
+    /// The default is the same as for a search.
     #[prost(string, tag = "8")]
     pub field: ::prost::alloc::string::String,
     /// Up to 4 KiB.
@@ -2332,7 +2336,7 @@ pub mod subscription_service_client {
             self
         }
         /// Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces
-        /// exactly one event. Restores produce none. Fails with SUBSCRIPTION_EXISTS if the name is taken.
+        /// exactly one event. Restoring a backup produces no events. Fails with SUBSCRIPTION_EXISTS if the name is taken.
         pub async fn create_subscription(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateSubscriptionRequest>,
@@ -2481,7 +2485,7 @@ pub mod subscription_service_server {
     #[async_trait]
     pub trait SubscriptionService: std::marker::Send + std::marker::Sync + 'static {
         /// Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces
-        /// exactly one event. Restores produce none. Fails with SUBSCRIPTION_EXISTS if the name is taken.
+        /// exactly one event. Restoring a backup produces no events. Fails with SUBSCRIPTION_EXISTS if the name is taken.
         async fn create_subscription(
             &self,
             request: tonic::Request<super::CreateSubscriptionRequest>,
@@ -2981,6 +2985,13 @@ pub struct Field {
     #[prost(message, optional, tag = "20")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mislabeled: ::core::option::Option<MislabeledSettings>,
+    /// For the sources "supplied" and "model": the embeddings of typical queries, as a matrix of shape [queries,
+    /// dimension] with 32 to 1024 finite, nonzero rows, and at most 16 MiB. A large index is clustered and calibrated for
+    /// these queries. This speeds up queries that differ from the stored embeddings, such as text queries for images.
+    /// It cannot be changed later. Default: built-in prompts, if the field's model has a text encoder.
+    #[prost(message, optional, tag = "21")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub query_sample: ::core::option::Option<Weights>,
 }
 impl ::prost::Name for Field {
     const NAME: &'static str = "Field";
@@ -3965,10 +3976,10 @@ pub struct ReplicaStatus {
     #[prost(bytes = "vec", tag = "8")]
     #[serde(with = "crate::json::Hex")]
     pub digest: ::prost::alloc::vec::Vec<u8>,
-    /// Images in the HNSW graphs, including tombstones.
+    /// Images in the vector indexes, including tombstones.
     #[prost(uint64, tag = "9")]
     pub graph_count: u64,
-    /// Images that are applied but not in a graph yet. Searches scan them exactly.
+    /// Images that are applied but not indexed yet. Searches scan them exactly.
     #[prost(uint64, tag = "10")]
     pub unindexed_count: u64,
     #[prost(uint64, tag = "11")]
@@ -5175,8 +5186,8 @@ pub struct Collection {
     #[serde(deserialize_with = "crate::json::list")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub text_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
-    /// cheapest search parameters that reach the target. Default: 0.97.
+    /// The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
+    /// and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
     #[prost(double, optional, tag = "19")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_recall: ::core::option::Option<f64>,
@@ -5189,6 +5200,10 @@ pub struct Collection {
         ::prost::alloc::string::String,
         f64,
     >,
+    /// The type of the vector indexes. Default: AUTO.
+    #[prost(enumeration = "IndexType", tag = "21")]
+    #[serde(with = "crate::json::EnumName::<IndexType>")]
+    pub index: i32,
 }
 impl ::prost::Name for Collection {
     const NAME: &'static str = "Collection";
@@ -5249,6 +5264,10 @@ pub struct CreateCollectionRequest {
     /// See Collection.target_recall.
     #[prost(double, optional, tag = "12")]
     pub target_recall: ::core::option::Option<f64>,
+    /// See Collection.index. Cannot be changed later.
+    #[prost(enumeration = "IndexType", tag = "13")]
+    #[serde(with = "crate::json::EnumName::<IndexType>")]
+    pub index: i32,
 }
 impl ::prost::Name for CreateCollectionRequest {
     const NAME: &'static str = "CreateCollectionRequest";
@@ -5900,8 +5919,43 @@ impl ::prost::Name for DeleteAliasResponse {
         "/omma.v1.DeleteAliasResponse".into()
     }
 }
-/// The precision of the vectors in the index. Candidates are always rescored with the stored embeddings, so quantization
-/// affects recall, but not scores.
+/// The data structure of a collection's vector indexes.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum IndexType {
+    /// Equivalent to AUTO.
+    Unspecified = 0,
+    /// An HNSW graph while the index is small, and inverted lists (IVF) of quantized vectors once it is large.
+    Auto = 1,
+    /// One HNSW graph at any size. A large index needs more memory, and text queries usually end in a full scan.
+    Hnsw = 2,
+}
+impl IndexType {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "INDEX_TYPE_UNSPECIFIED",
+            Self::Auto => "INDEX_TYPE_AUTO",
+            Self::Hnsw => "INDEX_TYPE_HNSW",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "INDEX_TYPE_UNSPECIFIED" => Some(Self::Unspecified),
+            "INDEX_TYPE_AUTO" => Some(Self::Auto),
+            "INDEX_TYPE_HNSW" => Some(Self::Hnsw),
+            _ => None,
+        }
+    }
+}
+/// The precision of the vectors in HNSW graphs. It does not apply to the inverted lists of a large index: see IndexType.
+/// Candidates are always rescored with the stored embeddings, so quantization affects recall, but not scores.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -6284,7 +6338,7 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("omma.v1.CollectionService", "LearnProjection"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the matrix that a "projection", "tags" or "map" field applies to embeddings.
+        /// Returns the matrix that a "projection", "tags" or "map" field applies to embeddings, or a field's query_sample.
         pub async fn get_field_weights(
             &mut self,
             request: impl tonic::IntoRequest<super::GetFieldWeightsRequest>,
@@ -6501,7 +6555,7 @@ pub mod collection_service_server {
             tonic::Response<super::LearnProjectionResponse>,
             tonic::Status,
         >;
-        /// Returns the matrix that a "projection", "tags" or "map" field applies to embeddings.
+        /// Returns the matrix that a "projection", "tags" or "map" field applies to embeddings, or a field's query_sample.
         async fn get_field_weights(
             &self,
             request: tonic::Request<super::GetFieldWeightsRequest>,
@@ -8053,7 +8107,7 @@ pub mod job_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds.
-        /// Fails with JOB_ENDED if the job is done or canceled. Only admins can control backfills.
+        /// Fails with JOB_ENDED if the job is done or canceled. Only admins can pause, resume or cancel backfill jobs.
         pub async fn pause_job(
             &mut self,
             request: impl tonic::IntoRequest<super::PauseJobRequest>,
@@ -8078,8 +8132,8 @@ pub mod job_service_client {
                 .insert(GrpcMethod::new("omma.v1.JobService", "PauseJob"));
             self.inner.unary(req, path, codec).await
         }
-        /// Resumes a paused or failed job where it stopped. As with PauseJob and CancelJob, a retry returns the job's current
-        /// state.
+        /// Resumes a paused or failed job where it stopped. Retrying a ResumeJob, PauseJob or CancelJob request returns the
+        /// job's current state.
         pub async fn resume_job(
             &mut self,
             request: impl tonic::IntoRequest<super::ResumeJobRequest>,
@@ -8167,7 +8221,7 @@ pub mod job_service_server {
             tonic::Status,
         >;
         /// Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds.
-        /// Fails with JOB_ENDED if the job is done or canceled. Only admins can control backfills.
+        /// Fails with JOB_ENDED if the job is done or canceled. Only admins can pause, resume or cancel backfill jobs.
         async fn pause_job(
             &self,
             request: tonic::Request<super::PauseJobRequest>,
@@ -8175,8 +8229,8 @@ pub mod job_service_server {
             tonic::Response<super::PauseJobResponse>,
             tonic::Status,
         >;
-        /// Resumes a paused or failed job where it stopped. As with PauseJob and CancelJob, a retry returns the job's current
-        /// state.
+        /// Resumes a paused or failed job where it stopped. Retrying a ResumeJob, PauseJob or CancelJob request returns the
+        /// job's current state.
         async fn resume_job(
             &self,
             request: tonic::Request<super::ResumeJobRequest>,
@@ -8630,8 +8684,9 @@ pub struct NewImage {
     /// Reports stored duplicates in WriteResult.duplicates. The image is stored either way. Requires read permission.
     #[prost(bool, tag = "11")]
     pub find_duplicates: bool,
-    /// Up to 16 bounding boxes, for example from an object detector. They replace the default grid of regions, and are
-    /// kept until the content changes. The collection must have a regions field: see Field.source.
+    /// Up to 16 bounding boxes, for example from an object detector. Each box is embedded separately, so that searches
+    /// can match a part of the image. Without boxes, a default grid of regions is embedded. The boxes are kept until the
+    /// content changes. The collection must have a field for these region embeddings: see Field.source.
     #[prost(message, repeated, tag = "12")]
     pub boxes: ::prost::alloc::vec::Vec<BoundingBox>,
     /// For renaming an image within a collection: the Image.rename_token of its old ID. If the content is the same, the
@@ -8728,7 +8783,7 @@ pub struct UpsertImagesRequest {
     ///
     /// Retries are recognized even after an alias is switched. Images that the first attempt did not store then go to the
     /// alias's new collection. The retry is rejected if the collection or the alias was deleted, or if the new collection
-    /// has a different vector space.
+    /// has a different vector space (that is, its embeddings are not comparable with the old collection's).
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
 }
@@ -9540,6 +9595,9 @@ pub mod image_service_client {
     use tonic::codegen::http::Uri;
     /// Writes and reads images. A write is acknowledged when a majority of its shard group's replicas has it on disk. Every
     /// search that starts afterwards can find the image.
+    ///
+    /// Attributes are the key-value pairs that clients set on an image. A field is a value that the collection's schema
+    /// defines for each image, such as an embedding or OCR text. A shard group is a shard with its replicas.
     #[derive(Debug, Clone)]
     pub struct ImageServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -9995,6 +10053,9 @@ pub mod image_service_server {
     }
     /// Writes and reads images. A write is acknowledged when a majority of its shard group's replicas has it on disk. Every
     /// search that starts afterwards can find the image.
+    ///
+    /// Attributes are the key-value pairs that clients set on an image. A field is a value that the collection's schema
+    /// defines for each image, such as an embedding or OCR text. A shard group is a shard with its replicas.
     #[derive(Debug)]
     pub struct ImageServiceServer<T> {
         inner: Arc<T>,
@@ -11339,7 +11400,8 @@ pub mod model_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// A representative image with its duplicates and similar shots. An image belongs to at most one group.
+/// A representative image with its duplicates and similar shots (other photos of the same scene). The representative is
+/// the member that is most likely the original. An image belongs to at most one group.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -11347,7 +11409,7 @@ pub struct DuplicateGroup {
     /// The ID of the representative.
     #[prost(string, tag = "1")]
     pub group_id: ::prost::alloc::string::String,
-    /// 2 to 1000. The representative comes first, then the others by kind and ID.
+    /// 2 to 1000 images. The representative comes first, then the others by kind and ID.
     #[prost(message, repeated, tag = "2")]
     pub images: ::prost::alloc::vec::Vec<DuplicateImage>,
 }
@@ -11478,7 +11540,7 @@ pub struct ListDuplicatesRequest {
     /// The next_page_token of the previous page. All other fields must be the same.
     #[prost(string, tag = "4")]
     pub page_token: ::prost::alloc::string::String,
-    /// Lists every frame and page of identical videos and documents. By default, the first one represents the whole file.
+    /// Lists every frame and page of identical videos and documents. By default, only the first frame or page is listed.
     #[prost(bool, tag = "5")]
     pub include_parts: bool,
 }
@@ -12581,7 +12643,7 @@ pub struct BackupMetadata {
     #[prost(message, optional, tag = "1")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub collection: ::core::option::Option<Collection>,
-    /// Ordered by creation time. Their events are not backed up.
+    /// The saved queries, ordered by creation time. Their events (the matches that they have found) are not backed up.
     #[prost(message, repeated, tag = "2")]
     #[serde(deserialize_with = "crate::json::list")]
     pub subscriptions: ::prost::alloc::vec::Vec<BackupSubscription>,
@@ -12707,7 +12769,7 @@ pub struct BeginBackupResponse {
     #[prost(message, optional, tag = "1")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata: ::core::option::Option<BackupMetadata>,
-    /// Epoch of the cluster map during the snapshots.
+    /// The version of the cluster's routing map when the snapshots were taken.
     #[prost(uint64, tag = "2")]
     pub map_epoch: u64,
     #[prost(message, repeated, tag = "3")]
@@ -12802,7 +12864,8 @@ pub struct RestoreCollectionRequest {
     /// The name of the restored collection.
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// Its fields must include their weights (see GetFieldWeights), and their models must be loaded in the cluster.
+    /// The metadata from BeginBackup. Fields that are computed with a weight matrix must include that matrix (see
+    /// GetFieldWeights). All models that the fields use must be loaded in the cluster.
     #[prost(message, optional, tag = "2")]
     pub metadata: ::core::option::Option<BackupMetadata>,
     /// See CreateCollectionRequest.request_id.
@@ -13029,7 +13092,8 @@ pub mod backup_service_client {
         }
         /// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
         /// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
-        /// fields differ. After RestoreImages, call AddField for each field that was still backfilling.
+        /// fields differ. After RestoreImages, call AddField for each field that was still being computed for existing
+        /// images when the backup was taken. This restarts the computation.
         pub async fn restore_collection(
             &mut self,
             request: impl tonic::IntoRequest<super::RestoreCollectionRequest>,
@@ -13115,7 +13179,8 @@ pub mod backup_service_server {
         >;
         /// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
         /// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
-        /// fields differ. After RestoreImages, call AddField for each field that was still backfilling.
+        /// fields differ. After RestoreImages, call AddField for each field that was still being computed for existing
+        /// images when the backup was taken. This restarts the computation.
         async fn restore_collection(
             &self,
             request: tonic::Request<super::RestoreCollectionRequest>,

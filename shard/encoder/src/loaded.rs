@@ -15,6 +15,7 @@ use crate::inference::runtime::Runtime;
 use crate::inference::session::{ExecutionOptions, ImageSession, LazySession};
 use crate::model::Model;
 use crate::offload::ReferenceEmbedding;
+use crate::pipeline::fair_queue::Flow;
 use crate::pipeline::model_queue::{ModelSetup, Workers};
 use crate::pipeline::speed::Speed;
 use crate::pipeline::{Infer, Pipeline};
@@ -284,7 +285,25 @@ impl LoadedModel {
     /// # Errors
     /// Fails if the text is unusable, the text encoder is missing, overloaded or failed, or `deadline` has passed.
     pub async fn embed_text(&self, text: &str, tenant: u64, deadline: Deadline) -> Result<TextEmbedding, ApiError> {
-        self.inner.text_embedder.embed(text, tenant, deadline).await
+        let flow = Flow {
+            tenant,
+            is_urgent: true,
+        };
+        self.inner.text_embedder.embed(text, flow, deadline).await
+    }
+
+    /// Embeds a text like [`Self::embed_text`], but for the node's own use: the text bypasses the query cache, and does
+    /// not count toward any client's share of the encoder.
+    ///
+    /// # Errors
+    /// See [`Self::embed_text`].
+    pub async fn embed_text_in_background(&self, text: &str, deadline: Deadline) -> Result<TextEmbedding, ApiError> {
+        const NODE_TENANT: u64 = u64::MAX;
+        let flow = Flow {
+            tenant: NODE_TENANT,
+            is_urgent: false,
+        };
+        self.inner.text_embedder.embed(text, flow, deadline).await
     }
 
     /// Returns the numbers of images and batches since the model was loaded, including background jobs.

@@ -11,6 +11,7 @@ use super::inference::runtime::Runtime;
 use super::inference::session::ExecutionOptions;
 use super::model::layout::TextEncoderFiles;
 use super::model::{Model, OnnxGraph};
+use super::pipeline::fair_queue::Flow;
 use super::transformer::Modality;
 use encoder::TextEncoder;
 use words::{BagOfWordsEmbedder, MAX_TEXT_BYTES, TextEmbedding};
@@ -61,7 +62,7 @@ impl TextEmbedder {
         }
     }
 
-    pub(super) async fn embed(&self, text: &str, tenant: u64, deadline: Deadline) -> Result<TextEmbedding, ApiError> {
+    pub(super) async fn embed(&self, text: &str, flow: Flow, deadline: Deadline) -> Result<TextEmbedding, ApiError> {
         if text.len() > MAX_TEXT_BYTES {
             let message = format!(
                 "the text has {} bytes; at most {MAX_TEXT_BYTES} are accepted",
@@ -72,7 +73,7 @@ impl TextEmbedder {
 
         match self {
             Self::Encoder(encoder) => Ok(TextEmbedding {
-                embedding: Some(encoder.embed(text, tenant, deadline).await?),
+                embedding: Some(encoder.embed(text, flow, deadline).await?),
                 ..TextEmbedding::default()
             }),
             Self::WordTable(words) => words.embed(text),

@@ -1,83 +1,104 @@
-//! An index: inserts and searches, for each precision, and while nothing is in the graph yet.
+//! Benchmarks building and searching HNSW and IVF indexes, and scanning vectors that are not indexed yet.
 
-// Benches fail by panicking, as tests do.
+// Benchmarks fail by panicking, as tests do.
 #![allow(clippy::expect_used)]
 
 use std::hint::black_box;
 
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use omma_index::{Hit, IndexConfig, IndexError, LiveIndex, Quantization, SearchOptions, dot};
+use omma_index::{
+    IndexConfig, IndexError, IndexKind, LiveIndex, MaintenanceContext, Quantization, SearchOptions, SearchResult, dot,
+};
 
 #[path = "../../benches/vectors/mod.rs"]
 mod vectors;
 use vectors::clustered;
 
 const DIMENSION: usize = 512;
-const GRAPH: usize = 5_000;
 const K: usize = 10;
 
-/// Nothing is in the graph yet.
-fn index(vectors: &[Vec<f32>], quantization: Quantization) -> LiveIndex {
-    // One thread, so that times are CPU times.
-    let config = IndexConfig {
+fn config(kind: IndexKind, quantization: Quantization) -> IndexConfig {
+    IndexConfig {
+        kind,
         quantization,
+        full_scan_threshold: 400,
+        ivf_threshold: 400,
+        // With one thread, elapsed time equals CPU time.
         threads: 1,
-        exact_below: 400,
         ..IndexConfig::new(DIMENSION)
-    };
-    let index = LiveIndex::new(config).expect("an index");
-    vectors
-        .iter()
-        .zip(1..)
-        .for_each(|(vector, key)| index.insert(key, vector));
-    index
-}
-
-fn search(index: &LiveIndex, vectors: &[Vec<f32>], query: &[f32]) -> Vec<Hit> {
-    let exact = |keys: &[u64]| {
-        Ok::<_, IndexError>(
-            keys.iter()
-                .map(|key| Some(dot(query, &vectors[*key as usize - 1])))
-                .collect(),
-        )
-    };
-    index.search(query, &SearchOptions::new(K), exact).expect("hits")
-}
-
-fn graph(c: &mut Criterion) {
-    let all = clustered(1, GRAPH + 200, DIMENSION);
-    let (base, queries) = all.split_at(GRAPH);
-    for quantization in [Quantization::I16, Quantization::I8] {
-        let mut group = c.benchmark_group(format!("graph/{quantization:?}"));
-        group.sample_size(10).throughput(Throughput::Elements(500));
-        group.bench_function("insert 500 into an empty one", |b| {
-            let link = |index: LiveIndex| index.link(500).expect("an insert");
-            b.iter_batched(|| index(&base[..500], quantization), link, BatchSize::PerIteration);
-        });
-        let index = index(base, quantization);
-        while index.link(1_000).expect("an insert") {}
-        let mut at = 0;
-        group.sample_size(50).throughput(Throughput::Elements(1));
-        group.bench_function(BenchmarkId::new("search", GRAPH), |b| {
-            b.iter(|| {
-                at = (at + 1) % queries.len();
-                black_box(search(&index, base, &queries[at]))
-            });
-        });
-        group.finish();
     }
 }
 
-fn unindexed(c: &mut Criterion) {
-    let all = clustered(2, 2_001, DIMENSION);
-    let index = index(&all[1..], Quantization::I16);
-    c.bench_function("unindexed/search 2000", |b| {
-        b.iter(|| black_box(search(&index, &all[1..], &all[0])))
+/// Inserts `vectors` into a new index, without indexing them. Keys start at 1.
+fn insert_all(vectors: &[Vec<f32>], config: &IndexConfig) -> LiveIndex {
+    let index = LiveIndex::new(config.clone()).expect("the configuration is valid");
+    for (key, vector) in (1..).zip(vectors) {
+        index.insert(key, vector);
+    }
+    index
+}
+
+fn index_all(index: &LiveIndex, vectors: &[Vec<f32>]) {
+    let read_vectors = |key: u64| Ok::<_, IndexError>(vec![vectors[key as usize - 1].clone()]);
+    let context = MaintenanceContext::new(&read_vectors);
+    while index.index_pending(&context, 1_000).expect("indexing succeeds") {}
+}
+
+fn search(index: &LiveIndex, vectors: &[Vec<f32>], query: &[f32]) -> SearchResult {
+    let score = |key: &u64| Some(dot(query, &vectors[*key as usize - 1]));
+    let rescore = |keys: &[u64]| Ok::<_, IndexError>(keys.iter().map(score).collect());
+    index
+        .search(query, &SearchOptions::new(K), rescore)
+        .expect("the query is valid")
+}
+
+/// Measures searching an index of `size` vectors, and building one of a tenth of that size.
+fn build_and_search(criterion: &mut Criterion, name: &str, config: &IndexConfig, size: usize) {
+    let mut vectors = clustered(1, size + 200, DIMENSION);
+    let queries = vectors.split_off(size);
+    let mut group = criterion.benchmark_group(name);
+
+    let build_size = size / 10;
+    group
+        .sample_size(10)
+        .throughput(Throughput::Elements(build_size as u64));
+    group.bench_function(BenchmarkId::new("build", build_size), |bencher| {
+        let setup = || insert_all(&vectors[..build_size], config);
+        bencher.iter_batched(setup, |index| index_all(&index, &vectors), BatchSize::PerIteration);
     });
-    c.bench_function("dot/512", |b| {
-        b.iter(|| black_box(dot(black_box(&all[0]), black_box(&all[1]))))
+
+    let index = insert_all(&vectors, config);
+    index_all(&index, &vectors);
+    let mut queries = queries.iter().cycle();
+    group.sample_size(50).throughput(Throughput::Elements(1));
+    group.bench_function(BenchmarkId::new("search", size), |bencher| {
+        bencher.iter(|| queries.next().map(|query| search(&index, &vectors, query)));
+    });
+    group.finish();
+}
+
+fn indexed(criterion: &mut Criterion) {
+    build_and_search(
+        criterion,
+        "hnsw/I16",
+        &config(IndexKind::Hnsw, Quantization::I16),
+        5_000,
+    );
+    build_and_search(criterion, "hnsw/I8", &config(IndexKind::Hnsw, Quantization::I8), 5_000);
+    build_and_search(criterion, "ivf", &config(IndexKind::Auto, Quantization::I16), 20_000);
+}
+
+fn unindexed(criterion: &mut Criterion) {
+    let mut vectors = clustered(2, 2_001, DIMENSION);
+    let query = vectors.remove(0);
+    let index = insert_all(&vectors, &config(IndexKind::Hnsw, Quantization::I16));
+    criterion.bench_function("unindexed/search 2000", |bencher| {
+        bencher.iter(|| search(&index, &vectors, &query))
+    });
+    criterion.bench_function("dot/512", |bencher| {
+        bencher.iter(|| dot(black_box(&query), black_box(&vectors[0])))
     });
 }
 
-criterion_group!(benches, graph, unindexed);
+criterion_group!(benches, indexed, unindexed);
 criterion_main!(benches);

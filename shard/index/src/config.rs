@@ -1,77 +1,93 @@
-//! The settings of an index.
+//! The settings of a vector index.
 
-use crate::{IndexError, activity};
+use crate::{IndexError, throttle};
 
-/// How embeddings are quantized in an index that has no codes. The caller keeps the exact embeddings, which rank the hits.
+/// Default of [`IndexConfig::full_scan_threshold`].
+pub const DEFAULT_FULL_SCAN_THRESHOLD: usize = 2_000;
+
+/// Default of [`IndexConfig::ivf_threshold`]. In an HNSW index, a text query usually ends in a full scan, which takes
+/// about a millisecond at this size.
+pub const DEFAULT_IVF_THRESHOLD: usize = 10_000;
+
+/// Default of [`IndexConfig::max_segment_size`].
+pub const DEFAULT_MAX_SEGMENT_SIZE: usize = 2_500_000;
+
+/// The data structure of an index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum IndexKind {
+    /// An HNSW graph up to [`IndexConfig::ivf_threshold`] vectors, and IVF segments from then on.
+    #[default]
+    Auto,
+    /// A single HNSW graph at any size.
+    Hnsw,
+}
+
+/// The scalar quantization of vectors that are not in an IVF segment. Hits are always rescored with the exact vectors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum Quantization {
-    /// 2 bytes per dimension, as scaled 16-bit integers. Searches walk the graph by the first byte, and rank by both.
+    /// 2 bytes per dimension.
     #[default]
     I16,
-    /// 1 byte per dimension: the least memory, but searches rank more candidates by the exact embeddings.
+    /// 1 byte per dimension. Uses less memory, but a search rescores more candidates.
     I8,
 }
 
-/// Configuration of an index. The first three fields must not change while it exists.
+/// The configuration of a vector index. An export can be restored only with the same `dimension`, `kind` and
+/// `quantization`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IndexConfig {
-    /// Numbers per embedding, at least 1.
+    /// The dimension of the vectors, at least 1.
     pub dimension: usize,
-    /// Bytes for each number.
+    /// Whether the index switches from HNSW to IVF when it becomes large.
+    pub kind: IndexKind,
+    /// The precision of vectors that are not in an IVF segment.
     pub quantization: Quantization,
-    /// HNSW's M: links per node and level (twice that on the ground level).
+    /// HNSW's `M`: the number of edges per node on the upper layers. Layer 0 has twice as many. At least 2.
     pub connectivity: usize,
-    /// HNSW's efConstruction (how many candidates an insert looks at) for segments without codes, and for those with codes.
-    pub expansion_add: [usize; 2],
-    /// Searches scan fewer rows than this, which is faster than a graph, and misses none.
-    pub exact_below: usize,
-    /// Once that saves so much memory, the index replaces its embeddings by codes of two bits for each number.
-    pub codes_above_bytes: usize,
-    /// Rows of the first segments, at least 1. Later ones are up to eight times as large.
-    pub segment_rows: usize,
-    /// Threads that build a graph at most, while nobody searches.
+    /// HNSW's `efConstruction`: the number of candidate neighbors that an insert considers.
+    pub ef_construction: usize,
+    /// A segment is scanned exhaustively if fewer of its vectors than this pass the filter of a search.
+    pub full_scan_threshold: usize,
+    /// The number of vectors at which an index of kind [`IndexKind::Auto`] builds its first IVF segment.
+    pub ivf_threshold: usize,
+    /// Merges do not create segments with more vectors than this. Larger segments make searches faster, but a merge
+    /// holds its input and its output in memory at the same time.
+    pub max_segment_size: usize,
+    /// The maximum number of threads that build the HNSW graph.
     pub threads: usize,
 }
 
-/// Default of [`IndexConfig::exact_below`]. This crate's tests have few vectors and search the graph.
-pub const DEFAULT_EXACT_BELOW: usize = if cfg!(test) { 0 } else { 2_000 };
-
-/// Default of [`IndexConfig::codes_above_bytes`]: about 200,000 embeddings of 768 numbers.
-pub const DEFAULT_CODES_ABOVE_BYTES: usize = 256 << 20;
-
-/// Default of [`IndexConfig::segment_rows`]. A walk costs about the same in a graph of any size, but a rebuild takes 600 bytes a row.
-pub const DEFAULT_SEGMENT_ROWS: usize = 500_000;
-
 impl IndexConfig {
-    /// The defaults for embeddings of `dimension` numbers.
+    /// Returns the default configuration for vectors of the given dimension.
     pub fn new(dimension: usize) -> Self {
         Self {
             dimension,
+            kind: IndexKind::default(),
             quantization: Quantization::default(),
             connectivity: 16,
-            expansion_add: [128, 64],
-            exact_below: DEFAULT_EXACT_BELOW,
-            codes_above_bytes: DEFAULT_CODES_ABOVE_BYTES,
-            segment_rows: DEFAULT_SEGMENT_ROWS,
-            threads: (2 * activity::cores()).max(4),
+            ef_construction: 128,
+            full_scan_threshold: DEFAULT_FULL_SCAN_THRESHOLD,
+            ivf_threshold: DEFAULT_IVF_THRESHOLD,
+            max_segment_size: DEFAULT_MAX_SEGMENT_SIZE,
+            threads: throttle::core_count(),
         }
     }
 
-    pub(crate) fn check(&self) -> Result<(), IndexError> {
-        if [self.dimension, self.threads, self.segment_rows].contains(&0) || self.expansion_add.contains(&0) {
+    pub(crate) fn validate(&self) -> Result<(), IndexError> {
+        if [self.dimension, self.threads, self.ef_construction, self.ivf_threshold].contains(&0) {
             return Err(IndexError::Config(
-                "dimension, threads, expansion and segment size must be at least 1",
+                "dimension, threads, ef_construction and ivf_threshold must be at least 1",
             ));
         }
         if self.connectivity < 2 {
-            Err(IndexError::Config("connectivity must be at least 2"))
-        } else {
-            Ok(())
+            return Err(IndexError::Config("connectivity must be at least 2"));
         }
+        Ok(())
     }
 
-    /// Most rows of a segment in an index of `all_rows`. Searches visit each segment, and a rebuild holds one twice.
-    pub(crate) fn segment_limit(&self, all_rows: usize) -> usize {
-        (all_rows / 8).clamp(self.segment_rows, self.segment_rows.saturating_mul(8))
+    /// The number of new vectors after which an index that already has IVF segments builds another one. This is lower
+    /// than `ivf_threshold`, because such an index has no graph, and every search scans the new vectors.
+    pub(crate) fn min_segment_size(&self) -> usize {
+        self.ivf_threshold.div_ceil(4)
     }
 }

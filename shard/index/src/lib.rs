@@ -1,82 +1,104 @@
 //! The indexes of one collection in one replica: a vector index, and an index of [`attributes`] for filters.
 //!
-//! A [`LiveIndex`] is a list of segments. Each holds quantized vectors in memory, and an immutable HNSW graph over
-//! them. A search finds candidates by their approximate scores, and has its caller rescore them exactly. The index
-//! measures its own recall, and tunes `ef` to meet a target. It only knows keys and unit vectors, not stores, records
-//! or Raft.
+//! A [`LiveIndex`] maps keys to unit vectors, and finds the keys whose vectors have the highest inner product with a
+//! query. It keeps only quantized vectors in memory. The caller stores the exact vectors, and uses them to rescore the
+//! best candidates. Keys must be inserted in ascending order, starting at 1, and are never reused. A key may have
+//! several vectors.
 //!
-//! Keys increase in the order in which records are written, and are never reused. A key may have several vectors. The
-//! key 0 is reserved, and means "none yet".
+//! New vectors go into the *growing segment*. In a small index, this is the only segment, and it has an HNSW graph. A
+//! large index periodically converts its growing segment into an immutable *sealed segment*, which is an inverted file
+//! (IVF) of RaBitQ codes. Sealed segments are merged as they accumulate.
+//!
+//! | Module | Responsibility |
+//! |---|---|
+//! | `index` | [`LiveIndex`]: writes, sealing, merging, calibration and export |
+//! | `search` | The search loop, which collects candidates from all segments and rescores them |
+//! | `hnsw` | The growing segment: scalar-quantized vectors, and a graph that usearch builds |
+//! | `ivf` | Sealed segments: k-means, posting lists and RaBitQ |
+//! | `simd` | The inner loops, for AVX2, NEON and other processors |
 //!
 //! # Example
 //!
-//! ```no_run
-//! use omma_index::{IndexConfig, LiveIndex};
+//! ```
+//! use std::collections::BTreeMap;
 //!
+//! use omma_index::{IndexConfig, IndexError, LiveIndex, SearchOptions, dot};
+//!
+//! let store = BTreeMap::from([(1, [1.0, 0.0]), (2, [0.0, 1.0])]);
 //! let index = LiveIndex::new(IndexConfig::new(2))?;
-//! index.insert(1, [1.0_f32, 0.0]);
-//! index.insert(2, [0.0_f32, 1.0]);
+//! for (key, vector) in &store {
+//!     index.insert(*key, vector);
+//! }
 //!
-//! // New vectors are searchable at once, by a scan. A background thread adds them to the graph in batches.
-//! index.link(100)?;
-//! # Ok::<(), omma_index::IndexError>(())
+//! let query = [0.6, 0.8];
+//! let rescore = |keys: &[u64]| -> Result<_, IndexError> {
+//!     Ok(keys.iter().map(|key| Some(dot(&query, &store[key]))).collect())
+//! };
+//! let result = index.search(&query, &SearchOptions::new(1), rescore)?;
+//! assert_eq!(result.hits[0].key, 2);
+//! # Ok::<(), IndexError>(())
 //! ```
 
 #![deny(unsafe_code)]
 
 pub mod attributes;
 
-mod activity;
-mod checkpoint;
-mod codec;
+mod binary;
 mod config;
-#[allow(unsafe_code)]
-mod dot;
 #[doc(hidden)]
 pub mod fuzzing;
-mod graph;
-mod live;
-// Rows are read while other rows of the same allocation are being written.
-#[allow(unsafe_code)]
-mod rows;
+mod hnsw;
+mod huge_pages;
+mod index;
+mod ivf;
+mod matrix;
+mod query_sample;
 mod search;
 mod segment;
+#[allow(unsafe_code)]
+mod simd;
+mod task;
+mod throttle;
 
 #[cfg(test)]
 mod tests;
 
-pub use config::{DEFAULT_CODES_ABOVE_BYTES, DEFAULT_EXACT_BELOW, DEFAULT_SEGMENT_ROWS, IndexConfig, Quantization};
-pub use dot::dot;
-pub use live::tuning::Goal;
-pub use live::{Exported, IndexStats, LiveIndex, Stored};
-pub use search::{AllowList, Hit, SearchOptions};
+pub use config::{
+    DEFAULT_FULL_SCAN_THRESHOLD, DEFAULT_IVF_THRESHOLD, DEFAULT_MAX_SEGMENT_SIZE, IndexConfig, IndexKind, Quantization,
+};
+pub use index::export::{Export, SealedSegment};
+pub use index::{IndexStats, LiveIndex, MaintenanceContext, ReadVectors};
+pub use query_sample::QuerySample;
+pub use search::options::{AllowList, SearchOptions};
+pub use search::{Hit, SearchResult, SearchWork};
+pub use simd::dot::dot;
 
-/// Errors of the index.
+/// An error of the vector index.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum IndexError {
     /// The configuration is invalid.
     #[error("invalid index configuration: {0}")]
     Config(&'static str),
-    /// The vector has the wrong length.
-    #[error("the vector has {actual} numbers; the index has dimension {expected}")]
+    /// The vector has the wrong dimension.
+    #[error("the vector has {actual} dimensions, but the index has {expected}")]
     Dimension {
         /// The dimension of the index.
         expected: usize,
         /// The dimension of the vector.
         actual: usize,
     },
-    /// The vector has a NaN or an infinity.
-    #[error("the vector has a number that is not finite")]
+    /// The vector contains a NaN or an infinity.
+    #[error("the vector has a value that is not finite")]
     NotFinite,
-    /// The checkpoint is damaged, or was written with another configuration.
-    #[error("the index checkpoint is damaged or of another configuration: {0}")]
+    /// The checkpoint is corrupt, or was written with a different configuration.
+    #[error("the index checkpoint is corrupt or has a different configuration: {0}")]
     Checkpoint(String),
-    /// The graph engine failed, most likely because memory ran out.
-    #[error("graph engine: {0}")]
+    /// usearch failed, most likely because memory ran out.
+    #[error("cannot build the HNSW graph: {0}")]
     Engine(String),
 }
 
-/// Checks the length, and that all numbers are finite: a NaN would make every score a NaN.
+/// Checks the dimension of `vector`, and that all its values are finite. A single NaN would make every score NaN.
 fn validate(vector: &[f32], dimension: usize) -> Result<(), IndexError> {
     if vector.len() != dimension {
         return Err(IndexError::Dimension {
@@ -84,7 +106,7 @@ fn validate(vector: &[f32], dimension: usize) -> Result<(), IndexError> {
             actual: vector.len(),
         });
     }
-    if !vector.iter().all(|x| x.is_finite()) {
+    if !vector.iter().all(|value| value.is_finite()) {
         return Err(IndexError::NotFinite);
     }
     Ok(())

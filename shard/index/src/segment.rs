@@ -1,124 +1,112 @@
-//! A segment of an index: the rows of a range of keys, and the graph over them. Searches scan the rows that the graph lacks.
+//! The operations that HNSW segments and IVF segments have in common.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::ops::{Range, RangeInclusive};
 
-use parking_lot::{Mutex, RwLock};
+use crate::AllowList;
 
-use crate::activity::ThrottleGuard;
-use crate::graph::Graph;
-use crate::graph::builder::{self, Builder};
-use crate::graph::draft::Draft;
-use crate::rows::Rows;
-use crate::{IndexConfig, IndexError};
+/// The vectors of a contiguous range of keys.
+///
+/// Each vector has a *row* number. Rows start at 0 and are in key order, so the vectors of one key have consecutive
+/// rows. Removing a vector only marks its row. Methods that take a row panic if it does not exist.
+pub(crate) trait Segment {
+    /// The number of rows, including removed ones.
+    fn len(&self) -> usize;
 
-/// Rows that are linked at once, between two rests.
-const BATCH: usize = 128;
-/// So many rows are checked in the time that one takes to be linked.
-const CHECKS_PER_LINK: usize = 16;
+    /// The number of distinct keys, including removed ones.
+    fn key_count(&self) -> usize;
 
-pub(crate) struct Segment {
-    pub(crate) rows: Arc<Rows>,
-    graph: RwLock<Arc<Graph>>,
-    /// The builder has the rows before this one.
-    linked: AtomicUsize,
-    /// Locked for long.
-    pub(crate) work: Mutex<(Builder, Option<Draft>)>,
-}
+    fn key(&self, row: usize) -> u64;
 
-impl Segment {
-    /// One with these rows, of which none is linked yet.
-    pub(crate) fn new(rows: Rows) -> Self {
-        Self::of(rows, Graph::default(), 0, Builder::default())
+    /// Reconstructs a vector from its quantized form.
+    fn decode(&self, row: usize) -> Vec<f32>;
+
+    fn is_removed(&self, row: usize) -> bool;
+
+    /// Marks a row as removed, unless it already is.
+    fn remove_row(&self, row: usize);
+
+    /// The number of removed rows.
+    fn removed_count(&self) -> usize;
+
+    /// The rows that have been removed since [`Segment::removed_count`] returned `removed_count`.
+    fn rows_removed_since(&self, removed_count: usize) -> Vec<u32>;
+
+    /// The number of rows that are not removed.
+    fn live_count(&self) -> usize {
+        self.len().saturating_sub(self.removed_count())
     }
 
-    /// One with these rows, their graph, and a builder that has the first `linked` ones.
-    pub(crate) fn of(rows: Rows, graph: Graph, linked: usize, builder: Builder) -> Self {
-        Self {
-            rows: Arc::new(rows),
-            graph: Arc::new(graph).into(),
-            linked: linked.into(),
-            work: (builder, None).into(),
+    /// The range from the first key to the last key, or `None` if the segment is empty.
+    fn key_range(&self) -> Option<RangeInclusive<u64>> {
+        let last_row = self.len().checked_sub(1)?;
+        Some(self.key(0)..=self.key(last_row))
+    }
+
+    /// Marks all rows of `key` as removed.
+    fn remove(&self, key: u64) {
+        for row in self.find(key) {
+            self.remove_row(row);
         }
     }
 
-    /// Takes over the links of a segment that has the same rows in another form.
-    pub(crate) fn take_links(&self, old: &Self) {
-        self.work.lock().0 = std::mem::take(&mut old.work.lock().0);
-        *self.graph.write() = Arc::new(Graph::clone(&old.graph()).sorted_for(&self.rows));
-        self.linked.store(old.linked(), Ordering::Release);
+    /// Returns the rows of `key`. If it has none, the empty range starts at the first row with a greater key.
+    fn find(&self, key: u64) -> Range<usize> {
+        self.find_near(key, 0)
     }
 
-    pub(crate) fn graph(&self) -> Arc<Graph> {
-        self.graph.read().clone()
-    }
-
-    pub(crate) fn linked(&self) -> usize {
-        self.linked.load(Ordering::Acquire)
-    }
-
-    /// Number of rows that wait for the builder. A segment that is always scanned needs none.
-    pub(crate) fn unlinked(&self, config: &IndexConfig) -> usize {
-        let linked = self.linked();
-        let rows = self.rows.len();
-        if rows < config.exact_below { 0 } else { rows - linked }
-    }
-
-    /// Gives the builder up to `max` more rows, and returns how many.
-    pub(crate) fn link(&self, config: &IndexConfig, max: usize) -> Result<usize, IndexError> {
-        let (builder, _) = &mut *self.work.lock();
-        let from = self.linked();
-        let count = max.min(self.unlinked(config));
-        for first in (from..from + count).step_by(BATCH) {
-            let work = ThrottleGuard::begin(config.threads);
-            let end = (first + BATCH).min(from + count);
-            builder.extend(config, &self.rows, end, work.threads)?;
-            self.linked.store(end, Ordering::Release);
+    /// Like [`Segment::find`], but faster if the result is close to `guessed_row` (exponential search).
+    fn find_near(&self, key: u64, guessed_row: usize) -> Range<usize> {
+        let len = self.len();
+        let mut low = guessed_row.min(len);
+        let mut high = low;
+        let mut step = 1;
+        while low > 0 && self.key(low - 1) >= key {
+            high = low - 1;
+            low = low.saturating_sub(step);
+            step *= 2;
         }
-        Ok(count)
-    }
-
-    /// Works on the next graph, if one is begun or the present one lacks at least `least` linked rows. That takes about as long as
-    /// linking `max` rows. Returns whether there was work.
-    pub(crate) fn publish(&self, config: &IndexConfig, least: usize, max: usize) -> Result<bool, IndexError> {
-        let (builder, draft) = &mut *self.work.lock();
-        if draft.is_none() && self.linked() - self.graph().rows() >= least.max(1) {
-            // Loads a restored builder.
-            builder.extend(config, &self.rows, self.linked(), 1)?;
-            *draft = Some(Draft::new(builder.graph()));
+        while high < len && self.key(high) < key {
+            low = high + 1;
+            high = len.min(high + step);
+            step *= 2;
         }
-        let Some(begun) = draft else { return Ok(false) };
-        let work = ThrottleGuard::begin(config.threads);
-        if begun.check(&self.rows, max.saturating_mul(CHECKS_PER_LINK), work.threads) {
-            let graph = draft.take().map(|checked| Arc::new(checked.finish(&self.rows)));
-            graph.into_iter().for_each(|graph| *self.graph.write() = graph);
+
+        while low < high {
+            let middle = low.midpoint(high);
+            if self.key(middle) < key {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
         }
-        Ok(true)
+        let row_count = (low..len).take_while(|row| self.key(*row) == key).count();
+        low..low + row_count
     }
 
-    /// Frees the builder once the graph has all rows. No more may come.
-    pub(crate) fn seal(&self) {
-        if self.graph().rows() == self.rows.len() {
-            self.work.lock().0 = Builder::default();
-        }
+    /// Estimates the number of rows that pass a filter.
+    fn count_allowed(&self, allowed: Option<&dyn AllowList>) -> usize {
+        let (Some(allowed), Some(keys)) = (allowed, self.key_range()) else {
+            return self.len();
+        };
+        let key_count = self.key_count().max(1);
+        allowed.count(keys, key_count).min(key_count) * self.len() / key_count
     }
 
-    /// Whether it still has its builder, if it ever had one.
-    pub(crate) fn can_grow(&self) -> bool {
-        self.linked() == 0 || !self.work.lock().0.is_empty()
-    }
-
-    /// The graph, the number of linked rows, the number of all rows, and [`Builder::save`] for these.
-    pub(crate) fn save(&self) -> Result<(Arc<Graph>, usize, usize, Vec<u8>), IndexError> {
-        let (work, rows) = (self.work.lock(), self.rows.len());
-        Ok((self.graph(), self.linked(), rows, work.0.save(rows)?))
-    }
-
-    /// Approximate memory, in bytes. One that `is_last` keeps its builder.
-    pub(crate) fn memory_bytes(&self, config: &IndexConfig, is_last: bool) -> usize {
-        let graph = self.graph();
-        let has_builder = is_last || graph.rows() < self.rows.len();
-        let builder = usize::from(has_builder) * self.linked() * builder::bytes_per_row(config);
-        self.rows.memory_bytes() + graph.memory_bytes() + builder
+    /// Returns the rows that pass a filter, in ascending order. They may include removed rows.
+    fn allowed_rows(&self, allowed: &dyn AllowList) -> Vec<u32> {
+        let mut rows = Vec::new();
+        let Some(keys) = self.key_range() else {
+            return rows;
+        };
+        let mut previous_row: usize = 0;
+        let mut previous_position = 0;
+        allowed.for_each(keys, &mut |position, key| {
+            let guessed_row = previous_row.saturating_add(position.saturating_sub(previous_position));
+            let key_rows = self.find_near(key, guessed_row);
+            previous_row = key_rows.start;
+            previous_position = position;
+            rows.extend(key_rows.map(|row| row as u32));
+        });
+        rows
     }
 }

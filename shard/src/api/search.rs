@@ -144,7 +144,7 @@ impl GroupRead {
     }
 
     /// Offers a query to the recall sampler, which repeats some queries with an exact search to measure the recall of
-    /// the index. Only unfiltered vector searches qualify.
+    /// the index. Only plain vector searches qualify, with or without a filter.
     fn sample_recall(&self, query: &GroupQuery, hits: &[GroupHit], options: SearchOptions) {
         let [
             Retriever {
@@ -172,19 +172,18 @@ impl GroupRead {
                 || options
                     .expiry
                     .is_some_and(|expiry| self.state.has_expired_images(uid, expiry));
-            let is_unfiltered = query.filter.is_none()
-                && query.collapse.is_none()
+            let is_plain_search = query.collapse.is_none()
                 && query.excluded_ids.is_empty()
                 && query.previous_pages.is_none()
                 && !excludes_images;
             // While slots are moving, the exact search would include images of other groups.
-            if !is_unfiltered || self.state.slot_move().0.is_some() {
+            if !is_plain_search || self.state.slot_move().0.is_some() {
                 return None;
             }
             let embedding = vector::from_bytes(&knn.embedding).ok()?;
 
             // The coordinator uses only some of this group's hits: a group with a quarter of the hash slots contributes
-            // about a quarter of the top hits. Recall is therefore measured only on that many of its hits.
+            // about a quarter of the top hits. Only that many hits are measured.
             let slot_count = options.slots.map_or(SLOT_COUNT as usize, SlotSet::len);
             let k = (query.limit as usize * slot_count).div_ceil(SLOT_COUNT as usize);
             let hits = hits.iter().take(k).cloned().collect();
@@ -192,6 +191,7 @@ impl GroupRead {
                 uid,
                 field: knn.field_id,
                 query: embedding,
+                filter: query.filter.clone(),
                 k,
                 hits,
                 applied_index: self.applied_index,

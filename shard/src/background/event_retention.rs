@@ -40,9 +40,11 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, su
             .filter_map(|entry| Some(entry.collection.as_ref()?.uid))
             .collect();
         for uid in collection_uids {
-            for shard in replicas.leader_replicas() {
-                if let Err(reason) = remove_old_events(&shard, uid, &metadata).await {
-                    let group = shard.replica.group();
+            // Each `leader` is this node's copy of a shard group that it leads. It consists of a Raft instance
+            // (`replica`) and a state machine (`state`).
+            for leader in replicas.leader_replicas() {
+                if let Err(reason) = remove_old_events(&leader, uid, &metadata).await {
+                    let group = leader.replica.group();
                     tracing::debug!(group, collection_uid = uid, %reason, "cannot remove old events yet");
                 }
             }
@@ -50,9 +52,9 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, su
     }
 }
 
-async fn remove_old_events(shard: &LocalReplica, uid: u64, metadata: &Arc<Metadata>) -> Result<(), ApiError> {
+async fn remove_old_events(leader: &LocalReplica, uid: u64, metadata: &Arc<Metadata>) -> Result<(), ApiError> {
     for _ in 0..MAX_COMMANDS_PER_SWEEP {
-        let state = shard.state.clone();
+        let state = leader.state.clone();
         let metadata = metadata.clone();
         let now = now_micros();
         let events =
@@ -61,7 +63,7 @@ async fn remove_old_events(shard: &LocalReplica, uid: u64, metadata: &Arc<Metada
             break;
         }
 
-        shard
+        leader
             .propose_internal(uid, Command::DeleteEvents(events), Deadline::after(PROPOSAL_TIMEOUT))
             .await?;
     }

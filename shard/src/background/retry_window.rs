@@ -23,7 +23,7 @@ const SWEEPS_PER_WINDOW: u32 = 10;
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Periodically removes old outcomes from the groups that this node leads. Never returns.
-pub(crate) async fn run(replicas: &Replicas, window: Duration) {
+pub(crate) async fn expire_request_outcomes(replicas: &Replicas, window: Duration) {
     // Each entry holds the Raft status of all local replicas at one point in time. Once the queue has
     // `SWEEPS_PER_WINDOW` entries, the oldest one was recorded a full window ago.
     let mut history = VecDeque::<Vec<_>>::new();

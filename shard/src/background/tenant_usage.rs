@@ -40,9 +40,11 @@ pub(crate) fn bytes_by_tenant<'a>(
 
 /// Aborts the backups that pin too much disk space. A backup's snapshot keeps obsolete files from being deleted.
 ///
-/// When the disk is nearly full (`--tenant-reserve-percent`), each tenant is limited to a share of the disk. This
-/// function applies the same limit to the bytes that a tenant's backups pin. It ignores the tenant's fixed disk quota,
-/// because a snapshot also pins the files of other tenants.
+/// Once free disk space falls to `--tenant-reserve-percent`, a tenant's backups are aborted if they pin more than a
+/// quarter of the space that is still free.
+///
+/// Pinned bytes are not checked against the tenant's disk quota (`--max-tenant-disk-mib`), because a snapshot also pins
+/// the files of other tenants.
 fn abort_oversized_backups(disk: ResourceUsage, metadata: &Metadata, shards: &[LocalReplica]) {
     let violations = ResourceUsage {
         quota_mib: None,

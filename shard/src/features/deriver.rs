@@ -162,7 +162,7 @@ pub(crate) struct ImageContext<'a> {
     pub(crate) flow: Flow,
     /// In a background job, the request header that identifies the collection, and the ID of the stored image. `None`
     /// during a write. If it is set, decoding and embedding use the queues for background work.
-    pub(crate) job_image: Option<(&'a GroupRequestHeader, &'a str)>,
+    pub(crate) stored_image: Option<(&'a GroupRequestHeader, &'a str)>,
     pub(crate) deadline: Deadline,
     /// The values that are stored, were sent by the client, or have been computed so far.
     pub(crate) values: Values,
@@ -186,7 +186,7 @@ impl<'a> ImageContext<'a> {
         Self {
             node,
             flow,
-            job_image: None,
+            stored_image: None,
             deadline,
             values,
             content: Bytes::new(),
@@ -212,7 +212,7 @@ impl<'a> ImageContext<'a> {
             .decode_thumbnail(
                 self.thumbnail().clone(),
                 self.flow,
-                self.job_image.is_some(),
+                self.stored_image.is_some(),
                 self.deadline,
             )
             .await
@@ -232,7 +232,7 @@ impl<'a> ImageContext<'a> {
     /// Returns a client for the image's collection, and the image's ID. Fails outside a job.
     pub(crate) fn collection_and_id(&self) -> Result<(RemoteCollection<'a>, &'a str), ApiError> {
         let (header, id) = self
-            .job_image
+            .stored_image
             .ok_or_else(|| ApiError::new(Reason::Internal, "a new image has no neighbors yet"))?;
         Ok((
             RemoteCollection::new(&self.node.cluster, header.clone(), Requester::Job, self.deadline),
@@ -288,7 +288,7 @@ impl<'a> ImageContext<'a> {
             parts: parts.into(),
             boxes: self.boxes(),
             client: self.flow.tenant,
-            background: self.job_image.is_some(),
+            background: self.stored_image.is_some(),
             ..EncodeImageRequest::default()
         };
         Ok(self

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use image::{ImageFormat, RgbImage};
 use omma_common::schema::built_in::{ATTRIBUTES, THUMBNAIL};
-use omma_index::LiveIndex;
 use omma_index::attributes::AttributeIndex;
+use omma_index::{IndexError, LiveIndex, MaintenanceContext};
 use omma_proto::internal::v1 as internal;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::raft_entry::Payload;
@@ -37,7 +37,6 @@ fn thread_cpu_time() -> Duration {
 fn run(store: &Store, target: &str, bytes: &[u8]) {
     match target {
         "attributes" => attributes(bytes),
-        "graph" => graph(bytes),
         "metadata" => metadata(bytes),
         "image" => image_file(bytes),
         "raft" => raft(bytes),
@@ -45,6 +44,7 @@ fn run(store: &Store, target: &str, bytes: &[u8]) {
         "segments" => segments(bytes),
         "snapshot" => snapshot(store, bytes),
         "stored" => stored(bytes),
+        "vector_index" => vector_index(bytes),
         _ => panic!("there is no target {target}"),
     }
 }
@@ -58,7 +58,7 @@ fn every_corpus_file_runs_within_the_time_limit() {
     let folder = tempfile::tempdir().unwrap();
     let store = store(folder.path());
     let corpora = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../integration-tests/fuzz/corpus");
-    for target in "attributes graph metadata image raft reduced_jpeg segments snapshot stored".split(' ') {
+    for target in "attributes metadata image raft reduced_jpeg segments snapshot stored vector_index".split(' ') {
         let mut files = 0;
         for entry in std::fs::read_dir(corpora.join(target)).unwrap() {
             let path = entry.unwrap().path();
@@ -96,9 +96,12 @@ fn the_snapshot_seed_is_valid() {
 
 /// A format change invalidates the whole corpus. If this test fails, replace the corpus with new seeds.
 #[test]
-fn the_graph_corpus_has_the_current_format() {
-    let seed = include_bytes!("../../../integration-tests/fuzz/corpus/graph/seed-0");
-    LiveIndex::restore(omma_index::fuzzing::config(seed[0]), &seed[1..]).unwrap();
+fn the_vector_index_corpus_has_the_current_format() {
+    let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../integration-tests/fuzz/corpus/vector_index");
+    for (name, has_sealed_segments) in [("seed-0", false), ("seed-2", true)] {
+        let index = omma_index::fuzzing::decode(&std::fs::read(corpus.join(name)).unwrap()).unwrap();
+        assert_eq!(index.has_sealed_segments(), has_sealed_segments);
+    }
 }
 
 /// Writes the seeds to the folder `OMMA_FUZZ_SEEDS`, if that is set.
@@ -118,8 +121,9 @@ fn every_seed_runs_without_panicking() {
 
 fn seeds() -> Vec<(&'static str, Vec<u8>)> {
     let mut seeds = Vec::new();
-    for precision in 0..3u8 {
-        seeds.push(("graph", [vec![precision], sample_graph(precision)].concat()));
+    // Only the last index is large enough to have several posting lists in a segment.
+    for (config_byte, batch_size) in [(0, 20), (1, 20), (2, 16), (3, 128)] {
+        seeds.push(("vector_index", sample_vector_index(config_byte, batch_size)));
     }
     seeds.extend(sample_images().into_iter().map(|bytes| ("image", bytes)));
     seeds.push(("attributes", sample_attribute_index()));
@@ -165,16 +169,23 @@ fn sample_images() -> Vec<Vec<u8>> {
     [Bmp, Gif, Jpeg, Png, Tiff, WebP].map(encode).into()
 }
 
-fn sample_graph(precision: u8) -> Vec<u8> {
-    let index = LiveIndex::new(omma_index::fuzzing::config(precision)).unwrap();
-    for i in 1..=60u16 {
-        let angle = f32::from(i);
-        index.insert(u64::from(i) << 12, [angle.sin() * 0.6, angle.cos() * 0.6, 0.8, 0.0]);
+/// Returns an index with two indexed batches of vectors, and three more vectors that are not indexed.
+fn sample_vector_index(config_byte: u8, batch_size: u64) -> Vec<u8> {
+    let vector = |key: u64| {
+        let angle = (key >> 12) as f32;
+        vec![angle.sin() * 0.6, angle.cos() * 0.6, 0.8, 0.0]
+    };
+    let read_vectors = |key| Ok::<_, IndexError>(vec![vector(key)]);
+    let context = MaintenanceContext::new(&read_vectors);
+
+    let index = LiveIndex::new(omma_index::fuzzing::config(config_byte)).unwrap();
+    for number in 1..=2 * batch_size + 3 {
+        index.insert(number << 12, vector(number << 12));
+        if number.is_multiple_of(batch_size) {
+            while index.index_pending(&context, 100).unwrap() {}
+        }
     }
-    while index.link(100).unwrap() {}
-    let mut bytes = Vec::new();
-    index.export(&mut bytes).unwrap();
-    bytes
+    omma_index::fuzzing::encode(&index)
 }
 
 fn sample_attribute_index() -> Vec<u8> {
@@ -446,6 +457,7 @@ fn sample_raft_messages() -> Vec<Vec<u8>> {
 /// Returns one stored value of each kind, in the order that the `stored` target expects.
 fn sample_stored_values() -> Vec<Vec<u8>> {
     let manifest = internal::CheckpointManifest {
+        segments: Vec::new(),
         graphs: vec![internal::CheckpointGraph {
             field_id: FIRST,
             watermark: 4096,

@@ -142,11 +142,11 @@ impl ImageState {
             .unwrap_or(0);
         for collection in all_indexes {
             let index_stats = collection.stats();
-            stats.graph_image_count += index_stats.graph as u64;
+            stats.graph_image_count += index_stats.indexed as u64;
             stats.unindexed_count += index_stats.unindexed as u64;
             stats.tombstone_count += index_stats.removed as u64;
             stats.images_since_checkpoint += index_stats
-                .graph
+                .indexed
                 .saturating_sub(collection.checkpoint_extent.lock().embedding_count)
                 as u64;
         }
@@ -235,7 +235,7 @@ impl ImageState {
             .unwrap_or_default();
         vectors
             .iter()
-            .map(|vector_index| vector_index.index.unindexed())
+            .map(|vector_index| vector_index.index.stats().unindexed)
             .max()
             .unwrap_or(0)
     }

@@ -5,8 +5,12 @@
 //! forward from the oldest image. Images whose value cannot be computed in this pass are counted as skipped. The second
 //! pass then continues with newly written images.
 //!
-//! The job's progress (`JobPart`) holds the position of the backward pass in `last_doc`, and the position of the
-//! forward pass in `cursor`. Both are document IDs, which number the stored images in the order of their writes.
+//! The position of a pass is a document ID. Document IDs number the stored images in the order of their writes. All
+//! kinds of jobs share one progress record (`JobPart`), whose fields a backfill uses as follows:
+//!
+//! - `last_doc` is the position of the backward pass while that pass runs. It is `NOT_STARTED` before the pass, and
+//!   `BACKWARD_PASS_DONE` after it.
+//! - `cursor` is the position of the forward pass.
 //!
 //! An image gets a new, higher document ID when its file is replaced. A value that was computed for the old document ID
 //! is discarded, and the second pass reaches the new document later.
@@ -134,7 +138,7 @@ impl Step<'_> {
         let cursor = match self.progress.last_doc {
             NOT_STARTED => DocId::MAX,
             BACKWARD_PASS_DONE => self.progress.cursor,
-            last_doc => last_doc,
+            backward_position => backward_position,
         };
         BackfillScan {
             missing_field: field.id,
@@ -148,7 +152,8 @@ impl Step<'_> {
             }),
             fields: vec![FILE_ATTRIBUTES],
             cursor,
-            last_doc: DocId::MAX,
+            max_doc: DocId::MAX,
+            // Every image ID maps to a hash slot. Scan only the hash slots that this step covers.
             slots: self.slots.clone(),
             // Until progress has been reported once, process no images. The step then only counts the images that lack
             // the field, so that users immediately see the total work.
@@ -250,7 +255,9 @@ async fn compute(
         is_urgent: false,
     };
     let mut context = ImageContext {
-        job_image: Some((header, &document.record.id)),
+        // Identifies the image by its collection and ID, for fields that look up its nearest neighbors. Setting this
+        // also moves decoding and embedding to the queues for background work.
+        stored_image: Some((header, &document.record.id)),
         ..ImageContext::new(node, flow, deadline, document.values)
     };
     let schema = Schema::from(header);

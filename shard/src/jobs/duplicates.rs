@@ -61,10 +61,10 @@ impl<'a> Step<'a> {
         }
 
         let state = self.shard.state.clone();
-        let last_doc = scan.last_doc;
+        let last_doc = scan.max_doc;
         let retry_scan = BackfillScan {
             cursor: self.progress.retry_cursor,
-            last_doc: scan.cursor,
+            max_doc: scan.cursor,
             ..scan.clone()
         };
         let (is_retry, batch) = blocking(move || {
@@ -157,7 +157,7 @@ impl<'a> Step<'a> {
             required_field: None,
             fields: vec![FILE_ATTRIBUTES, THUMBNAIL, DUPLICATE_MATCHES, field],
             cursor: self.progress.cursor,
-            last_doc: if self.progress.last_doc == 0 {
+            max_doc: if self.progress.last_doc == 0 {
                 newest_doc
             } else {
                 self.progress.last_doc

@@ -41,6 +41,8 @@ pub(super) fn insert(
         let new_field_with_existing_id = Field {
             id: existing.id,
             state: existing.state,
+            // A request that restarts a backfill does not have to repeat the query sample.
+            query_sample: new_field.query_sample.clone().or_else(|| existing.query_sample.clone()),
             ..new_field.clone()
         };
         if *existing != new_field_with_existing_id {
@@ -138,7 +140,12 @@ fn can_run_in_background(field: FieldView, collection: &Collection) -> bool {
 /// reference to the weights, not their data.
 fn has_valid_weights(field: FieldView, weights: &Weights) -> bool {
     let size_bytes = weights.size_bytes as usize;
-    has_base_vector_input(field)
+    let supports_weights = if field.query_sample.is_some() {
+        field.is_vector() && field.input().is_none()
+    } else {
+        has_base_vector_input(field)
+    };
+    supports_weights
         && weights.data.is_empty()
         && size_bytes.is_multiple_of(size_of::<f32>())
         && field.is_valid_weight_count(size_bytes / size_of::<f32>())

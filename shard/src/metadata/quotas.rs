@@ -44,11 +44,11 @@ impl CollectionResources<'_> {
         self.unfinished_jobs.iter().filter(|job| !is_background(job)).count()
     }
 
-    /// Returns the size of the weight matrices with which fields project embeddings, for example onto tags.
-    fn projection_bytes(&self) -> usize {
+    /// Returns the size of all fields' weights, such as projection matrices, tag embeddings and query samples.
+    fn weight_bytes(&self) -> usize {
         let field_bytes = |field: &Field| {
-            let weight_bytes = field.weights().map_or(0, |weights| weights.size_bytes as usize);
-            weight_bytes.max(field.class_names().len() * MIN_BYTES_PER_CLASS)
+            let matrix_bytes = field.weights().map_or(0, |weights| weights.size_bytes as usize);
+            matrix_bytes.max(field.class_names().len() * MIN_BYTES_PER_CLASS)
         };
         self.collection.fields.iter().map(field_bytes).sum()
     }
@@ -120,13 +120,15 @@ pub(crate) const RESOURCES: [Resource; 8] = [
         amount: |resources| resources.background_fields().count(),
         advice: "drop such a field",
     },
+    // The quota on weights. Besides query samples, it covers the matrices of the three kinds of fields that `advice`
+    // names: "tags" (zero-shot classification), "map" (a 2D layout of the images) and "learned" (a linear projection).
     Resource {
         name: "projection_bytes",
         flag: "max-projection-mib",
         unit: 1 << 20,
         quota: |quotas| quotas.projection_mib,
-        amount: |resources| resources.projection_bytes(),
-        advice: "drop a tags, map or learned field",
+        amount: |resources| resources.weight_bytes(),
+        advice: "drop a tags, map or learned field, or use a smaller query sample",
     },
     Resource {
         name: "subscriptions",
@@ -154,8 +156,8 @@ type Usage = [u64; RESOURCES.len()];
 enum QuotaScope<'a> {
     Cluster,
     Tenant(&'a str),
-    /// All collections that the caller's credentials list. Together, they have the same limit as one tenant. Otherwise
-    /// an API key for the collections of ten tenants could use almost the whole quota.
+    /// All collections that are named in the caller's API key or token. Together, they have the same limit as one
+    /// tenant. Otherwise an API key for the collections of ten tenants could use almost the whole quota.
     Credentials,
 }
 

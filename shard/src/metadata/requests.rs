@@ -194,6 +194,7 @@ mod tests {
             create_time: Some(std::time::SystemTime::now().into()),
             tenant: name.to_owned(),
             quantization: 3,
+            index: 2,
             without_thumbnails: true,
             keep_gps: true,
             target_recall: Some(0.9),

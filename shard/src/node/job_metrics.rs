@@ -42,21 +42,21 @@ pub(super) fn scrape(out: &mut Scrape, jobs: &[JobEntry]) {
             );
         }
 
-        // Each part is the job's latest progress report for one partition of the images.
-        let parts = jobs.filter(|job| is_runnable(job)).flat_map(|job| &job.parts);
-        let sum = |count: fn(&JobPart) -> u64| parts.clone().fold(0.0, |sum, part| sum + count(part) as f64);
+        // A job has one progress report for each partition of the images.
+        let reports = jobs.filter(|job| is_runnable(job)).flat_map(|job| &job.parts);
+        let sum = |count: fn(&JobPart) -> u64| reports.clone().fold(0.0, |sum, report| sum + count(report) as f64);
         let mut gauge = |name, help, value| out.gauge(name, help, &[("kind", kind)], value);
         gauge(
             "omma_job_remaining_images",
             "Images that running jobs have yet to process.",
-            sum(|part| part.remaining_count),
+            sum(|report| report.remaining_count),
         );
         gauge(
             "omma_job_skipped_images",
             "Images that running and waiting jobs have skipped.",
-            sum(|part| part.skipped_count),
+            sum(|report| report.skipped_count),
         );
-        let stalled_seconds = parts.clone().map(|part| part.stalled_seconds).fold(0.0, f64::max);
+        let stalled_seconds = reports.clone().map(|report| report.stalled_seconds).fold(0.0, f64::max);
         gauge(
             "omma_job_stalled_seconds",
             "Longest time for which a job has failed to make progress.",

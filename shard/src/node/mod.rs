@@ -46,7 +46,8 @@ pub(crate) struct Node {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) replicas: Arc<Replicas>,
     pub(crate) recall_sampler: RecallSampler,
-    /// Which followers held different data than this node's leader replicas when their digests were last compared.
+    /// The followers whose data differed from the leader's in the last digest comparison, for each shard group that
+    /// this node leads.
     divergence: Divergence,
     started_at: Instant,
     /// Declared last, so that the data folder stays locked until the stores are closed.
@@ -163,7 +164,8 @@ impl Node {
             background::dropped_fields::run(metadata, &self.replicas),
             background::event_retention::run(metadata, &self.replicas, &self.upserter.subscriptions),
             background::expiry::run(metadata, &self.replicas, &self.admission),
-            background::retry_window::run(&self.replicas, retry_window),
+            background::query_samples::run(&self.config, &self.models),
+            background::retry_window::expire_request_outcomes(&self.replicas, retry_window),
             background::tenant_usage::run(&self.cluster, accounts),
         );
     }

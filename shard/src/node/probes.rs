@@ -257,24 +257,24 @@ fn scrape_images(out: &mut Scrape, group: &str, state: &ImageState) {
     gauge("omma_images", "Images of this replica.", stats.image_count as f64);
     gauge(
         "omma_index_graph_images",
-        "Images in HNSW graphs, including tombstones.",
+        "Images in vector indexes (HNSW or IVF), including tombstones.",
         stats.graph_image_count as f64,
     );
-    let help = "Images that are not in a graph yet, and are searched by a full scan.";
+    let help = "Images that are not indexed yet, and are searched by a full scan.";
     gauge("omma_index_unindexed_images", help, stats.unindexed_count as f64);
     gauge(
         "omma_index_tombstones",
-        "Removed images that are still in graphs.",
+        "Removed images that are still in vector indexes.",
         stats.tombstone_count as f64,
     );
     gauge(
         "omma_index_memory_bytes",
-        "Memory of embeddings, graphs, ids and attributes.",
+        "Memory of vector indexes, IDs and attributes.",
         state.index_memory_bytes() as f64,
     );
     gauge(
         "omma_checkpoint_unsaved_images",
-        "Images in graphs that no checkpoint covers.",
+        "Indexed images that no checkpoint covers.",
         stats.images_since_checkpoint as f64,
     );
     if let Some(age) = stats.checkpoint_age {

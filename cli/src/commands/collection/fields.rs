@@ -9,6 +9,8 @@
 //!
 //! A vector space identifies a model together with its preprocessing. Only embeddings of the same space are comparable.
 
+use std::path::PathBuf;
+
 use clap::Args;
 use omma_client::Omma;
 use omma_client::proto::{Collection, Field, MapSettings, MislabeledSettings, OcrSettings, TagSettings, VectorSpace};
@@ -18,8 +20,8 @@ use omma_common::models::{is_ocr_model, name_in_cluster, uncropped_space};
 use omma_common::schema::Schema;
 use serde_json::json;
 
-use super::estimate;
 use super::show::describe_collection;
+use super::{estimate, query_sample};
 use crate::commands::Context;
 use crate::commands::search::float_in_range;
 use crate::exit::CliError;
@@ -49,6 +51,8 @@ pub(crate) struct AddModelArgs {
     /// small text such as license plates.
     #[arg(long, conflicts_with_all = ["background", "as_published"])]
     prefilter: bool,
+    #[arg(long, value_name = "FILE", help = query_sample::HELP)]
+    query_sample: Option<PathBuf>,
     /// Return as soon as the job has started. Use `omma jobs` to check its progress.
     #[arg(long)]
     no_wait: bool,
@@ -99,6 +103,8 @@ pub(crate) struct AddFieldArgs {
     /// Vector space ID for precomputed embeddings, such as your model's name and version. Defaults to the field name.
     #[arg(long, value_name = "ID", requires = "dimension")]
     vector_space: Option<String>,
+    #[arg(long, value_name = "FILE", requires = "dimension", help = query_sample::HELP)]
+    query_sample: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -120,11 +126,13 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
     let collection = omma.get_collection(&args.collection).await?;
     check_can_add_model(&collection, &args).map_err(CliError::Failed)?;
     let model = model_upload::ensure_model(omma, &args.model, args.name.as_deref()).await?;
+    let query_sample = query_sample::read(args.query_sample.as_deref(), model.vector_space.as_ref())?;
     if is_ocr_model(&model) {
         let field = Field {
             name: args.name.unwrap_or_default(),
             model: model.name,
             background: args.background,
+            query_sample,
             ocr: args.prefilter.then_some(OcrSettings { prefilter: true }),
             ..Field::default()
         };
@@ -162,6 +170,7 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
         model: model.name,
         background,
         vector_space,
+        query_sample,
         ocr: args.prefilter.then_some(OcrSettings { prefilter: true }),
         ..Field::default()
     };
@@ -251,6 +260,7 @@ pub(super) async fn add_field(context: &Context, omma: &Omma, args: AddFieldArgs
                 .labels
                 .map(|label_attribute| MislabeledSettings { label_attribute }),
             input: args.input.unwrap_or_default(),
+            query_sample: query_sample::read(args.query_sample.as_deref(), None)?,
             ..Field::default()
         };
         return add_computed_field(context, omma, &collection, field, no_wait).await;
@@ -265,6 +275,7 @@ pub(super) async fn add_field(context: &Context, omma: &Omma, args: AddFieldArgs
             &collection,
             Field {
                 name,
+                query_sample: query_sample::read(args.query_sample.as_deref(), vector_space.as_ref())?,
                 vector_space,
                 ..Field::default()
             },

@@ -6,13 +6,16 @@
 
 mod estimate;
 mod fields;
+mod query_sample;
 mod recall;
 mod regions;
 pub(super) mod show;
 
+use std::path::PathBuf;
+
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
-use omma_client::proto::{Field, Quantization, VectorSpace};
+use omma_client::proto::{Field, IndexType, Quantization, VectorSpace};
 use omma_client::{CollectionChanges, CollectionOptions, Omma};
 use omma_common::limits::MAX_DIMENSION;
 use regions::RegionsMode;
@@ -82,7 +85,12 @@ pub(crate) struct CreateArgs {
     /// Dimension of the embeddings in that vector space.
     #[arg(long, value_name = "N", requires = "vector_space", value_parser = dimension_parser())]
     dimension: Option<u32>,
-    /// Precision of the vectors in the index. Defaults to the shard nodes' setting, normally i16. i8 uses half the
+    /// Type of the vector indexes. Defaults to auto. Cannot be changed later.
+    #[arg(long, value_name = "TYPE", value_parser = index_parser())]
+    index: Option<IndexType>,
+    #[arg(long, value_name = "FILE", help = query_sample::HELP)]
+    query_sample: Option<PathBuf>,
+    /// Precision of the vectors in HNSW graphs. Defaults to the shard nodes' setting, normally i16. i8 uses half the
     /// memory, but has lower recall if many images are nearly identical.
     #[arg(long, value_name = "KIND", value_parser = quantization_parser())]
     quantization: Option<Quantization>,
@@ -151,6 +159,15 @@ pub(crate) struct UpdateArgs {
 
 fn dimension_parser() -> impl TypedValueParser<Value = u32> {
     clap::value_parser!(u32).range(1..=i64::from(MAX_DIMENSION))
+}
+
+fn index_parser() -> impl TypedValueParser<Value = IndexType> {
+    let types = [
+        ("auto", "HNSW while the index is small, and IVF once it is large"),
+        ("hnsw", "HNSW at any size: more memory, and much slower text queries"),
+    ];
+    PossibleValuesParser::new(types.map(|(name, help)| PossibleValue::new(name).help(help)))
+        .map(|name| IndexType::from_str_name(&format!("INDEX_TYPE_{}", name.to_uppercase())).unwrap_or_default())
 }
 
 /// Returns the parser for `--quantization`, which only affects the HNSW graphs. Hits are ranked by exact embeddings.
@@ -240,10 +257,28 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
         }
     }
 
+    let mut vector_space = args
+        .vector_space
+        .zip(args.dimension)
+        .map(|(id, dimension)| VectorSpace { id, dimension });
+    // The query sample belongs to the first field, which is the default for searches.
+    let mut sample_path = args.query_sample.as_deref();
     let mut fields = Vec::new();
     for spec in &args.models {
+        let model = model_upload::ensure_model(omma, spec, None).await?;
         fields.push(Field {
-            model: model_upload::ensure_model(omma, spec, None).await?.name,
+            model: model.name,
+            query_sample: query_sample::read(sample_path.take(), model.vector_space.as_ref())?,
+            ..Field::default()
+        });
+    }
+    if sample_path.is_some() {
+        let Some(space) = vector_space.take() else {
+            return Err(CliError::Usage("--query-sample needs --vector-space or --model".into()));
+        };
+        fields.push(Field {
+            query_sample: query_sample::read(sample_path, Some(&space))?,
+            vector_space: Some(space),
             ..Field::default()
         });
     }
@@ -252,11 +287,9 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
     }
 
     let options = CollectionOptions {
-        vector_space: args
-            .vector_space
-            .zip(args.dimension)
-            .map(|(id, dimension)| VectorSpace { id, dimension }),
+        vector_space,
         fields,
+        index: args.index.unwrap_or_default(),
         quantization: args.quantization.unwrap_or_default(),
         without_thumbnails: args.without_thumbnails,
         keep_gps: args.keep_gps,

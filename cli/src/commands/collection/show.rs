@@ -2,7 +2,7 @@
 
 use indicatif::DecimalBytes;
 use omma_client::Omma;
-use omma_client::proto::Collection;
+use omma_client::proto::{Collection, IndexType};
 use omma_common::limits::DEFAULT_TARGET_RECALL;
 use omma_common::schema::{FieldView, Schema};
 
@@ -41,8 +41,12 @@ pub(super) fn describe_with_expired_count(collection: &Collection, expired_count
         names if names.is_empty() => names,
         names => format!("\nKeyword search also covers: {names}."),
     };
+    let index = match collection.index() {
+        IndexType::Unspecified | IndexType::Auto => "",
+        IndexType::Hnsw => "\nThe index type is hnsw: one HNSW graph at any size.",
+    };
     format!(
-        "Collection {}{tenant}, created at {}{}\n\n{}{}{}{text_attributes}{}",
+        "Collection {}{tenant}, created at {}{}\n\n{}{}{}{text_attributes}{index}{}",
         collection.name,
         create_time.unwrap_or_default(),
         images.unwrap_or_default(),
@@ -154,6 +158,7 @@ fn describe_producer(field: FieldView) -> String {
 ///
 /// - `regions`: the field holds embeddings of parts of each image.
 /// - `prefilter`: OCR only runs on images whose thumbnail shows text.
+/// - `query sample`: the index is optimized for queries that the user has supplied.
 /// - `background`: the values are computed by a background job instead of during writes.
 /// - `default`: searches use this field unless they name another one.
 fn describe_state(field: FieldView, collection: &Collection) -> String {
@@ -165,8 +170,9 @@ fn describe_state(field: FieldView, collection: &Collection) -> String {
     };
     let regions = if field.is_regions() { ", regions" } else { "" };
     let prefilter = if field.has_ocr_prefilter() { ", prefilter" } else { "" };
+    let query_sample = field.query_sample.as_ref().map_or("", |_| ", query sample");
     format!(
-        "{}{regions}{prefilter}{background}{default}",
+        "{}{regions}{prefilter}{query_sample}{background}{default}",
         json::enum_name(field.state())
     )
 }

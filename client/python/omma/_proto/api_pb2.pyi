@@ -54,6 +54,12 @@ class Difference(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     DIFFERENCE_COLORS: _ClassVar[Difference]
     DIFFERENCE_CONTENT: _ClassVar[Difference]
 
+class IndexType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    INDEX_TYPE_UNSPECIFIED: _ClassVar[IndexType]
+    INDEX_TYPE_AUTO: _ClassVar[IndexType]
+    INDEX_TYPE_HNSW: _ClassVar[IndexType]
+
 class Quantization(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     QUANTIZATION_UNSPECIFIED: _ClassVar[Quantization]
@@ -226,6 +232,9 @@ DIFFERENCE_SHARPNESS: Difference
 DIFFERENCE_OVERLAY: Difference
 DIFFERENCE_COLORS: Difference
 DIFFERENCE_CONTENT: Difference
+INDEX_TYPE_UNSPECIFIED: IndexType
+INDEX_TYPE_AUTO: IndexType
+INDEX_TYPE_HNSW: IndexType
 QUANTIZATION_UNSPECIFIED: Quantization
 QUANTIZATION_I16: Quantization
 QUANTIZATION_I8: Quantization
@@ -575,7 +584,7 @@ class WithinCondition(_message.Message):
     def __init__(self, attribute: _Optional[str] = ..., latitude: _Optional[float] = ..., longitude: _Optional[float] = ..., meters: _Optional[float] = ...) -> None: ...
 
 class Field(_message.Message):
-    __slots__ = ("name", "id", "kind", "source", "input", "model", "vector_space", "background", "state", "image_count", "attributes", "projection", "ocr", "tags", "map", "mislabeled")
+    __slots__ = ("name", "id", "kind", "source", "input", "model", "vector_space", "background", "state", "image_count", "attributes", "projection", "ocr", "tags", "map", "mislabeled", "query_sample")
     NAME_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
@@ -592,6 +601,7 @@ class Field(_message.Message):
     TAGS_FIELD_NUMBER: _ClassVar[int]
     MAP_FIELD_NUMBER: _ClassVar[int]
     MISLABELED_FIELD_NUMBER: _ClassVar[int]
+    QUERY_SAMPLE_FIELD_NUMBER: _ClassVar[int]
     name: str
     id: int
     kind: FieldKind
@@ -608,7 +618,8 @@ class Field(_message.Message):
     tags: TagSettings
     map: MapSettings
     mislabeled: MislabeledSettings
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., kind: _Optional[_Union[FieldKind, str]] = ..., source: _Optional[str] = ..., input: _Optional[str] = ..., model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., background: bool = ..., state: _Optional[_Union[FieldState, str]] = ..., image_count: _Optional[int] = ..., attributes: _Optional[_Iterable[str]] = ..., projection: _Optional[_Union[ProjectionSettings, _Mapping]] = ..., ocr: _Optional[_Union[OcrSettings, _Mapping]] = ..., tags: _Optional[_Union[TagSettings, _Mapping]] = ..., map: _Optional[_Union[MapSettings, _Mapping]] = ..., mislabeled: _Optional[_Union[MislabeledSettings, _Mapping]] = ...) -> None: ...
+    query_sample: Weights
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., kind: _Optional[_Union[FieldKind, str]] = ..., source: _Optional[str] = ..., input: _Optional[str] = ..., model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., background: bool = ..., state: _Optional[_Union[FieldState, str]] = ..., image_count: _Optional[int] = ..., attributes: _Optional[_Iterable[str]] = ..., projection: _Optional[_Union[ProjectionSettings, _Mapping]] = ..., ocr: _Optional[_Union[OcrSettings, _Mapping]] = ..., tags: _Optional[_Union[TagSettings, _Mapping]] = ..., map: _Optional[_Union[MapSettings, _Mapping]] = ..., mislabeled: _Optional[_Union[MislabeledSettings, _Mapping]] = ..., query_sample: _Optional[_Union[Weights, _Mapping]] = ...) -> None: ...
 
 class VectorSpace(_message.Message):
     __slots__ = ("id", "dimension")
@@ -738,7 +749,7 @@ class Relation(_message.Message):
     def __init__(self, kind: _Optional[_Union[DuplicateKind, str]] = ..., is_whole: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., transform: _Optional[_Iterable[float]] = ..., differences: _Optional[_Iterable[_Union[Difference, str]]] = ..., is_edited: bool = ..., other_is_edited: bool = ...) -> None: ...
 
 class Collection(_message.Message):
-    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "digest", "thumbnail_bytes", "fields", "default_field", "keep_gps", "memory_bytes", "embedding_field", "tenant", "text_attributes", "target_recall", "recalls")
+    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "digest", "thumbnail_bytes", "fields", "default_field", "keep_gps", "memory_bytes", "embedding_field", "tenant", "text_attributes", "target_recall", "recalls", "index")
     class RecallsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -766,6 +777,7 @@ class Collection(_message.Message):
     TEXT_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     TARGET_RECALL_FIELD_NUMBER: _ClassVar[int]
     RECALLS_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
     name: str
     uid: int
     vector_space: VectorSpace
@@ -786,10 +798,11 @@ class Collection(_message.Message):
     text_attributes: _containers.RepeatedScalarFieldContainer[str]
     target_recall: float
     recalls: _containers.ScalarMap[str, float]
-    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., memory_bytes: _Optional[int] = ..., embedding_field: _Optional[str] = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., recalls: _Optional[_Mapping[str, float]] = ...) -> None: ...
+    index: IndexType
+    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., memory_bytes: _Optional[int] = ..., embedding_field: _Optional[str] = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., recalls: _Optional[_Mapping[str, float]] = ..., index: _Optional[_Union[IndexType, str]] = ...) -> None: ...
 
 class CreateCollectionRequest(_message.Message):
-    __slots__ = ("collection", "vector_space", "request_id", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "fields", "keep_gps", "tenant", "text_attributes", "target_recall")
+    __slots__ = ("collection", "vector_space", "request_id", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "fields", "keep_gps", "tenant", "text_attributes", "target_recall", "index")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
@@ -802,6 +815,7 @@ class CreateCollectionRequest(_message.Message):
     TENANT_FIELD_NUMBER: _ClassVar[int]
     TEXT_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     TARGET_RECALL_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
     collection: str
     vector_space: VectorSpace
     request_id: str
@@ -814,7 +828,8 @@ class CreateCollectionRequest(_message.Message):
     tenant: str
     text_attributes: _containers.RepeatedScalarFieldContainer[str]
     target_recall: float
-    def __init__(self, collection: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ...) -> None: ...
+    index: IndexType
+    def __init__(self, collection: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., index: _Optional[_Union[IndexType, str]] = ...) -> None: ...
 
 class CreateCollectionResponse(_message.Message):
     __slots__ = ("collection",)

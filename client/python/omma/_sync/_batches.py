@@ -19,6 +19,7 @@ def fetch_full_page(
     connection: Connection, request: pb.SearchRequest | pb.RecommendRequest, response_type: type[_Hits]
 ) -> _Hits:
     """Returns all `k` hits, even if they span several responses. Modifies `request`."""
+    # `query` is the message that holds `k`. A RecommendRequest has that field at its top level.
     method, query = ("Search", request.query) if isinstance(request, pb.SearchRequest) else ("Recommend", request)
     merged = part = connection.call(f"SearchService/{method}", request, response_type)
     while part.truncated and 0 < len(part.hits) < query.k:
@@ -28,6 +29,7 @@ def fetch_full_page(
         merged.hits.extend(part.hits)
         merged.next_page_token = part.next_page_token
         if isinstance(part, pb.SearchResponse) and part.coverage.successful_groups < part.coverage.total_groups:
+            # Some shard groups did not answer this request, so the merged response must report that it is partial.
             merged.coverage.CopyFrom(part.coverage)
     return merged
 
@@ -104,5 +106,6 @@ def send_batch(
         try:
             delay = retry_state.next_delay(error)
         except OmmaError:
+            # The retries are exhausted. The failed items keep their errors in `results`.
             return results
         connection.pause(delay)

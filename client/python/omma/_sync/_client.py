@@ -7,9 +7,9 @@ import os
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from omma._info import QUANTIZATIONS
+from omma._info import INDEX_TYPES, QUANTIZATIONS
 from omma._proto import api_pb2 as pb
 from omma._server import Server
 from omma._session import Session
@@ -17,7 +17,7 @@ from omma._settings import Consistency, Settings, new_request_id
 from omma._values import MAX_DIMENSION, check_positive_int, check_string, to_string_list
 from omma._sync._collection import Collection
 from omma._sync._connection import Connection
-from omma._sync._fields import ensure_model
+from omma._sync._fields import ensure_model, set_query_sample
 from omma._sync._jobs import Jobs
 from omma.errors import (
     CONNECTION_FAILED,
@@ -27,7 +27,7 @@ from omma.errors import (
     UnavailableError,
     invalid_argument,
 )
-from omma.results import CollectionInfo, Quantization, Status
+from omma.results import CollectionInfo, IndexType, Quantization, Status
 
 if TYPE_CHECKING:
     from typing import Self
@@ -150,6 +150,8 @@ class Client:
         keep_gps: bool = False,
         image_url: str = "",
         expiry_attribute: str = "",
+        index: IndexType = "auto",
+        query_sample: Any = None,
         quantization: Quantization | None = None,
         tenant: str = "",
         text_attributes: Sequence[str] = (),
@@ -169,7 +171,12 @@ class Client:
         - `image_url`: the URL template of the original files, such as `https://example.com/{id}`.
         - `expiry_attribute`: an attribute with the time at which an image expires: it is no longer found from then on,
           and deleted soon after. Images without the attribute do not expire.
-        - `quantization`: the precision of the embeddings in the search index. Default: the server's, usually `i16`.
+        - `index`: `auto` uses HNSW while an index is small, and IVF once it is large. `hnsw` uses HNSW at any size,
+          which needs more memory, and usually ends text queries in a full scan.
+        - `query_sample`: a 2D array with the embeddings of 32 to 1,024 typical queries, for `dimension` or the first of
+          `models`. A large index is optimized for them, which speeds up text queries. It cannot be changed later.
+          Default: built-in prompts, if Omma runs the model.
+        - `quantization`: the precision of the embeddings in HNSW graphs. Default: the server's, usually `i16`.
         - `tenant`: the tenant whose quota the collection counts against. Setting it requires admin permission on all
           collections. Default: the API key's tenant.
         - `text_attributes`: up to 8 attributes for keyword search, in addition to the ID, title, caption and keywords.
@@ -180,6 +187,10 @@ class Client:
         """
         if quantization not in (None, *QUANTIZATIONS):
             raise invalid_argument(f"quantization must be one of {', '.join(QUANTIZATIONS)}, not {quantization!r}")
+        if index not in tuple(INDEX_TYPES):
+            raise invalid_argument(f"index must be one of {', '.join(INDEX_TYPES)}, not {index!r}")
+        if query_sample is not None and dimension is None and not models:
+            raise invalid_argument("query_sample= needs dimension= or models=")
         if isinstance(models, (str, os.PathLike)):
             raise invalid_argument(f"models= must be a list: [{models!r}]")
         if dimension is not None and models:
@@ -197,6 +208,11 @@ class Client:
         except NotFoundError:
             space = pb.VectorSpace(id=vector_space or "custom", dimension=dimension) if dimension else None
             fields = [pb.Field(model=ensure_model(self._connection, model, progress=None)) for model in models]
+            if query_sample is not None:
+                # The request's vector_space is a shorthand for one field, and cannot be combined with fields.
+                fields = fields or [pb.Field(vector_space=space)]
+                space = None
+                set_query_sample(self._connection, fields[0], query_sample)
             fields += [pb.Field(source="regions")] if regions else []
             request = pb.CreateCollectionRequest(
                 collection=name,
@@ -208,6 +224,7 @@ class Client:
                 image_url=image_url,
                 expiry_attribute=expiry_attribute,
                 quantization=QUANTIZATIONS[quantization] if quantization else None,
+                index=INDEX_TYPES[index],
                 tenant=tenant,
                 text_attributes=to_string_list("text_attributes=", text_attributes) if text_attributes else [],
                 target_recall=target_recall,

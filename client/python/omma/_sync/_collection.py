@@ -55,7 +55,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         return self.count()
 
     def __bool__(self) -> bool:
-        # Otherwise `if photos:` would count the images.
+        # Without this method, `if collection:` would call `__len__`.
         return True
 
     @property
@@ -363,7 +363,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
     def to_pandas(
         self, filter: Filter | None = None, *, embeddings: bool = False, thumbnail: bool = False
     ) -> pandas.DataFrame:
-        """Returns a row for each image that matches the filter. `Gallery.to_pandas` lists the columns."""
+        """Returns a row for each image that matches the filter. See `Images.to_pandas` for the columns."""
         images = Images([image for image in self.list(filter, embeddings=embeddings, thumbnail=thumbnail)])
         return images.to_pandas()
 

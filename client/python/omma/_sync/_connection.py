@@ -25,6 +25,7 @@ class Connection:
         self.settings = settings
         self.session = session
         self._open_channel: grpc.Channel | None = None
+        # Whether any request on this connection has succeeded.
         self._has_responded = False
         # Threads may make the first requests at the same time.
         self._channel_lock = Lock()
@@ -58,6 +59,7 @@ class Connection:
         settings = replace(self.settings, timeout=min_timeout) if min_timeout > self.settings.timeout else self.settings
         retries = self.settings.retries if retries is None else retries
         retry_state = RetryState(settings, retries)
+        # The local server process, if this program started one.
         server = settings.server
         has_restarted = False
         send: Any = self._channel.unary_unary(

@@ -129,6 +129,7 @@ class CollectionExploration(CollectionFields):
             if is_map and not refresh and unused:
                 advice = "pass refresh=True to choose its names again"
                 warnings.warn(f"{field.name} exists, and no cluster is named {unused!r:.200}: {advice}", stacklevel=3)
+            # Both values are counts. If they are equal, every image already has a value for this field.
             if not refresh and existing.images == info.images:
                 return
 

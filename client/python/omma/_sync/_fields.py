@@ -14,7 +14,7 @@ from typing import Any
 
 from omma import _model_files
 from omma._exploration import Tags, new_field
-from omma._images import new_image
+from omma._images import new_image, pack_query_sample
 from omma._progress import ProgressLine
 from omma._proto import api_pb2 as pb
 from omma._settings import Backoff, new_request_id
@@ -44,6 +44,7 @@ class CollectionFields(CollectionBase):
         name: str = "",
         as_published: bool = False,
         prefilter: bool = False,
+        query_sample: Any = None,
         background: bool = False,
         wait: bool = True,
         progress: bool | None = None,
@@ -60,6 +61,7 @@ class CollectionFields(CollectionBase):
           compatible with embeddings from other programs. By default, the whole image is embedded.
         - `prefilter`: only for the `ocr` model, which reads the original files. Skips images whose thumbnail shows no
           text. This is much faster, but misses small text.
+        - `query_sample`: the embeddings of typical queries: see `Client.collection`.
         - `background`: compute embeddings in the background instead of during writes. `Hits.missing_counts` shows the
           backlog.
         - `wait`: whether to wait for the job, as `Jobs.wait` does.
@@ -76,10 +78,9 @@ class CollectionFields(CollectionBase):
 
         field.model = ensure_model(self._connection, model, progress)
         if as_published:
-            models = (list_models(self._connection)).models
-            field.vector_space.CopyFrom(
-                next(candidate.vector_space for candidate in models if candidate.name == field.model)
-            )
+            field.vector_space.CopyFrom(_model_space(self._connection, field.model))
+        if query_sample is not None:
+            set_query_sample(self._connection, field, query_sample)
         return self._add_and_backfill(field, wait, progress)
 
     def add_regions(self, *, background: bool = False, wait: bool = True, progress: bool | None = None) -> Job:
@@ -114,6 +115,7 @@ class CollectionFields(CollectionBase):
         dimension: int | None = None,
         *,
         vector_space: str = "",
+        query_sample: Any = None,
         source: str = "",
         input: str = "",
         tags: Tags = (),
@@ -130,6 +132,7 @@ class CollectionFields(CollectionBase):
           this name.
         - `dimension`: the dimension of your own embeddings, 1 to 8192. Send them with `update_embeddings` and `upsert`.
         - `vector_space`: an ID for the model that computed your embeddings. Default: the field's name.
+        - `query_sample`: with `dimension`, the embeddings of typical queries: see `Client.collection`.
         - `source`: what computes the values, such as `tags` or `sharpness`. Default: the field's name. A job backfills
           existing images: see `add_model` for `background`, `wait` and `progress`.
         - `input`, `tags`, `cluster_names`, `labels`, `min_score`: the settings of the sources `tags`, `map`, `outlier`
@@ -141,11 +144,15 @@ class CollectionFields(CollectionBase):
         )
         field.background = background
         if dimension is None:
+            if query_sample is not None:
+                raise invalid_argument("query_sample= needs dimension=")
             self._add_and_backfill(field, wait, progress)
             return self._info()
 
         field.vector_space.id = check_string("vector_space=", vector_space) or name
         field.vector_space.dimension = check_positive_int("dimension", dimension, MAX_DIMENSION)
+        if query_sample is not None:
+            set_query_sample(self._connection, field, query_sample)
         return CollectionInfo._from_proto((self._add(field)).collection)
 
     def _add(self, field: pb.Field) -> pb.AddFieldResponse:
@@ -182,6 +189,17 @@ class CollectionFields(CollectionBase):
 def list_models(connection: Connection) -> pb.ListModelsResponse:
     """Returns the cluster's models."""
     return connection.call("ModelService/ListModels", pb.ListModelsRequest(), pb.ListModelsResponse)
+
+
+def _model_space(connection: Connection, name: str) -> pb.VectorSpace:
+    models = (list_models(connection)).models
+    return next(model.vector_space for model in models if model.name == name)
+
+
+def set_query_sample(connection: Connection, field: pb.Field, queries: Any) -> None:
+    """Sets the query sample of a new field, which must have a vector space or one of the cluster's models."""
+    dimension = field.vector_space.dimension or (_model_space(connection, field.model)).dimension
+    field.query_sample.data = pack_query_sample(queries, dimension)
 
 
 def ensure_model(connection: Connection, model: str | os.PathLike[str], progress: bool | None) -> str:

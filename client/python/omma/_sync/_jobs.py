@@ -96,8 +96,10 @@ class Jobs:
         for field in collection.fields:
             if field.name == job.field:
                 # If the field is derived from another field, the job ignores images that lack that input field.
+                # A "regions" field, which embeds parts of each image, is an exception: it covers all images.
                 total = counts[field.input] if field.input and field.source != "regions" else collection.image_count
                 missing_count = max(total - field.image_count, 0)
+                # Every image without a value must have been skipped. If all have a value, the field must also be ready.
                 return missing_count == job.skipped_count and (missing_count > 0 or field.state == pb.FIELD_STATE_READY)
         return True
 

@@ -154,6 +154,7 @@ class CollectionLearning(CollectionBase):
                 for image in page.images
                 if image.id in labels_by_id
             }
+            # With a filter, an unlisted image may exist but not match, so its label does not count as unusable.
             return classes, 0 if to_filter(filter) else len(labels_by_id) - len(classes)
         pages = self._list_pages(exists(labels) & filter)
         values = {image.id: Image._from_proto(image)[labels] for page in pages for image in page.images}

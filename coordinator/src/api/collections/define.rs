@@ -85,7 +85,8 @@ pub(crate) async fn resolve_collection(
     path: &str,
     mut definition: pb::Collection,
 ) -> Result<pb::Collection, ApiError> {
-    validate::quantization(&format!("{path}quantization"), definition.quantization)?;
+    validate::enum_value::<pb::Quantization>(&format!("{path}quantization"), definition.quantization)?;
+    validate::enum_value::<pb::IndexType>(&format!("{path}index"), definition.index)?;
     validate::image_url(&format!("{path}image_url"), &definition.image_url)?;
     validate::expiry_attribute(&format!("{path}expiry_attribute"), &definition.expiry_attribute)?;
     validate::text_attributes(&format!("{path}text_attributes"), &definition.text_attributes)?;

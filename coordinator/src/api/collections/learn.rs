@@ -180,6 +180,7 @@ fn choose_field_name(collection: &Collection, weights: &[f32]) -> String {
     let digest = blake3::hash(&to_bytes(weights));
     let existing_field = fields
         .iter()
+        .filter(|field| field.projection.is_some())
         .find(|field| field.weights().is_some_and(|existing| digest == existing.digest[..]));
     if let Some(field) = existing_field {
         return field.name.clone();

@@ -5,6 +5,12 @@
 //!
 //! Images with the same bytes share a *content key*. An image that a user has hidden from searches stores the content
 //! key of its *kept copy*, the visible image that is shown in its place.
+//!
+//! Three nested records describe each image:
+//!
+//! - `member` is the image itself, with its ID and attributes.
+//! - `member.state` is its stored duplicate state, which includes the user's decision and the key of its kept copy.
+//! - `membership` is the part of that state that places the image in a group, with its relation and content key.
 
 use std::collections::HashMap;
 
@@ -76,6 +82,8 @@ pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<
         image
             .file_attributes
             .retain(|name, _| REPORTED_FILE_ATTRIBUTES.contains(&name.as_str()));
+
+        // The verdict is Omma's recommendation, and the decision is the user's choice. `keep` combines the two.
         image.set_decision(*decision);
         image.keep = image.verdict() != Verdict::Redundant && *decision != Decision::Hidden;
         if *decision == Decision::Hidden {
@@ -84,7 +92,8 @@ pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<
                 .map(|id| (*id).clone())
                 .unwrap_or_default();
         }
-        // If the image is not redundant, the only reason not to keep it is the user's decision to hide it.
+        // A `KeepReason` says why another copy is kept instead of this image. If this image is not redundant, the only
+        // possible reason is that the user decided to hide it.
         if !image.keep && image.verdict() != Verdict::Redundant {
             image.set_reason(KeepReason::Decided);
         }
@@ -100,8 +109,8 @@ pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<
     Some(DuplicateGroup { group_id, images })
 }
 
-/// Marks `image` as identical to `best_id`, the best image with the same bytes. This replaces the image's relation to
-/// the representative, so that the relation is reported only once, by `best_id`.
+/// Marks `image` as identical to `best_id`, the best image with the same bytes. Among images with the same bytes, only
+/// the best one shows its relation to the representative. The others are shown as identical copies of the best one.
 fn link_identical(image: &mut DuplicateImage, best_id: &String) {
     if let Some(relation) = &mut image.relation
         && relation.kind() != DuplicateKind::Identical

@@ -71,8 +71,9 @@ pub(crate) async fn delete_images(
             epoch,
             should_retry,
         } = round;
-        // The session token lets the client read its own writes. It records the log index of each shard group's write
-        // and, under the ID of the metadata group, the epoch (version) of the cluster map that routed the writes.
+        // The session token lets the client read its own writes. It lists the minimum versions that a later read must
+        // see, and `require` adds one to the list. For a shard group, the version is the log index of the write. For
+        // the metadata group, it is the epoch of the cluster map that routed the writes.
         session.require(METADATA_GROUP, epoch);
         // If one group fails, others may have deleted their images, or may still do so. The error must then say that
         // the outcome is unknown, rather than that nothing was deleted.

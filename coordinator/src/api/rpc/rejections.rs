@@ -54,7 +54,8 @@ fn field_error(rejection: MetadataRejection, collection: &str) -> ApiError {
         MetadataRejection::TooManyProjections => {
             let max_bytes = MAX_PROJECTION_BYTES_PER_COLLECTION;
             let message = format!(
-                "the weights of a collection may take at most {} MiB: drop a tags, map or learned field",
+                "the weights of a collection may take at most {} MiB: drop a tags, map or learned field, or use a \
+                 smaller query sample",
                 max_bytes >> 20
             );
             return ApiError::new(Reason::QuotaExceeded, message).with_limit("projection bytes", max_bytes);

@@ -28,8 +28,8 @@ const MAX_CANDIDATES: usize = 24;
 const MAX_REGION_CANDIDATES: usize = 20;
 /// The number of candidates that are reserved for the top hits, whatever their region scores are.
 const TOP_HIT_CANDIDATES: usize = MAX_CANDIDATES - MAX_REGION_CANDIDATES;
-/// An image is a candidate if its best region scores within this margin of the top hit. Queries that match whole images
-/// therefore mostly skip verification.
+/// An image is a candidate if its best region scores within this margin of the top hit. If the query matches a whole
+/// image, usually no region scores that close to the top hit, so verification is skipped.
 const REGION_SCORE_MARGIN: f32 = 0.03;
 /// A hit with at least this score is the query image itself, and is ignored when determining the top score.
 const SELF_MATCH_SCORE: f32 = 0.99;
@@ -74,7 +74,8 @@ impl Verify {
             let region_retriever = add_knn(query, regions_field, &image.embedding);
             query.retrievers[region_retriever].extra_hits = MAX_REGION_CANDIDATES as u32;
             // The searched field may be a projection: a learned transform of the embeddings in `base`. Candidates are
-            // selected by their scores in `base`, whose top hits may differ, and must therefore be requested too.
+            // selected by their scores in `base`. The top hits in `base` may differ from those in the projection, so
+            // request the top hits in `base` too.
             let is_projection = base.id != encoding.field.id;
             if is_projection {
                 query.retrievers[whole_image_retriever].extra_hits = TOP_HIT_CANDIDATES as u32;
@@ -99,6 +100,7 @@ impl Verify {
             thumbnail: first_image.thumbnail.clone(),
             signal,
             is_crop,
+            // `collapse` is the internal query's name for the request's `group_by`.
             can_promote_candidates: query.collapse.is_none(),
         })
     }

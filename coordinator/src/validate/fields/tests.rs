@@ -220,3 +220,53 @@ fn the_settings_of_another_source_are_rejected() {
         assert_eq!(error.fields[0].0, path);
     }
 }
+
+fn with_query_sample(source: &str, values: &[f32]) -> Field {
+    Field {
+        vector_space: space("omma-enc-1", 4),
+        query_sample: Some(pb::Weights::new(omma_common::vector::to_bytes(values))),
+        ..with_source(source)
+    }
+}
+
+#[test]
+fn a_query_sample_becomes_the_weights_of_a_vector_field() {
+    for (source, query_count) in [("supplied", 32), ("model", 1024), ("", 100)] {
+        let mut collection = pb::Collection::default();
+        add(&mut collection, with_query_sample(source, &vec![2.0; 4 * query_count])).unwrap();
+
+        let field = Schema::from(&collection).default_field().unwrap();
+        let weights = field.weights().unwrap();
+        assert_eq!(weights.digest, blake3::hash(&weights.data).as_bytes());
+        assert_eq!(weights.size_bytes, 16 * query_count as u64);
+        assert!(field.is_valid_weight_count(4 * query_count));
+        assert!(field.computed_from().is_none());
+    }
+}
+
+#[test]
+fn invalid_query_samples_are_rejected() {
+    let ending_with = |value: f32| [vec![1.0; 4 * 32], vec![value; 4]].concat();
+    for (source, values, expected) in [
+        ("supplied", Vec::new(), "at least 32"),
+        ("supplied", vec![1.0; 4 * 31], "at least 32"),
+        ("supplied", vec![1.0; 4 * 1025], "at most 1024"),
+        ("supplied", vec![1.0; 4 * 32 + 1], "rows of 4 floats"),
+        ("supplied", ending_with(0.0), "row 32"),
+        ("supplied", ending_with(f32::NAN), "magnitudes below"),
+        ("supplied", ending_with(f32::INFINITY), "magnitudes below"),
+        ("regions", ending_with(1.0), "query_sample does not apply"),
+    ] {
+        let mut collection = pb::Collection::default();
+        add(&mut collection, with_query_sample("model", &ending_with(1.0))).unwrap();
+
+        let error = add(&mut collection, with_query_sample(source, &values)).unwrap_err();
+        assert!(error.to_string().contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn an_unknown_index_type_is_rejected() {
+    assert!(enum_value::<pb::IndexType>("index", pb::IndexType::Hnsw.into()).is_ok());
+    assert!(enum_value::<pb::IndexType>("index", 3).is_err());
+}

@@ -10,7 +10,7 @@ use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_DIMENSION, MA
 use omma_integration_tests::client::{image_with_content, vector_image};
 use omma_integration_tests::images::{draw, png};
 use omma_integration_tests::vectors::unit_vector;
-use omma_proto::v1::{AttributeValue, Collection, NewImage, Quantization, VectorSpace};
+use omma_proto::v1::{AttributeValue, Collection, IndexType, NewImage, Quantization, VectorSpace};
 use prost::Message;
 use prost_types::Timestamp;
 use rand::RngExt;
@@ -107,6 +107,7 @@ pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
         } else {
             Quantization::Unspecified
         },
+        index: [IndexType::Hnsw, IndexType::Auto, IndexType::Unspecified][n % 3],
         without_thumbnails: without_thumbnails && n != 1,
         keep_gps: has_optional_settings,
         text_attributes: if has_optional_settings {

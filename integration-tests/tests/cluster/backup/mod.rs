@@ -3,6 +3,7 @@
 
 mod arbitrary;
 pub(crate) mod identity;
+mod index_settings;
 mod keep;
 mod quotas;
 mod restorable;

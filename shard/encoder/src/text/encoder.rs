@@ -21,6 +21,7 @@ use crate::inference::runtime::Runtime;
 use crate::inference::session::ExecutionOptions;
 use crate::model::OnnxGraph;
 use crate::model::layout::TextEncoderFiles;
+use crate::pipeline::fair_queue::Flow;
 use crate::transformer::TokenTable;
 use queue::TextQueue;
 use session::TextSession;
@@ -120,12 +121,12 @@ impl TextEncoder {
     }
 
     /// Returns the normalized embedding of `text`.
-    pub(crate) async fn embed(&self, text: &str, tenant: u64, deadline: Deadline) -> Result<Vec<f32>, ApiError> {
+    pub(crate) async fn embed(&self, text: &str, flow: Flow, deadline: Deadline) -> Result<Vec<f32>, ApiError> {
         let text = self.tokenizer.settings.normalization.apply(text);
         if text.is_empty() {
             return Err(empty_text_error());
         }
-        self.queue.embed(text, tenant, deadline).await
+        self.queue.embed(text, flow, deadline).await
     }
 }
 

@@ -75,7 +75,7 @@ impl Keys {
                 let offset = find_containing_index(&self.block_starts[chunk])? * BLOCK_KEYS;
                 let block = &self.full_chunks[chunk][offset..offset + BLOCK_KEYS];
                 // Start loading the block into the CPU cache for the binary search below.
-                crate::codec::int8::prefetch(block);
+                crate::simd::int8::prefetch(block);
                 (chunk * CHUNK_KEYS + offset, block)
             }
         };

@@ -1,96 +1,237 @@
-//! What is inserted is found, and what is removed is not, through links, rebuilds, changeovers and checkpoints. `stress.rs` tests all of
-//! that at once.
+//! Inserts and removals stay in effect through indexing, sealing, merging and failures.
 
-use rand::rngs::SmallRng;
-use rand::{RngExt, SeedableRng};
+use std::cell::Cell;
 
 use super::data::{clustered, overlapping};
 use super::*;
 
 const DIMENSION: usize = 16;
 
-fn vectors(count: usize) -> Vec<Vec<f32>> {
-    clustered(&mut SmallRng::seed_from_u64(21), count, DIMENSION, 10)
+fn test_vectors(count: usize) -> Vec<Vec<f32>> {
+    clustered(&mut seeded_rng(21), count, DIMENSION, 10)
+}
+
+/// Loads the first 400 vectors into two IVF segments that are due to be merged.
+fn two_segments(vectors: &[Vec<f32>]) -> Fixture<'_> {
+    let fixture = Fixture::empty(vectors, ivf_config(DIMENSION));
+    fixture.load(0..200);
+    fixture.load(200..400);
+    assert_eq!(fixture.index.stats().sealed_segments, 2);
+    assert!(fixture.is_rebuild_due());
+    fixture
 }
 
 #[test]
-fn vectors_are_found_before_and_after_they_are_linked_until_they_are_removed() {
-    let vectors = vectors(500);
-    let all = Indexed::empty(&vectors, IndexConfig::new(DIMENSION));
-    (0..500).for_each(|i| all.insert(i));
-    for linked in [0, 200, 400, 500] {
-        [linked / 2, 499 - linked / 10, 1 << 30]
-            .into_iter()
-            .for_each(|i| all.index.remove(key(i)));
-        assert_eq!((all.index.stats().graph, all.index.unindexed()), (linked, 500 - linked));
-        assert!(
-            (0..500).all(|i| all.finds(i) != all.index.is_removed(key(i))),
-            "{linked}"
-        );
-        all.index.link(200).unwrap();
+fn vectors_are_found_before_and_after_indexing_until_they_are_removed() {
+    let vectors = test_vectors(500);
+    let fixture = Fixture::empty(&vectors, hnsw_config(DIMENSION));
+    fixture.insert(0..500);
+    for indexed_count in [0, 200, 400, 500] {
+        let unknown_record = 1 << 30;
+        fixture.remove([indexed_count / 2, 499 - indexed_count / 10, unknown_record]);
+        assert!(fixture.index.is_removed(key(indexed_count / 2)));
+        assert!(!fixture.index.is_removed(key(1)));
+
+        let stats = fixture.index.stats();
+        assert_eq!((stats.indexed, stats.unindexed), (indexed_count, 500 - indexed_count));
+        fixture.assert_finds_only_live(0..500);
+        fixture.index_pending(200);
     }
-    assert_eq!(
-        (all.index.stats().removed, all.search(&vectors[0], 10_000).len()),
-        (8, 492)
-    );
-    assert!(all.search(&vectors[0], 0).is_empty());
+    assert_eq!(fixture.index.stats().removed, 8);
+    assert_eq!(fixture.top_keys(&vectors[0], 10_000).len(), 492);
+    assert!(fixture.top_keys(&vectors[0], 0).is_empty());
 }
 
 #[test]
-fn a_rebuild_drops_removed_vectors_and_misses_no_change() {
-    let vectors = vectors(500);
-    let all = Indexed::of(&vectors[..400], IndexConfig::new(DIMENSION));
-    let all = Indexed {
-        vectors: &vectors,
-        ..all
+fn a_rebuild_drops_removed_vectors_and_keeps_concurrent_writes() {
+    let vectors = test_vectors(500);
+    for config in both_configs(DIMENSION, 16) {
+        let fixture = Fixture::empty(&vectors, config);
+        fixture.load(0..400);
+        fixture.remove(0..99);
+        assert!(!fixture.is_rebuild_due());
+        fixture.remove([99]);
+        assert!(!fixture.rebuild(|| false));
+        assert!(fixture.is_rebuild_due());
+
+        let mut call_count = 0;
+        assert!(fixture.rebuild(|| {
+            fixture.insert([400 + call_count]);
+            fixture.remove([100 + call_count]);
+            call_count += 1;
+            true
+        }));
+        assert!(call_count > 1);
+        assert!(!fixture.is_rebuild_due());
+        assert_eq!(fixture.live_count(), 300);
+        fixture.assert_finds_only_live(0..400 + call_count);
+    }
+}
+
+#[test]
+fn the_switch_from_hnsw_to_ivf_loses_nothing() {
+    let vectors = overlapping(&mut seeded_rng(49), 6_000, 200, 30);
+    let config = IndexConfig {
+        ivf_threshold: 1_900,
+        max_segment_size: 1_500,
+        ..ivf_config(200)
     };
-    (0..99).for_each(|i| all.index.remove(key(i)));
-    assert_eq!(all.index.rebuild_bytes(), None);
-    all.index.remove(key(99));
-    assert!(!all.rebuild(|| false) && all.index.rebuild_bytes().is_some());
-    let mut calls = 0;
-    assert!(all.rebuild(|| {
-        all.insert(400 + calls);
-        all.index.remove(key(100 + calls));
-        calls += 1;
+    let fixture = Fixture::empty(&vectors, config);
+    for end in (500..=6_000).step_by(500) {
+        fixture.insert(end - 500..end);
+        fixture.remove([end - 251]);
+        while fixture.index_pending(500) {}
+        assert_eq!(fixture.index.has_sealed_segments(), end >= 1_900);
+        assert_eq!(fixture.index.stats().unindexed, 0);
+        fixture.assert_finds_only_live((0..end).step_by(83));
+    }
+    fixture.rebuild_all();
+    assert!(fixture.index.memory_bytes() < 300 * vectors.len());
+    fixture.assert_finds_only_live(0..6_000);
+}
+
+#[test]
+fn writes_during_a_seal_are_kept() {
+    let vectors = test_vectors(500);
+    let fixture = Fixture::empty(&vectors, ivf_config(DIMENSION));
+    fixture.insert(0..400);
+    fixture.remove([3]);
+
+    let has_written = Cell::new(false);
+    let read_vectors = |requested_key| {
+        if requested_key == key(200) && !has_written.replace(true) {
+            fixture.insert(400..500);
+            fixture.remove([7, 399, 450]);
+            fixture.assert_finds_only_live(0..500);
+        }
+        fixture.read_vectors(requested_key)
+    };
+    assert_eq!(
+        fixture.index.seal_if_full(&MaintenanceContext::new(&read_vectors)),
+        Ok(true)
+    );
+
+    let stats = fixture.index.stats();
+    assert_eq!((stats.sealed_segments, stats.unindexed, stats.removed), (1, 99, 2));
+    fixture.assert_finds_only_live(0..500);
+}
+
+#[test]
+fn writes_and_seals_during_a_merge_are_kept() {
+    let vectors = test_vectors(500);
+    let fixture = two_segments(&vectors);
+    fixture.remove([3]);
+
+    let mut call_count = 0;
+    assert!(fixture.rebuild(|| {
+        call_count += 1;
+        if call_count == 2 {
+            fixture.load(400..490);
+            fixture.insert(490..500);
+            fixture.remove([7, 399, 450, 495]);
+            fixture.assert_finds_only_live(0..500);
+        }
         true
     }));
-    let stats = all.index.stats();
-    assert!(calls > 1 && all.index.rebuild_bytes().is_none() && stats.graph + stats.unindexed - stats.removed == 300);
-    assert!((0..400 + calls).all(|i| all.finds(i) == (i >= 100 + calls)));
+
+    let stats = fixture.index.stats();
+    assert_eq!((stats.sealed_segments, stats.removed), (2, 4));
+    fixture.assert_finds_only_live(0..500);
+}
+
+/// A search on an older snapshot of the store must find a deleted key until it is removed from the index.
+#[test]
+fn a_key_that_is_missing_from_the_store_survives_a_seal_and_a_merge() {
+    let vectors = test_vectors(500);
+    let fixture = two_segments(&vectors);
+    fixture.insert(400..500);
+    let missing_records = [7, 450];
+    let read_vectors = |requested_key: u64| {
+        if missing_records.map(key).contains(&requested_key) {
+            return Ok(Vec::new());
+        }
+        fixture.read_vectors(requested_key)
+    };
+    let context = MaintenanceContext::new(&read_vectors);
+    assert_eq!(fixture.index.seal_if_full(&context), Ok(true));
+    assert_eq!(fixture.index.rebuild(&context, || true), Ok(true));
+
+    assert_eq!(fixture.index.stats().sealed_segments, 1);
+    fixture.assert_finds_only_live(0..500);
+    fixture.remove(missing_records);
+    fixture.assert_finds_only_live(missing_records);
 }
 
 #[test]
-fn segments_are_merged_and_dropped_while_the_oldest_keys_expire() {
-    const KEPT: usize = 2_000;
-    let vectors = overlapping(&mut SmallRng::seed_from_u64(50), 10_000, 24, 30);
-    let mut all = Indexed::empty(
-        &vectors,
-        IndexConfig {
-            segment_rows: 500,
-            ..IndexConfig::new(24)
-        },
-    );
-    // A few never expire, so that no segment becomes empty by itself.
-    let lives = |i: usize, newest: usize| i.is_multiple_of(100) || i + KEPT > newest;
-    for newest in 0..vectors.len() {
-        all.insert(newest);
-        if newest % 450 == 449 {
-            all.index.link(400).unwrap();
-            all = all.restored();
-            (0..=newest)
-                .filter(|i| !lives(*i, newest))
-                .for_each(|i| all.index.remove(key(i)));
-            while all.index.rebuild_bytes().is_some() {
-                all.rebuild(|| true);
+fn a_read_error_or_a_cancellation_leaves_the_index_unchanged() {
+    let vectors = test_vectors(800);
+    let fixture = two_segments(&vectors);
+    fixture.insert(400..800);
+    let index = &fixture.index;
+    let checkpoint = Checkpoint::new(index);
+    let error = IndexError::Engine("injected read error".to_owned());
+
+    // These intervals interrupt a build in each of its four passes over the store.
+    for error_interval in [1, 500, 800, 1_300] {
+        let read_count = Cell::new(0_usize);
+        let read_vectors = |key| {
+            read_count.set(read_count.get() + 1);
+            if read_count.get().is_multiple_of(error_interval) {
+                return Err(error.clone());
             }
+            fixture.read_vectors(key)
+        };
+        let context = MaintenanceContext::new(&read_vectors);
+        assert_eq!(index.seal_if_full(&context), Err(error.clone()));
+        assert_eq!(index.rebuild(&context, || true), Err(error.clone()));
+        assert_eq!(index.calibrate(&context, TARGET_RECALL, || true), Err(error.clone()));
+        assert!(Checkpoint::new(index) == checkpoint);
+    }
+
+    let cancel_after = |call_count: usize| {
+        let mut remaining_calls = 0..call_count;
+        move || remaining_calls.next().is_some()
+    };
+    for call_count in [0, 400, 700] {
+        let result = fixture.with_context(|context| index.calibrate(context, TARGET_RECALL, cancel_after(call_count)));
+        assert_eq!(result, Ok(false));
+    }
+    // Cancel the merge at every possible point, until it completes.
+    let mut call_count = 0;
+    while !fixture.rebuild(cancel_after(call_count)) {
+        assert!(Checkpoint::new(index) == checkpoint);
+        call_count += 1;
+    }
+    assert!(call_count > 1);
+    assert!(fixture.index_pending(0));
+    fixture.assert_finds_only_live(0..800);
+}
+
+#[test]
+fn an_index_stays_bounded_while_its_oldest_keys_expire() {
+    const RETAINED_COUNT: usize = 2_000;
+    let vectors = overlapping(&mut seeded_rng(50), 10_000, 24, 30);
+    // A segment is rebuilt when a quarter of it is removed, so a single large one accumulates more removed vectors.
+    for (config, max_overhead) in [(hnsw_config(24), 800), (ivf_config(24), 400)] {
+        let config = IndexConfig {
+            max_segment_size: 500,
+            ef_construction: 32,
+            ..config
+        };
+        let mut fixture = Fixture::empty(&vectors, config);
+        for end in (450..vectors.len()).step_by(450) {
+            fixture.insert(end - 450..end);
+            fixture.index_pending(400);
+            fixture = fixture.restarted();
+            // A few records never expire, so that no segment becomes empty.
+            fixture.remove((0..end.saturating_sub(RETAINED_COUNT)).filter(|record| !record.is_multiple_of(100)));
+            fixture.rebuild_all();
+
+            fixture.assert_finds_only_live((0..end).step_by(25));
+            let stats = fixture.index.stats();
+            assert!(stats.sealed_segments <= 8, "{stats:?}");
             assert!(
-                (0..=newest).step_by(25).all(|i| all.finds(i) == lives(i, newest)),
-                "at {newest}"
-            );
-            let stats = all.index.stats();
-            assert!(
-                stats.segments <= 8 && stats.graph + stats.unindexed < KEPT + 400,
+                stats.indexed + stats.unindexed < RETAINED_COUNT + max_overhead,
                 "{stats:?}"
             );
         }
@@ -98,191 +239,23 @@ fn segments_are_merged_and_dropped_while_the_oldest_keys_expire() {
 }
 
 #[test]
-fn nothing_is_lost_or_linked_again_by_the_change_to_codes_and_back() {
-    let vectors = overlapping(&mut SmallRng::seed_from_u64(49), 6_000, 200, 30);
-    let config = IndexConfig {
-        codes_above_bytes: 1_900 * 272,
-        segment_rows: 1_500,
-        ..IndexConfig::new(200)
-    };
-    let all = Indexed::empty(&vectors, config);
-    let lives = |i: usize| i % 500 != 249;
-    for i in 0..vectors.len() {
-        all.insert(i);
-        if i % 500 == 499 {
-            all.index.remove(key(i - 250));
-            assert_eq!((all.index.has_codes(), all.index.unindexed()), (i >= 1_900, 500));
-            all.index.link(500).unwrap();
-            assert!((0..=i).step_by(83).all(|i| all.finds(i) == lives(i)), "at {i}");
-        }
-    }
-    all.settle();
-    assert!(all.index.memory_bytes() < 300 * vectors.len() && (0..6_000).all(|i| all.finds(i) == lives(i)));
-    // The store has lost a key that is about to be removed.
-    let stored = |own| {
-        if own == key(7) {
-            Ok(Vec::new())
-        } else {
-            all.stored()(own)
-        }
-    };
-    assert!(all.index.lengthen(&stored, || all.index.link(10).is_ok()).unwrap() && !all.index.has_codes());
-    assert!(all.index.unindexed() == 0 && (0..6_000).all(|i| all.finds(i) == lives(i)));
-}
+fn a_key_with_several_vectors_is_returned_once_and_removed_entirely() {
+    let vectors = test_vectors(600);
+    for config in both_configs(DIMENSION, 16) {
+        let mut fixture = Fixture::empty(&vectors, config);
+        fixture.vectors_per_record = 20;
+        fixture.load(0..7);
+        fixture.insert([7]);
+        let fixture = fixture.restarted();
+        // Inserting records 6 and 7 again must have no effect.
+        fixture.load(6..30);
+        fixture.remove((0..30).step_by(3));
 
-#[test]
-fn writes_during_a_change_of_codec_leave_one_segment() {
-    let vectors = vectors(500);
-    let all = Indexed {
-        vectors: &vectors,
-        ..Indexed::of(&vectors[..400], of_codes(DIMENSION))
-    };
-    let write = || {
-        (400..500).for_each(|i| all.index.insert(key(i), &vectors[i]));
-        [7, 450].into_iter().for_each(|i| all.index.remove(key(i)));
-        true
-    };
-    assert!(all.index.has_codes() && all.index.lengthen(&all.stored(), write).unwrap());
-    let crate::IndexStats {
-        segments,
-        unindexed,
-        removed,
-        ..
-    } = all.index.stats();
-    assert_eq!((segments, unindexed, removed), (1, 100, 2));
-    assert!(all.index.link(100).is_ok() && (0..500).all(|i| all.finds(i) != [7, 450].contains(&i)));
-}
-
-#[test]
-fn a_checkpoint_restores_graph_builder_and_measurement() {
-    let mut vectors = vectors(600);
-    (vectors[300], vectors[550]) = (vectors[9].clone(), vectors[9].clone());
-    let all = Indexed {
-        vectors: &vectors,
-        ..Indexed::of(&vectors[..400], IndexConfig::new(DIMENSION))
-    };
-    assert!(all.tune(GOAL) && !all.tune(GOAL));
-    (400..500).for_each(|i| all.insert(i));
-    let (bytes, exported) = all.exported();
-    let back = all.restored();
-    assert_eq!(
-        exported,
-        Exported {
-            watermark: key(499),
-            count: 400
-        }
-    );
-    assert!(back.index.stats() == all.index.stats() && back.index.recall() == all.index.recall());
-    (500..600).for_each(|i| back.insert(i));
-    back.settle();
-    back.index.remove(key(9));
-    assert!((10..600).all(|i| back.finds(i)), "copies outlive their original");
-    let config = all.index.config();
-    for cut in [0, 10, 25, 60, bytes.len() - 1] {
-        assert!(matches!(
-            LiveIndex::restore(config.clone(), &bytes[..cut]),
-            Err(IndexError::Checkpoint(_))
-        ));
-    }
-    let other = LiveIndex::restore(
-        IndexConfig {
-            quantization: Quantization::I8,
-            ..config.clone()
-        },
-        &bytes[..],
-    );
-    assert!(matches!(other, Err(IndexError::Checkpoint(_))));
-}
-
-/// An index that loads in spite of damage can be searched and extended.
-#[test]
-fn damaged_checkpoints_are_refused_or_usable() {
-    let vectors = vectors(200);
-    let seed = rand::random();
-    println!("seed {seed}");
-    let rng = &mut SmallRng::seed_from_u64(seed);
-    for codes_above_bytes in [0, usize::MAX] {
-        let config = IndexConfig {
-            connectivity: 4,
-            codes_above_bytes,
-            ..IndexConfig::new(DIMENSION)
-        };
-        let bytes = Indexed::of(&vectors, config.clone()).exported().0;
-        let mut refused = 0;
-        for _ in 0..600 {
-            let mut bad = bytes.clone();
-            let at = rng.random_range(0..bytes.len());
-            bad[at..]
-                .iter_mut()
-                .take(rng.random_range(1..5))
-                .for_each(|byte| *byte = rng.random());
-            let Ok(index) = LiveIndex::restore(config.clone(), &bad[..]).inspect_err(|_| refused += 1) else {
-                continue;
-            };
-            index
-                .search(&vectors[0], &SearchOptions::new(10), |keys| {
-                    Ok::<_, IndexError>(vec![None; keys.len()])
-                })
-                .unwrap();
-            index.insert(u64::MAX, &vectors[0]);
-            index.link(10).unwrap();
-        }
-        assert!(refused > 100, "only {refused} refused");
-    }
-}
-
-#[test]
-fn invalid_vectors_and_configurations_are_refused() {
-    let vectors = vectors(10);
-    let good = IndexConfig::new(DIMENSION);
-    let Indexed { index, .. } = Indexed::of(&vectors, good.clone());
-    index.insert(1 << 40, [f32::NAN; DIMENSION]);
-    index.insert(1 << 40, [1.0; 3]);
-    assert_eq!(index.stats().watermark, key(9));
-    let search = |query: &[f32]| index.search(query, &SearchOptions::new(1), |_| Ok(Vec::new()));
-    assert_eq!(
-        search(&[1.0; 3]),
-        Err(IndexError::Dimension {
-            expected: DIMENSION,
-            actual: 3
-        })
-    );
-    assert_eq!(search(&[f32::NAN; DIMENSION]), Err(IndexError::NotFinite));
-    for bad in [
-        IndexConfig {
-            dimension: 0,
-            ..good.clone()
-        },
-        IndexConfig {
-            connectivity: 1,
-            ..good
-        },
-    ] {
-        assert!(matches!(LiveIndex::new(bad), Err(IndexError::Config(_))));
-    }
-}
-
-#[test]
-fn a_key_with_several_vectors_is_found_once_even_if_a_checkpoint_ends_amid_them() {
-    let vectors = vectors(600);
-    for config in [IndexConfig::new(DIMENSION), of_codes(DIMENSION)] {
-        let before = Indexed {
-            per_key: 20,
-            ..Indexed::empty(&vectors, config)
-        };
-        (0..7).for_each(|i| before.insert(i));
-        before.index.insert(key(7), &vectors[140]);
-        let all = before.restored();
-        (7..30).for_each(|i| all.insert(i));
-        all.settle();
-        (0..10).for_each(|i| all.index.remove(key(3 * i)));
-        for rows in [600, 400] {
-            assert_eq!(all.index.stats().graph, rows);
-            for (i, vector) in vectors.iter().enumerate() {
-                assert_eq!(BTreeSet::from_iter(all.search(vector, 20)).len(), 20);
-                assert_eq!(all.finds(i), !(i / 20).is_multiple_of(3), "{rows}");
-            }
-            assert!(all.rebuild(|| true));
+        for indexed_count in [600, 400] {
+            assert_eq!(fixture.index.stats().indexed, indexed_count);
+            assert!(vectors.iter().all(|vector| fixture.top_keys(vector, 20).len() == 20));
+            fixture.assert_finds_only_live(0..600);
+            fixture.rebuild_all();
         }
     }
 }

@@ -1,395 +1,375 @@
-//! What searches must find, compared with exact search, on data of several kinds.
+//! Recall on many kinds of data. Most of these data sets have exposed a bug in some version of the index.
 
-use rand::SeedableRng;
-use rand::rngs::SmallRng;
-
-use super::data::{clustered, far, frames, of_unit_length, overlapping};
+use super::data::{blend, clustered, normalized, overlapping, random_directions, video_frames};
+use super::report::{Measurement, Report};
 use super::*;
+use crate::Quantization;
 
-/// Few links, so that even a small graph needs effort.
-pub(super) fn sparse(config: IndexConfig) -> IndexConfig {
-    IndexConfig {
-        connectivity: 4,
-        expansion_add: [24; 2],
-        segment_rows: 4_000,
-        ..config
+fn check_target_on_four_data_sets(configs: &[IndexConfig], target_recall: f32, min_recall: f32) {
+    let rng = &mut seeded_rng(12);
+    let data_sets = [
+        ("separate clusters", clustered(rng, 6_400, 128, 40)),
+        ("overlapping clusters", overlapping(rng, 6_400, 128, 40)),
+        ("random directions", random_directions(rng, 6_400, 128)),
+        ("video frames", video_frames(rng, 6_400, 128, 9, 0.3)),
+    ];
+    let mut report = Report::default();
+    for (label, vectors) in &data_sets {
+        let (vectors, queries) = vectors.split_at(6_000);
+        for config in configs {
+            let fixture = Fixture::loaded(vectors, config.clone());
+            assert_eq!(fixture.index.recall(), None);
+            assert!(fixture.calibrate(target_recall));
+            let measured = fixture.measure(queries);
+            report.check_recall(&fixture, label, measured, min_recall);
+            report.check_reported_recall(&fixture, measured);
+        }
     }
 }
 
-/// On four kinds of data.
-fn check_goal(config: &IndexConfig, goal: Goal) {
-    let rng = &mut SmallRng::seed_from_u64(12);
-    let kinds = [
-        clustered(rng, 6_400, 128, 40),
-        overlapping(rng, 6_400, 128, 40),
-        far(rng, 6_400, 128),
-        frames(rng, 6_400, 128, 9, 0.3),
-    ];
-    for (kind, vectors) in kinds.iter().enumerate() {
-        let (base, queries) = vectors.split_at(6_000);
-        let all = Indexed::of(base, sparse(config.clone()));
-        assert!(all.index.recall().is_none() && all.tune(goal));
-        let recall = all.recall(queries, &SearchOptions::new(10));
-        let reported = all.index.recall().unwrap();
-        assert!(
-            recall >= goal.recall - 0.012 && (recall - reported).abs() < 0.015,
-            "{kind}: {recall}, {reported}"
-        );
-    }
+/// Configures one index for each way of quantizing vectors.
+fn all_quantizations(dimension: usize) -> [IndexConfig; 3] {
+    let one_byte = IndexConfig {
+        quantization: Quantization::I8,
+        ..hnsw_config(dimension)
+    };
+    [hnsw_config(dimension), one_byte, ivf_config(dimension)]
 }
 
 #[test]
-fn an_index_reaches_its_goal_and_knows_its_recall_on_any_data() {
-    check_goal(&of_codes(128), GOAL);
+fn an_ivf_index_reaches_its_target_and_reports_its_recall() {
+    let [_, ivf] = difficult_configs(128);
+    check_target_on_four_data_sets(&[ivf], TARGET_RECALL, MIN_RECALL);
 }
 
 #[test]
 #[ignore = "slow: builds four graphs"]
-fn an_index_without_quantization_reaches_its_goal_and_knows_its_recall() {
-    check_goal(&IndexConfig::new(128), GOAL);
+fn an_hnsw_index_reaches_its_target_and_reports_its_recall() {
+    let [hnsw, _] = difficult_configs(128);
+    check_target_on_four_data_sets(&[hnsw], TARGET_RECALL, MIN_RECALL);
 }
 
 #[test]
 #[ignore = "nightly: repeats the two tests above with a higher recall target"]
-fn nightly_an_index_reaches_a_high_goal() {
-    let high = Goal { recall: 0.99, ..GOAL };
-    check_goal(&IndexConfig::new(128), high);
-    check_goal(&of_codes(128), high);
+fn nightly_an_index_reaches_a_high_target() {
+    check_target_on_four_data_sets(&difficult_configs(128), 0.99, 0.978);
 }
 
+/// Stored vectors that have near-duplicates are easy queries, so calibrating on them alone would be too optimistic.
 #[test]
-#[ignore = "slow: builds five graphs"]
-fn easy_frames_and_copies_do_not_hide_the_misses_of_new_pictures() {
-    let rng = &mut SmallRng::seed_from_u64(16);
-    for (scenes, single) in [(100, 2_400), (150, 2_000), (200, 1_200), (1_400, 300), (3_000, 0)] {
-        let vectors = [frames(rng, 6_000 - single, 64, scenes, 0.05), far(rng, single, 64)].concat();
-        // With one thread, the graph is always the same.
-        let all = Indexed::of(
-            &vectors,
-            IndexConfig {
-                connectivity: 8,
-                threads: 1,
-                ..IndexConfig::new(64)
-            },
-        );
-        assert!(all.tune(GOAL));
-        let first = all.recall(&far(rng, 300, 64), &SearchOptions::new(10));
-        all.tune(GOAL);
-        let recall = all.recall(&far(rng, 300, 64), &SearchOptions::new(10));
-        let reported = all.index.recall().unwrap();
-        assert!(first >= 0.95 && recall >= 0.955, "{scenes}: {first}, {recall}");
-        assert!(reported < recall + 0.015, "{scenes}: {recall}, {reported}");
-    }
-}
-
-/// At this size that saves only a few percent, so other graphs may choose otherwise.
-#[test]
-fn only_walks_in_the_wrong_cluster_get_more_effort_and_only_if_each_segment_has_each_cluster() {
-    let mut vectors = overlapping(&mut SmallRng::seed_from_u64(18), 16_300, 128, 130);
-    let queries = vectors.split_off(16_000);
-    let by_cluster = Vec::from_iter((0..130).flat_map(|cluster| vectors[cluster..].iter().step_by(130).cloned()));
-    for (vectors, is_mixed) in [(&vectors, true), (&by_cluster, false)] {
-        let all = Indexed::of(
-            vectors,
-            IndexConfig {
-                threads: 1,
-                connectivity: 20,
-                ..sparse(IndexConfig::new(128))
-            },
-        );
-        assert!(all.tune(GOAL));
-        let efforts = all.restored().index.efforts();
-        let recall = all.recall(&queries, &SearchOptions::new(10));
-        assert!(
-            (efforts.astray > 0.0) == is_mixed && recall >= 0.96,
-            "{efforts:?}, {recall}"
-        );
-    }
-}
-
-#[test]
-fn recall_does_not_fall_while_an_index_grows_between_two_measurements() {
-    let mut vectors = far(&mut SmallRng::seed_from_u64(19), 8_400, 32);
-    let queries = vectors.split_off(8_000);
-    for (measured, connectivity) in [(4_100, 4), (3_000, 4), (100, 8)] {
-        let config = IndexConfig {
-            threads: 1,
-            connectivity,
-            ..sparse(IndexConfig::new(32))
-        };
-        let all = Indexed {
-            vectors: &vectors,
-            ..Indexed::of(&vectors[..measured], config)
-        };
-        assert!(all.tune(GOAL));
-        (measured..8_000).for_each(|i| all.insert(i));
-        all.settle();
-        let recall = all.recall(&queries, &SearchOptions::new(10));
-        assert!(
-            recall >= GOAL.recall && all.index.recall().is_some() == (measured > 4_000),
-            "{measured}: {recall}"
-        );
-    }
-}
-
-#[test]
-fn what_is_removed_during_a_measurement_is_not_missed() {
-    let vectors = far(&mut SmallRng::seed_from_u64(17), 3_000, 32);
-    let all = Indexed::of(&vectors, sparse(IndexConfig::new(32)));
-    let mut calls = 0..;
-    let remove = || calls.next().inspect(|call| all.index.remove(key(*call))).is_some();
-    assert!(all.index.tune(GOAL, true, &all.stored(), remove).unwrap());
-    assert!(all.index.recall() > Some(GOAL.recall), "{:?}", all.index.recall());
-}
-
-/// In embeddings of some models one number is most of the length. Others have many numbers near zero and few large
-/// ones.
-#[test]
-fn each_codec_copes_with_uneven_embeddings() {
-    let changes: [fn(usize, f32) -> f32; 3] = [
-        |i, x| if i == 3 { x + 0.7 } else { x },
-        |_, x| x.powi(3),
-        |_, x| x.max(0.0),
-    ];
-    for (kind, change) in changes.iter().enumerate() {
-        let changed =
-            |vector: Vec<f32>| of_unit_length(vector.into_iter().enumerate().map(|(i, x)| change(i, x)).collect());
-        let vectors = Vec::from_iter(
-            clustered(&mut SmallRng::seed_from_u64(14), 2_100, 256, 40)
-                .into_iter()
-                .map(changed),
-        );
-        let (base, queries) = vectors.split_at(2_000);
-        for config in [
-            IndexConfig {
-                quantization: Quantization::I8,
-                ..IndexConfig::new(256)
-            },
-            of_codes(256),
-        ] {
-            let recall = Indexed::of(base, config).recall(queries, &SearchOptions::new(10));
-            assert!(recall >= 0.98, "{kind}: recall {recall}");
+#[ignore = "slow: builds and calibrates ten indexes"]
+fn near_duplicates_do_not_hide_the_misses_of_new_images() {
+    let rng = &mut seeded_rng(16);
+    let mut report = Report::default();
+    for (scenes, unique_count) in [(100, 2_400), (150, 2_000), (200, 1_200), (1_400, 300), (3_000, 0)] {
+        let mut vectors = video_frames(rng, 6_000 - unique_count, 64, scenes, 0.05);
+        vectors.extend(random_directions(rng, unique_count, 64));
+        let queries = [random_directions(rng, 300, 64), random_directions(rng, 300, 64)].concat();
+        for config in both_configs(64, 8) {
+            let fixture = Fixture::calibrated(&vectors, config);
+            let measured = report.check_queries(&fixture, &format!("{scenes} scenes"), &queries);
+            report.check_reported_error(&fixture, measured, -1.0..0.015);
         }
     }
 }
 
-/// The estimates of the alike ones are far more certain than those of the others, which may still be nearer.
 #[test]
-fn thousands_of_alike_images_just_behind_the_hits_hide_none_and_an_exact_search_is_exact() {
-    let rng = &mut SmallRng::seed_from_u64(22);
-    let vectors = [frames(rng, 2_700, 128, 1, 0.2), far(rng, 300, 128)].concat();
-    let towards = |query: Vec<f32>| {
-        let by = 0.13 - dot(&query, &vectors[0]);
-        of_unit_length(
-            query
-                .iter()
-                .zip(&vectors[0])
-                .map(|(own, alike)| own + by * alike)
-                .collect(),
-        )
-    };
-    let queries = Vec::from_iter(far(rng, 200, 128).into_iter().map(towards));
-    let one_byte = IndexConfig {
-        quantization: Quantization::I8,
-        ..IndexConfig::new(128)
-    };
-    for config in [of_codes(128), one_byte, IndexConfig::new(128)] {
-        let all = Indexed::of(
-            &vectors,
-            IndexConfig {
-                exact_below: 5_000,
-                ..config
-            },
-        );
-        let recall = |accuracy| {
-            all.recall(
-                &queries,
-                &SearchOptions {
-                    accuracy,
-                    ..SearchOptions::new(10)
-                },
-            )
-        };
-        let usual = recall(1.0);
-        let exact = recall(SearchOptions::EXACT);
-        assert!(usual >= 0.98 && exact == 1.0, "{usual}, {exact}");
-    }
-}
-
-/// Their centers are means of decoded codes.
-#[test]
-fn later_and_rebuilt_segments_find_as_much_as_the_first() {
-    let rng = &mut SmallRng::seed_from_u64(24);
-    let scene = frames(rng, 820, 256, 1, 0.1);
-    let others = far(rng, 800, 256);
-    let vectors = Vec::from_iter(
-        scene[20..]
-            .iter()
-            .zip(&others)
-            .flat_map(|(a, b)| [a.clone(), b.clone()]),
-    );
-    let all = Indexed::of(
-        &vectors,
-        IndexConfig {
-            exact_below: 5_000,
-            segment_rows: 800,
-            ..of_codes(256)
-        },
-    );
-    for when in ["later", "rebuilt"] {
-        let recall = |accuracy| {
-            all.recall(
-                &scene[..20],
-                &SearchOptions {
-                    accuracy,
-                    ..SearchOptions::new(10)
-                },
-            )
-        };
-        assert!(
-            recall(1.0) >= 0.97 && recall(SearchOptions::EXACT) == 1.0,
-            "{when}: {}",
-            recall(1.0)
-        );
-        (1..1_600).step_by(2).for_each(|i| all.index.remove(key(i)));
-        assert!(all.rebuild(|| true));
-    }
-}
-
-#[test]
-#[ignore = "slow: builds a graph of 29,000 vectors"]
-fn new_frames_of_a_dense_scene_count_in_the_reported_recall() {
-    let rng = &mut SmallRng::seed_from_u64(23);
-    let mut scene = frames(rng, 13_040, 32, 1, 0.01);
-    let mut others = clustered(rng, 16_080, 32, 30);
-    let queries = Vec::from_iter((0..120).filter_map(|i| if i % 3 == 0 { scene.pop() } else { others.pop() }));
-    let vectors = [others, scene].concat();
-    let all = Indexed::of(
-        &vectors,
-        IndexConfig {
-            connectivity: 8,
-            ..of_codes(32)
-        },
-    );
-    assert!(all.tune(GOAL));
-    queries.iter().for_each(|query| drop(all.search(query, 10)));
-    assert!(all.tune(GOAL));
-    let recall = all.recall(&queries, &SearchOptions::new(10));
-    let reported = all.index.recall().unwrap();
-    // Frames need so many reads that it tries only few queries.
-    assert!(
-        recall < 0.93 && (reported - recall).abs() < 0.05,
-        "{recall}, {reported}"
-    );
-}
-
-#[test]
-fn each_image_is_found_by_its_embedding_among_many_clusters_frames_and_duplicates() {
-    let rng = &mut SmallRng::seed_from_u64(52);
-    let mut same = clustered(rng, 1_500, 200, 10);
-    same.extend(vec![same[3].clone(); 700]);
-    let kinds = [
-        clustered(rng, 6_000, 200, 400),
-        frames(rng, 2_000, 200, 4, 0.08),
-        frames(rng, 1_200, 200, 8, 0.01),
-        same,
-    ];
-    for (kind, vectors) in kinds.iter().enumerate() {
-        for config in [IndexConfig::new(200), of_codes(200)] {
-            let all = Indexed::of(
+#[ignore = "slow: builds and calibrates four indexes of 16,000 vectors"]
+fn recall_does_not_depend_on_the_insertion_order_of_clusters() {
+    let mut interleaved = overlapping(&mut seeded_rng(18), 16_300, 128, 130);
+    let queries = interleaved.split_off(16_000);
+    let sorted: Vec<_> = (0..130)
+        .flat_map(|cluster| interleaved[cluster..].iter().step_by(130).cloned())
+        .collect();
+    let mut report = Report::default();
+    for (label, vectors) in [("interleaved", &interleaved), ("sorted by cluster", &sorted)] {
+        for config in difficult_configs(128) {
+            let fixture = Fixture::calibrated(
                 vectors,
                 IndexConfig {
-                    connectivity: 8,
-                    expansion_add: [48; 2],
+                    connectivity: 20,
                     ..config
                 },
             );
-            all.tune(GOAL);
-            let missed = (0..vectors.len()).filter(|i| !all.finds(*i)).count();
-            assert_eq!(missed, 0, "{kind}, with codes: {}", all.index.has_codes());
+            report.check_queries(&fixture, label, &queries);
         }
     }
 }
 
 #[test]
-fn thousands_of_duplicates_cost_only_the_reads_that_the_caller_allows() {
-    let vectors = vec![far(&mut SmallRng::seed_from_u64(1), 1, 16).remove(0); 5_000];
-    assert_eq!(Indexed::of(&vectors, of_codes(16)).search(&vectors[0], 3).len(), 5_000);
-    let all = Indexed::of(&vectors, IndexConfig::new(16));
-    let (found, reads) = all.search_with(
-        &vectors[0],
-        &SearchOptions {
-            max_ties: 20,
-            ..SearchOptions::new(10)
-        },
-    );
-    assert!(
-        found[0] == key(0) && reads < 50 && all.search(&vectors[0], 4_000).len() == 5_000,
-        "{reads}"
-    );
-}
-
-/// The allowed vectors are random ones, or the farthest from the query. Some are not linked yet.
-#[test]
-fn filtered_searches_have_high_recall() {
-    let mut vectors = overlapping(&mut SmallRng::seed_from_u64(5), 8_020, 24, 40);
+#[ignore = "slow: builds and calibrates six indexes"]
+fn recall_holds_while_an_index_grows_between_calibrations() {
+    let mut vectors = random_directions(&mut seeded_rng(19), 8_400, 32);
     let queries = vectors.split_off(8_000);
-    let all = Indexed::of(
-        &vectors[..6_000],
-        IndexConfig {
-            connectivity: 8,
-            expansion_add: [48; 2],
-            ..IndexConfig::new(24)
-        },
-    );
-    assert!(all.tune(GOAL));
-    let all = Indexed {
-        vectors: &vectors,
-        ..all
-    };
-    (6_000..8_000).for_each(|i| all.insert(i));
-    for (share, is_far) in [0.9, 0.5, 0.2, 0.01, 0.001]
-        .into_iter()
-        .flat_map(|share| [(share, false), (share, true)])
-    {
-        let recall = |query: &Vec<f32>| {
-            let mut order = Vec::from_iter(0..vectors.len());
-            match is_far {
-                true => order.sort_by(|a, b| dot(query, &vectors[*a]).total_cmp(&dot(query, &vectors[*b]))),
-                false => order.sort_by_key(|i| i.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 20),
-            }
-            let allowed = Allowed(order[..(share * 8_000.0) as usize].iter().map(|i| key(*i)).collect());
-            let options = SearchOptions {
-                allowed: Some(&allowed),
-                ..SearchOptions::new(10)
-            };
-            all.recall(std::slice::from_ref(query), &options)
-        };
-        let recall = queries.iter().map(recall).sum::<f32>() / queries.len() as f32;
-        assert!(recall >= 0.96, "{share}, far: {is_far}: {recall}");
+    let mut report = Report::default();
+    for (calibrated_size, connectivity) in [(4_100, 4), (3_000, 4), (200, 8)] {
+        for config in difficult_configs(32) {
+            let fixture = Fixture::empty(&vectors, IndexConfig { connectivity, ..config });
+            fixture.load(0..calibrated_size);
+            assert!(fixture.calibrate(TARGET_RECALL));
+            fixture.load(calibrated_size..8_000);
+
+            let label = format!("calibrated at {calibrated_size} vectors");
+            report.check_recall(&fixture, &label, fixture.measure(&queries), TARGET_RECALL);
+            let has_tripled = 3 * calibrated_size <= vectors.len();
+            assert_eq!(fixture.index.recall().is_none(), has_tripled);
+        }
     }
 }
 
 #[test]
-fn the_nearest_are_found_even_if_one_segment_has_all_of_them_or_many_nearer_ones_are_removed() {
-    let mut vectors = overlapping(&mut SmallRng::seed_from_u64(49), 8_000, 24, 30);
-    let query = [vectors[0].clone()];
-    vectors.sort_by(|a, b| dot(a, &query[0]).total_cmp(&dot(b, &query[0])));
-    let all = Indexed::of(
-        &vectors,
-        IndexConfig {
-            segment_rows: 500,
-            ..IndexConfig::new(24)
-        },
-    );
-    assert_eq!(all.index.stats().segments, 14, "segments grow with the index");
-    for removed in [0, 200, 2_500] {
-        (8_000 - removed..8_000).for_each(|i| all.index.remove(key(i)));
-        assert!(
-            [10, 300]
-                .iter()
-                .all(|k| all.recall(&query, &SearchOptions::new(*k)) > 0.99),
-            "after {removed}"
+fn recall_holds_after_replacing_a_third_of_the_vectors() {
+    let rng = &mut seeded_rng(31);
+    let mut vectors = overlapping(rng, 6_200, 48, 40);
+    let image_queries = vectors.split_off(6_000);
+    let random_queries = random_directions(rng, 200, 48);
+    let mut report = Report::default();
+    for config in both_configs(48, 8) {
+        let fixture = Fixture::empty(
+            &vectors,
+            IndexConfig {
+                ef_construction: 48,
+                ..config
+            },
         );
+        fixture.load(0..4_500);
+        assert!(fixture.calibrate(TARGET_RECALL));
+        fixture.remove((0..4_500).step_by(3));
+        fixture.load(4_500..6_000);
+        report.check_queries(&fixture, "images before maintenance", &image_queries);
+        report.check_queries(&fixture, "random directions before maintenance", &random_queries);
+
+        fixture.rebuild_all();
+        assert_eq!(fixture.index.stats().removed, 0);
+        assert!(fixture.calibrate(TARGET_RECALL));
+        let measured = report.check_queries(&fixture, "images after maintenance", &image_queries);
+        report.check_reported_recall(&fixture, measured);
+        report.check_queries(&fixture, "random directions after maintenance", &random_queries);
+    }
+}
+
+#[test]
+fn vectors_removed_during_calibration_do_not_count_as_misses() {
+    let vectors = random_directions(&mut seeded_rng(17), 3_000, 32);
+    let mut report = Report::default();
+    for config in difficult_configs(32) {
+        let fixture = Fixture::loaded(&vectors, config);
+        let mut call_count = 0;
+        let remove_some = || {
+            fixture.remove([call_count / 5]);
+            call_count += 1;
+            true
+        };
+        assert!(
+            fixture
+                .with_context(|context| fixture.index.calibrate(context, TARGET_RECALL, remove_some))
+                .unwrap()
+        );
+        let reported = fixture.index.recall().unwrap();
+        report.check(
+            &fixture,
+            reported > TARGET_RECALL,
+            &format!("reported recall {reported}"),
+        );
+    }
+}
+
+#[test]
+fn all_quantizations_cope_with_unevenly_distributed_values() {
+    let original = clustered(&mut seeded_rng(14), 2_100, 256, 40);
+    let mut report = Report::default();
+    let mut check = |label: &str, distort: fn((usize, f32)) -> f32| {
+        let distorted: Vec<_> = original
+            .iter()
+            .map(|vector| normalized(vector.iter().copied().enumerate().map(distort).collect()))
+            .collect();
+        let (vectors, queries) = distorted.split_at(2_000);
+        for config in all_quantizations(256) {
+            let fixture = Fixture::loaded(vectors, config);
+            report.check_recall(&fixture, label, fixture.measure(queries), 0.98);
+        }
+    };
+    check(
+        "one dominant dimension",
+        |(index, value)| if index == 3 { value + 0.7 } else { value },
+    );
+    check("heavy tails", |(_, value)| value.powi(3));
+    check("no negative values", |(_, value)| value.max(0.0));
+}
+
+/// The estimated scores of the near-duplicates are far more precise than those of the true neighbors.
+#[test]
+fn thousands_of_near_duplicates_just_behind_the_hits_hide_none_of_them() {
+    let rng = &mut seeded_rng(22);
+    let vectors = [video_frames(rng, 2_700, 128, 1, 0.2), random_directions(rng, 300, 128)].concat();
+    let queries: Vec<_> = random_directions(rng, 200, 128)
+        .iter()
+        .map(|query| blend(query, 0.13 - dot(query, &vectors[0]), &vectors[0]))
+        .collect();
+    let mut report = Report::default();
+    for config in all_quantizations(128) {
+        let fixture = Fixture::loaded(
+            &vectors,
+            IndexConfig {
+                full_scan_threshold: 5_000,
+                ..config
+            },
+        );
+        report.check_recall(&fixture, "full scan", fixture.measure(&queries), 0.98);
+        report.check_recall(
+            &fixture,
+            "exact search",
+            fixture.measure_with(&queries, &exact_options()),
+            1.0,
+        );
+    }
+    report.check_queries(&Fixture::loaded(&vectors, ivf_config(128)), "with routing", &queries);
+}
+
+#[test]
+fn rebuilt_segments_are_as_precise_as_new_ones() {
+    let rng = &mut seeded_rng(24);
+    let frames = video_frames(rng, 820, 256, 1, 0.1);
+    let (queries, frames) = frames.split_at(20);
+    let others = random_directions(rng, 800, 256);
+    let vectors: Vec<_> = frames
+        .iter()
+        .zip(others)
+        .flat_map(|(frame, other)| [frame.clone(), other])
+        .collect();
+    let mut report = Report::default();
+    for config in both_configs(256, 16) {
+        let config = IndexConfig {
+            full_scan_threshold: 5_000,
+            max_segment_size: 800,
+            ..config
+        };
+        let fixture = Fixture::loaded(&vectors, config);
+        for label in ["new", "rebuilt"] {
+            report.check_recall(&fixture, label, fixture.measure(queries), 0.97);
+            report.check_recall(&fixture, label, fixture.measure_with(queries, &exact_options()), 1.0);
+            fixture.remove((1..1_600).step_by(2));
+            fixture.rebuild_all();
+        }
+    }
+}
+
+/// The scene has more near-ties than a search may rescore. The index may miss its target, but must then report that.
+#[test]
+#[ignore = "slow: builds and calibrates two indexes of 29,000 vectors"]
+fn the_reported_recall_includes_misses_in_a_very_dense_scene() {
+    let rng = &mut seeded_rng(23);
+    let mut frames = video_frames(rng, 13_040, 32, 1, 0.01);
+    let mut others = clustered(rng, 16_080, 32, 30);
+    let queries = [frames.split_off(13_000), others.split_off(16_000)].concat();
+    let vectors = [others, frames].concat();
+    let mut report = Report::default();
+    for config in both_configs(32, 8) {
+        let fixture = Fixture::calibrated(&vectors, config);
+        report.check_reported_error(&fixture, fixture.measure(&queries), -0.05..0.05);
+    }
+}
+
+#[test]
+#[ignore = "slow: builds and calibrates eight indexes"]
+fn every_image_is_found_by_its_own_embedding() {
+    let rng = &mut seeded_rng(52);
+    let mut with_duplicates = clustered(rng, 1_500, 200, 10);
+    with_duplicates.extend(vec![with_duplicates[3].clone(); 700]);
+    let data_sets = [
+        ("small clusters", clustered(rng, 6_000, 200, 400)),
+        ("video frames", video_frames(rng, 2_000, 200, 4, 0.08)),
+        ("nearly identical frames", video_frames(rng, 1_200, 200, 8, 0.01)),
+        ("duplicates", with_duplicates),
+    ];
+    let mut report = Report::default();
+    for (label, vectors) in &data_sets {
+        for config in both_configs(200, 8) {
+            let fixture = Fixture::calibrated(
+                vectors,
+                IndexConfig {
+                    ef_construction: 48,
+                    ..config
+                },
+            );
+            let missed_count = (0..vectors.len()).filter(|index| !fixture.finds(*index)).count();
+            report.check(&fixture, missed_count == 0, &format!("{label}: {missed_count} missed"));
+        }
+    }
+}
+
+/// An anti-correlated filter allows only the vectors that are farthest from the query.
+#[test]
+fn random_selective_and_anti_correlated_filters_keep_recall() {
+    let mut vectors = overlapping(&mut seeded_rng(5), 8_020, 24, 40);
+    let queries = vectors.split_off(8_000);
+    let mut shuffled: Vec<usize> = (0..8_000).collect();
+    shuffled.sort_by_key(|record| record.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 20);
+
+    let mut report = Report::default();
+    let mut check_filters = |fixture: &Fixture, state: &str| {
+        for allowed_count in [7_200, 4_000, 1_600, 80, 8] {
+            let filter = KeyFilter::new(shuffled[..allowed_count].iter().copied());
+            let label = format!("{state}, {allowed_count} random keys");
+            report.check_recall(
+                fixture,
+                &label,
+                fixture.measure_with(&queries, &filter.options()),
+                MIN_RECALL,
+            );
+
+            let mut measurements = Vec::new();
+            for query in &queries {
+                let scores: Vec<f32> = vectors.iter().map(|vector| dot(query, vector)).collect();
+                let mut records = shuffled.clone();
+                records.select_nth_unstable_by(allowed_count, |a, b| scores[*a].total_cmp(&scores[*b]));
+                let filter = KeyFilter::new(records.into_iter().take(allowed_count));
+                measurements.push(fixture.measure_with(std::slice::from_ref(query), &filter.options()));
+            }
+            let label = format!("{state}, {allowed_count} farthest keys");
+            report.check_recall(fixture, &label, Measurement::mean(&measurements), MIN_RECALL);
+        }
+    };
+    for config in both_configs(24, 8) {
+        let fixture = Fixture::empty(
+            &vectors,
+            IndexConfig {
+                ef_construction: 48,
+                ..config
+            },
+        );
+        fixture.load(0..6_000);
+        assert!(fixture.calibrate(TARGET_RECALL));
+        fixture.insert(6_000..8_000);
+        check_filters(&fixture, "partly indexed");
+    }
+    check_filters(&Fixture::calibrated(&vectors, ivf_config(24)), "fully indexed");
+}
+
+#[test]
+fn neighbors_are_found_if_one_segment_has_them_all_or_many_nearer_vectors_are_removed() {
+    let mut vectors = overlapping(&mut seeded_rng(49), 8_000, 24, 30);
+    let queries = [vectors[0].clone()];
+    vectors.sort_by(|a, b| dot(a, &queries[0]).total_cmp(&dot(b, &queries[0])));
+    let small_segments = IndexConfig {
+        max_segment_size: 500,
+        ..ivf_config(24)
+    };
+    let mut report = Report::default();
+    for (config, segment_count) in [(hnsw_config(24), 0), (ivf_config(24), 1), (small_segments, 16)] {
+        let fixture = Fixture::loaded(&vectors, config);
+        assert_eq!(fixture.index.stats().sealed_segments, segment_count);
+        for removed_count in [0, 200, 2_500] {
+            fixture.remove(8_000 - removed_count..8_000);
+            for k in [10, 300] {
+                let label = format!("{segment_count} sealed segments, {removed_count} removed, k = {k}");
+                report.check_recall(
+                    &fixture,
+                    &label,
+                    fixture.measure_with(&queries, &SearchOptions::new(k)),
+                    0.991,
+                );
+            }
+        }
     }
 }

@@ -1,152 +1,153 @@
-//! Searches, writes and background work on one index at once, with its invariants checked all the while.
+//! Runs searches, writes and maintenance concurrently, and checks the results of the searches.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::RwLock;
-use rand::rngs::SmallRng;
-use rand::{RngExt, SeedableRng};
+use rand::RngExt;
 
 use super::data::clustered;
 use super::*;
 
 const DIMENSION: usize = 24;
-const COUNT: usize = 3_000;
+const RECORD_COUNT: usize = 3_000;
+/// The writer waits while more vectors than this are unindexed, so that it overlaps with many rounds of maintenance.
+const MAX_BACKLOG: usize = 500;
 
-/// Which vectors a search must find, and which it must not.
-#[derive(Default)]
-struct Model {
-    /// Inserted and not removed. An entry leaves before `remove` is called, so that what is here must be found.
-    live: RwLock<BTreeSet<usize>>,
-    /// `remove` has returned.
-    removed: RwLock<BTreeSet<u64>>,
+struct StressTest<'a> {
+    fixture: Fixture<'a>,
+    /// The records that a search must find. A record leaves this set before it is removed from the index.
+    live_records: RwLock<BTreeSet<usize>>,
+    is_done: AtomicBool,
 }
 
-impl Model {
-    fn any_live(&self, rng: &mut SmallRng) -> Option<usize> {
-        let (live, from) = (self.live.read(), rng.random_range(0..COUNT));
-        live.range(from..).chain(live.range(..from)).next().copied()
+impl StressTest<'_> {
+    fn is_running(&self) -> bool {
+        !self.is_done.load(Ordering::SeqCst)
     }
-}
 
-fn search_and_check(all: &Indexed, model: &Model, rng: &mut SmallRng) {
-    let gone = model.removed.read().clone();
-    let Some(i) = model.any_live(rng) else { return };
-    let hits = all.search(&all.vectors[i], 3);
-    assert!(
-        hits.iter().all(|hit| !gone.contains(hit)),
-        "a removed key came back: {hits:?}"
-    );
-    assert_eq!(BTreeSet::from_iter(&hits).len(), hits.len(), "a key twice");
-    // A vector that was removed during the search need not be found.
-    assert!(
-        hits.first() == Some(&key(i)) || !model.live.read().contains(&i),
-        "{i} is lost: {:?}",
-        all.index.stats()
-    );
-}
+    fn is_live(&self, record: usize) -> bool {
+        self.live_records.read().contains(&record)
+    }
 
-fn write(all: &Indexed, model: &Model, rng: &mut SmallRng) {
-    for i in 0..COUNT {
-        all.index.insert(key(i), &all.vectors[i]);
-        model.live.write().insert(i);
-        if let Some(victim) = model.any_live(rng).filter(|_| rng.random_bool(0.35)) {
-            model.live.write().remove(&victim);
-            all.index.remove(key(victim));
-            model.removed.write().insert(key(victim));
-        }
-        if rng.random_bool(0.02) {
-            std::thread::sleep(Duration::from_millis(1));
+    fn random_live_record(&self, rng: &mut SmallRng) -> Option<usize> {
+        let start = rng.random_range(0..RECORD_COUNT);
+        let records = self.live_records.read();
+        records.range(start..).next().or(records.first()).copied()
+    }
+
+    fn run_searcher(&self, rng: &mut SmallRng) {
+        while self.is_running() {
+            let removed_keys: Vec<u64> = self.fixture.removed_records.lock().iter().copied().map(key).collect();
+            let Some(record) = self.random_live_record(rng) else {
+                continue;
+            };
+            let hits = self.fixture.top_keys(&self.fixture.vectors[record], 3);
+            assert!(
+                !hits.iter().any(|hit| removed_keys.contains(hit)),
+                "a removed key is among {hits:?}"
+            );
+            // The record may have been removed during the search.
+            let is_found = hits.first() == Some(&key(record));
+            assert!(
+                is_found || !self.is_live(record),
+                "{record} is lost: {:?}",
+                self.fixture.index.stats()
+            );
         }
     }
-}
 
-/// One round of the background worker. Returns whether more work is left.
-fn work(all: &Indexed, model: &Model, rng: &mut SmallRng, rebuilds: &mut usize) -> bool {
-    let link = || all.index.link(50).is_ok();
-    if !all.index.shorten_if_due(false) && all.index.has_codes() && rng.random_bool(0.1) {
-        assert!(all.index.lengthen(&all.stored(), link).unwrap());
+    fn run_writer(&self, rng: &mut SmallRng) {
+        for record in 0..RECORD_COUNT {
+            self.fixture.insert([record]);
+            self.live_records.write().insert(record);
+            if rng.random_bool(0.35) {
+                let victim = self.random_live_record(rng).unwrap();
+                self.live_records.write().remove(&victim);
+                self.fixture.remove([victim]);
+            }
+
+            if rng.random_bool(0.02) {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+            while self.is_running() && self.fixture.index.stats().unindexed > MAX_BACKLOG {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+        }
     }
-    let live = Vec::from_iter((0..20).filter_map(|_| model.any_live(rng)));
-    let back = all.restored();
-    assert!(
-        live.into_iter()
-            .all(|i| back.finds(i) || !model.live.read().contains(&i)),
-        "a restored index lost a key"
-    );
-    *rebuilds += usize::from(all.index.rebuild_bytes().is_some() && all.rebuild(link));
-    all.index.link(rng.random_range(1..600)).unwrap() || all.index.rebuild_bytes().is_some()
+
+    /// Exports, rebuilds and indexes until the writer has finished and no work is left. Returns the number of rebuilds.
+    fn run_maintenance(&self, rng: &mut SmallRng, is_writer_finished: impl Fn() -> bool) -> usize {
+        let mut rebuild_count = 0;
+        loop {
+            let was_writer_finished = is_writer_finished();
+            let records: Vec<usize> = (0..20).filter_map(|_| self.random_live_record(rng)).collect();
+            let restarted = self.fixture.restarted();
+            for record in records {
+                assert!(
+                    restarted.finds(record) || !self.is_live(record),
+                    "the export lacks {record}"
+                );
+            }
+
+            if self.fixture.is_rebuild_due() {
+                assert!(self.fixture.rebuild(|| {
+                    self.fixture.index_pending(50);
+                    true
+                }));
+                rebuild_count += 1;
+            }
+            let has_more_work = self.fixture.index_pending(rng.random_range(1..600)) || self.fixture.is_rebuild_due();
+            if was_writer_finished && !has_more_work {
+                return rebuild_count;
+            }
+        }
+    }
 }
 
 fn run(seed: u64, config: IndexConfig) {
-    let rng = &mut SmallRng::seed_from_u64(seed);
-    let vectors = clustered(rng, COUNT, DIMENSION, 40);
-    let model = Model::default();
-    let is_done = AtomicBool::new(false);
-    let all = Indexed::empty(&vectors, config);
-    let mut rebuilds = 0;
-    std::thread::scope(|scope| {
-        let all = &all;
-        let model = &model;
-        let is_done = &is_done;
-        for mut rng in (1..=4).map(|n| SmallRng::seed_from_u64(seed ^ n)) {
-            scope.spawn(move || {
-                (0..)
-                    .take_while(|_| !is_done.load(Ordering::SeqCst))
-                    .for_each(|_: u64| search_and_check(all, model, &mut rng))
-            });
+    let rng = &mut seeded_rng(seed);
+    let vectors = clustered(rng, RECORD_COUNT, DIMENSION, 40);
+    let test = &StressTest {
+        fixture: Fixture::empty(&vectors, IndexConfig { threads: 4, ..config }),
+        live_records: RwLock::default(),
+        is_done: AtomicBool::new(false),
+    };
+    let rebuild_count = std::thread::scope(|scope| {
+        for searcher in 1..=4_u64 {
+            scope.spawn(move || test.run_searcher(&mut seeded_rng(seed ^ searcher)));
         }
-        let writer = scope.spawn(move || write(all, model, &mut SmallRng::seed_from_u64(seed ^ 99)));
-        let worker =
-            std::panic::AssertUnwindSafe(|| while !writer.is_finished() | work(all, model, rng, &mut rebuilds) {});
-        // The searching threads end even after a panic. Otherwise the test would hang.
-        let worked = std::panic::catch_unwind(worker);
-        is_done.store(true, Ordering::SeqCst);
-        worked.unwrap();
+        let writer = scope.spawn(move || test.run_writer(&mut seeded_rng(seed ^ 99)));
+        // The other threads must also stop after a panic, or the test would hang.
+        let result = catch_unwind(AssertUnwindSafe(|| test.run_maintenance(rng, || writer.is_finished())));
+        test.is_done.store(true, Ordering::SeqCst);
+        result.unwrap()
     });
-    let (live, stats) = (model.live.read(), all.index.stats());
-    assert!(
-        rebuilds > 0 && (stats.unindexed, stats.graph - stats.removed) == (0, live.len()),
-        "{rebuilds}, {stats:?}"
-    );
-    assert!(live.iter().all(|i| all.finds(*i)));
+
+    assert!(rebuild_count > 0);
+    assert_eq!(test.fixture.index.stats().unindexed, 0);
+    assert_eq!(test.fixture.live_count(), test.live_records.read().len());
+    test.fixture.assert_finds_only_live(0..RECORD_COUNT);
 }
 
-/// `OMMA_SEED` repeats the changes of a run, but not the scheduling of its threads.
+/// `OMMA_SEED` repeats the writes of a run, but not the scheduling of its threads.
 #[test]
 fn live_vectors_are_found_and_removed_ones_are_not() {
-    let seed = std::env::var("OMMA_SEED")
-        .ok()
-        .and_then(|seed| seed.parse().ok())
-        .unwrap_or_else(rand::random);
-    println!("seed {seed}");
-    run(seed, IndexConfig::new(DIMENSION));
+    let seed = random_seed();
+    run(seed, hnsw_config(DIMENSION));
     run(
         seed,
         IndexConfig {
-            segment_rows: 300,
-            ..IndexConfig::new(DIMENSION)
+            ivf_threshold: 600,
+            ..ivf_config(DIMENSION)
         },
     );
     run(
         seed,
         IndexConfig {
-            segment_rows: 300,
-            ..of_codes(DIMENSION)
+            max_segment_size: 300,
+            ..ivf_config(DIMENSION)
         },
     );
-}
-
-/// Each write asks for the sizes, on a thread that also serves Raft.
-#[test]
-fn searches_writes_and_sizes_do_not_wait_for_the_builder() {
-    let vectors = clustered(&mut SmallRng::seed_from_u64(5), 300, DIMENSION, 30);
-    let all = Indexed {
-        vectors: &vectors,
-        ..Indexed::of(&vectors[..299], IndexConfig::new(DIMENSION))
-    };
-    let segments = all.index.segments();
-    let _busy = segments[0].work.lock();
-    all.index.insert(key(299), &vectors[299]);
-    assert!(all.finds(299) && all.index.stats().unindexed == 1 && all.index.memory_bytes() > 0);
 }

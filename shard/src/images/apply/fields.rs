@@ -44,6 +44,7 @@ impl PendingChanges<'_> {
         } = self.writer(uid);
         let schema = collection.schema.get_or_insert(StoredSchema {
             quantization: new_schema.quantization,
+            index: new_schema.index,
             ..Default::default()
         });
         for (id, field) in &new_schema.fields {

@@ -311,7 +311,7 @@ fn a_failed_publish_leaves_counts_and_digest_unchanged() {
         index_changes,
     };
     assert!(matches!(data.publish(next), Err(StateError::Damaged { .. })));
-    assert_eq!(data.collections.indexes(1).unwrap().stats().graph, 2);
+    assert_eq!(data.collections.indexes(1).unwrap().stats().indexed, 2);
     assert_eq!(data.collections.get(1).unwrap().image_count, 0);
     assert_eq!(data.collections.digest(&HashMap::new()), digest::Digest::default());
 }

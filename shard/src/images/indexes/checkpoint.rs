@@ -1,17 +1,20 @@
-//! Checkpoints: a collection's HNSW graphs and attribute index, saved to disk so that a restart need not rebuild them.
+//! Checkpoints: a collection's vector and attribute indexes, saved to disk so that a restart need not rebuild them.
 //!
 //! Each checkpoint is a write-once directory named `<uid in hex>.<sequence number>`. Its data is written first, then
 //! its manifest, and only then is the previous checkpoint deleted. The newest checkpoint with a manifest is therefore
 //! complete, no matter when the process crashes. A corrupt checkpoint causes a rebuild, but never data loss.
+//!
+//! The sealed segments of vector indexes are stored outside that directory; see [`super::checkpoint_segments`].
 
 use std::fs;
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use omma_common::ids::FieldId;
-use omma_index::Exported;
+use omma_index::SealedSegment;
 use omma_proto::internal::v1::{CheckpointGraph, CheckpointManifest, StoredCollection};
 
+use super::checkpoint_segments::{SEGMENTS_DIR, StoredSegments};
 use super::checkpoint_store::{self, PartReader};
 use crate::format::{damaged, message_with_checksum, read_message};
 use crate::group::state_machine::StateError;
@@ -22,7 +25,7 @@ use crate::store::StoreError;
 const MANIFEST_FILE: &str = "manifest";
 /// Temporary name of the manifest, which is renamed after it is complete and durable.
 const TEMP_MANIFEST_FILE: &str = "manifest.new";
-/// The subdirectory that holds the graphs and the attribute index.
+/// The subdirectory that holds the attribute index, and the vector indexes without their sealed segments.
 const DATA_DIR: &str = "files";
 /// The radix in which a collection UID is written in a directory name.
 pub(in crate::images) const UID_RADIX: u32 = 16;
@@ -32,7 +35,7 @@ pub(in crate::images) const UID_RADIX: u32 = 16;
 pub(in crate::images) struct CheckpointExtent {
     /// The checkpoint contains all live embeddings that were written up to this position in the Raft log.
     pub(in crate::images) watermark: Version,
-    /// Number of embeddings in its graphs.
+    /// Number of indexed embeddings in its vector indexes.
     pub(in crate::images) embedding_count: usize,
 }
 
@@ -46,7 +49,7 @@ impl CheckpointExtent {
     }
 }
 
-fn path(folder: &Path, uid: u64, number: u64) -> PathBuf {
+pub(super) fn path(folder: &Path, uid: u64, number: u64) -> PathBuf {
     folder.join(format!("{uid:016x}.{number}"))
 }
 
@@ -88,57 +91,81 @@ pub(in crate::images) fn with_path(path: &Path) -> impl FnOnce(std::io::Error) -
 
 /// Writes a new checkpoint of a collection, and deletes the older ones.
 ///
-/// `write_graph` is called for each of `fields`. `write_attributes` is called last. It writes the attribute index, and
-/// must not return until every indexed record is durable in the table.
+/// `segments` are the sealed segments of all vector indexes; only the new ones are written. `write_root` writes the
+/// rest of the index of each of `fields`. `write_attributes` is called last. It writes the attribute index, and must
+/// not return until every indexed record is durable in the table.
 pub(in crate::images) fn write(
     folder: &Path,
     collection: &StoredCollection,
     fields: &[FieldId],
-    write_graph: impl Fn(FieldId, &mut dyn Write) -> std::io::Result<Exported>,
+    segments: &[SealedSegment],
+    write_root: impl Fn(FieldId, &mut dyn Write) -> std::io::Result<CheckpointExtent>,
     write_attributes: impl Fn(&mut dyn Write) -> std::io::Result<()>,
 ) -> Result<CheckpointExtent, StateError> {
     let uid = collection.uid;
+    let old_segments = stored_segments(folder, uid)?;
+    old_segments.remove_unlisted()?;
     let number = sequence_numbers(folder, uid)?.last().map_or(1, |last| last + 1);
     let path = path(folder, uid, number);
     fs::create_dir_all(&path).map_err(with_path(&path))?;
 
-    // The store holds numbered byte streams, called parts. Part 0 is the attribute index, and the graphs follow. The
-    // parts are written in descending order, so each graph is inserted at the front to match the order of `fields`.
-    let mut graphs: Vec<CheckpointGraph> = Vec::new();
-    let files = checkpoint_store::write(&path.join(DATA_DIR), 1 + fields.len() as u8, |part, out| {
-        if part == 0 {
-            return write_attributes(out);
-        }
-        let field_id = fields[usize::from(part) - 1];
-        let Exported { watermark, count } = write_graph(field_id, out)?;
-        graphs.insert(
-            0,
-            CheckpointGraph {
-                field_id,
-                watermark,
-                count: count as u64,
-            },
-        );
-        Ok(())
+    let written = old_segments.write_missing(segments).and_then(|new_segments| {
+        let manifest = CheckpointManifest {
+            collection: Some(collection.clone()),
+            segments: new_segments.entries.clone(),
+            ..write_parts(&path.join(DATA_DIR), fields, write_root, write_attributes)?
+        };
+        write_manifest(&path, &message_with_checksum(&manifest))?;
+        Ok((CheckpointExtent::from_graphs(&manifest.graphs), new_segments))
     });
-
-    let extent = CheckpointExtent::from_graphs(&graphs);
-    let manifest = |files| CheckpointManifest {
-        graphs,
-        files: Some(files),
-        collection: Some(collection.clone()),
+    let (extent, new_segments) = match written {
+        Ok(written) => written,
+        Err(error) => {
+            // Free the space of the incomplete checkpoint, because the disk may be full.
+            drop(remove_folder(&path));
+            drop(old_segments.remove_unlisted());
+            return Err(StoreError::from_io(&path, error).into());
+        }
     };
-    if let Err(error) = files.and_then(|files| write_manifest(&path, &message_with_checksum(&manifest(files)))) {
-        // Free the space of the incomplete checkpoint, because the disk may be full.
-        drop(remove_folder(&path));
-        return Err(StoreError::from_io(&path, error).into());
-    }
     sync_folder(folder).map_err(with_path(folder))?;
 
     for old in sequence_numbers(folder, uid)?.into_iter().filter(|old| *old < number) {
         remove_folder(&self::path(folder, uid, old))?;
     }
+    new_segments.remove_unlisted()?;
     Ok(extent)
+}
+
+/// Writes the checkpoint's own database into `folder`. Returns a manifest that describes only that database.
+fn write_parts(
+    folder: &Path,
+    fields: &[FieldId],
+    write_root: impl Fn(FieldId, &mut dyn Write) -> std::io::Result<CheckpointExtent>,
+    write_attributes: impl Fn(&mut dyn Write) -> std::io::Result<()>,
+) -> std::io::Result<CheckpointManifest> {
+    // The database holds numbered byte streams, called parts. Part 0 is the attribute index, and the vector indexes
+    // follow. The parts are written in descending order.
+    let mut graphs = Vec::new();
+    let files = checkpoint_store::write(folder, 1 + fields.len() as u8, |part, out| {
+        if part == 0 {
+            return write_attributes(out);
+        }
+        let field_id = fields[usize::from(part) - 1];
+        let extent = write_root(field_id, out)?;
+        graphs.push(CheckpointGraph {
+            field_id,
+            watermark: extent.watermark,
+            count: extent.embedding_count as u64,
+        });
+        Ok(())
+    })?;
+    graphs.reverse();
+
+    Ok(CheckpointManifest {
+        graphs,
+        files: Some(files),
+        ..CheckpointManifest::default()
+    })
 }
 
 /// Atomically and durably creates the manifest in `folder`.
@@ -153,7 +180,7 @@ fn write_manifest(folder: &Path, manifest: &[u8]) -> std::io::Result<()> {
 }
 
 /// Makes the creation, renaming and removal of the entries in `folder` durable.
-fn sync_folder(folder: &Path) -> std::io::Result<()> {
+pub(super) fn sync_folder(folder: &Path) -> std::io::Result<()> {
     fs::File::open(folder)?.sync_all()
 }
 
@@ -164,6 +191,8 @@ pub(in crate::images) struct Checkpoint {
     pub(in crate::images) collection: Option<StoredCollection>,
     pub(in crate::images) graphs: Vec<(FieldId, PartReader)>,
     pub(in crate::images) attributes: PartReader,
+    /// The sealed segments, each of which is verified only when it is opened.
+    pub(in crate::images) segments: StoredSegments,
 }
 
 /// Opens the newest complete checkpoint of a collection, if there is one.
@@ -171,6 +200,40 @@ pub(in crate::images) struct Checkpoint {
 /// # Errors
 /// Returns [`StateError::Damaged`] if the checkpoint is corrupt. Fails if its directory cannot be read.
 pub(in crate::images) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoint>, StateError> {
+    let Some((path, manifest)) = read_newest_manifest(folder, uid)? else {
+        return Ok(None);
+    };
+
+    let name = path.display().to_string();
+    let parts = checkpoint_store::read(&path.join(DATA_DIR), &manifest.files.unwrap_or_default());
+    let mut parts = parts.map_err(|error| damaged(&name, error.to_string()))?.into_iter();
+    // The first part is the attribute index. Exactly one part must remain for each vector index in the manifest.
+    let attributes = parts.next().filter(|_| parts.len() == manifest.graphs.len());
+    let attributes = attributes.ok_or_else(|| damaged(&name, "one of its indexes is missing"))?;
+
+    let graphs = manifest.graphs.iter().map(|graph| graph.field_id).zip(parts).collect();
+    Ok(Some(Checkpoint {
+        extent: CheckpointExtent::from_graphs(&manifest.graphs),
+        collection: manifest.collection,
+        graphs,
+        attributes,
+        segments: StoredSegments::new(folder, uid, manifest.segments),
+    }))
+}
+
+/// The sealed segments of a collection's newest complete checkpoint. A corrupt checkpoint has none.
+pub(super) fn stored_segments(folder: &Path, uid: u64) -> Result<StoredSegments, StateError> {
+    let entries = match read_newest_manifest(folder, uid) {
+        Ok(Some((_, manifest))) => manifest.segments,
+        // An I/O error may be transient. Reporting no segments would make the caller delete valid ones.
+        Err(error @ StateError::File { .. }) => return Err(error),
+        Ok(None) | Err(_) => Vec::new(),
+    };
+    Ok(StoredSegments::new(folder, uid, entries))
+}
+
+/// Returns the directory and the manifest of a collection's newest complete checkpoint, if there is one.
+fn read_newest_manifest(folder: &Path, uid: u64) -> Result<Option<(PathBuf, CheckpointManifest)>, StateError> {
     for number in sequence_numbers(folder, uid)?.into_iter().rev() {
         let path = path(folder, uid, number);
         let encoded = match fs::read(path.join(MANIFEST_FILE)) {
@@ -179,26 +242,13 @@ pub(in crate::images) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoi
             read => read.map_err(with_path(&path))?,
         };
 
-        let name = path.display().to_string();
-        let manifest: CheckpointManifest = read_message(&name, &encoded)?;
-        let parts = checkpoint_store::read(&path.join(DATA_DIR), &manifest.files.unwrap_or_default());
-        let mut parts = parts.map_err(|error| damaged(&name, error.to_string()))?.into_iter();
-        // The first part is the attribute index. Exactly one part must remain for each graph in the manifest.
-        let attributes = parts.next().filter(|_| parts.len() == manifest.graphs.len());
-        let attributes = attributes.ok_or_else(|| damaged(&name, "a graph or its attribute index is missing"))?;
-
-        let graphs = manifest.graphs.iter().map(|graph| graph.field_id).zip(parts).collect();
-        return Ok(Some(Checkpoint {
-            extent: CheckpointExtent::from_graphs(&manifest.graphs),
-            collection: manifest.collection,
-            graphs,
-            attributes,
-        }));
+        let manifest = read_message(&path.display().to_string(), &encoded)?;
+        return Ok(Some((path, manifest)));
     }
     Ok(None)
 }
 
-/// Removes the unfinished and superseded checkpoints that a crash has left behind, for all collections.
+/// Removes the unfinished and superseded checkpoints and segments that a crash has left behind, for all collections.
 ///
 /// No checkpoint may be written during this call.
 pub(in crate::images) fn remove_leftovers(folder: &Path) -> Result<(), StateError> {
@@ -210,6 +260,15 @@ pub(in crate::images) fn remove_leftovers(folder: &Path) -> Result<(), StateErro
             kept_uid = Some(uid);
         } else {
             remove_folder(&path)?;
+        }
+    }
+
+    let mut segments = numbered_folders(&folder.join(SEGMENTS_DIR), UID_RADIX)?;
+    segments.dedup_by_key(|(uid, _)| *uid);
+    for (uid, _) in segments {
+        // An unreadable checkpoint must not prevent the start. It is reported when its collection is opened.
+        if let Ok(segments) = stored_segments(folder, uid) {
+            segments.remove_unlisted()?;
         }
     }
     Ok(())
@@ -226,29 +285,28 @@ pub(in crate::images) fn remove_folder(path: &Path) -> Result<(), StateError> {
 /// Durably removes all checkpoints of a collection. The newest goes last, so that a crash cannot expose an older one.
 pub(in crate::images) fn remove(folder: &Path, uid: u64) -> Result<(), StateError> {
     let numbers = sequence_numbers(folder, uid)?;
-    if numbers.is_empty() {
-        return Ok(());
+    for number in &numbers {
+        remove_folder(&path(folder, uid, *number))?;
     }
-
-    for number in numbers {
-        remove_folder(&path(folder, uid, number))?;
+    if !numbers.is_empty() {
+        sync_folder(folder).map_err(with_path(folder))?;
     }
-    sync_folder(folder).map_err(with_path(folder))
+    StoredSegments::new(folder, uid, Vec::new()).remove_unlisted()
 }
 
 /// Minimum number of new images for a new checkpoint. A smaller graph can be rebuilt about as quickly as it can be
 /// loaded.
 pub(in crate::images) const MIN_NEW_IMAGES: usize = 2_000;
 
-/// Whether a new checkpoint is due for graphs that now hold `graph_size` images.
+/// Whether a new checkpoint is due for vector indexes that now hold `indexed_count` images.
 ///
-/// The cost of a checkpoint is proportional to the size of the graphs, so larger graphs need more new images to justify
-/// a checkpoint. The threshold is lower if the group is idle, because the checkpoint then competes with no writes.
-pub(in crate::images) fn is_due(last_checkpoint: CheckpointExtent, graph_size: usize, is_idle: bool) -> bool {
+/// A checkpoint rewrites the attribute index and any HNSW graphs, so a larger collection needs more new images to
+/// justify one. The threshold is lower if the group is idle, because the checkpoint then competes with no writes.
+pub(in crate::images) fn is_due(last_checkpoint: CheckpointExtent, indexed_count: usize, is_idle: bool) -> bool {
     /// Number of images that a restart can replay from the store in a few seconds.
     const QUICK_REPLAY_IMAGES: usize = 150_000;
 
-    // In an idle group, the graphs must have grown by 1/64. In a busy group, they must have grown by as many images as
+    // In an idle group, the indexes must have grown by 1/64. In a busy group, they must have grown by as many images as
     // a restart can replay quickly, but by no less than 1/32 and no more than 1/4.
     let saved_count = last_checkpoint.embedding_count;
     let required_growth = if is_idle {
@@ -256,7 +314,7 @@ pub(in crate::images) fn is_due(last_checkpoint: CheckpointExtent, graph_size: u
     } else {
         QUICK_REPLAY_IMAGES.clamp(saved_count / 32, saved_count / 4)
     };
-    graph_size.saturating_sub(saved_count) >= MIN_NEW_IMAGES.max(required_growth)
+    indexed_count.saturating_sub(saved_count) >= MIN_NEW_IMAGES.max(required_growth)
 }
 
 #[cfg(test)]
@@ -268,7 +326,12 @@ pub(in crate::images) mod tests {
     /// Corrupts a collection's newest checkpoint.
     pub(in crate::images) fn corrupt(folder: &Path, uid: u64) {
         let newest = *sequence_numbers(folder, uid).unwrap().last().unwrap();
-        let files = checkpoint_store::list_files(&path(folder, uid, newest).join(DATA_DIR)).unwrap();
+        corrupt_largest_file(&path(folder, uid, newest).join(DATA_DIR));
+    }
+
+    /// Flips a bit in the largest file under `folder`.
+    pub(in crate::images) fn corrupt_largest_file(folder: &Path) {
+        let files = checkpoint_store::list_files(folder).unwrap();
         let largest = files
             .into_iter()
             .max_by_key(|file| file.metadata().unwrap().len())
@@ -280,12 +343,12 @@ pub(in crate::images) mod tests {
     }
 
     /// A fake graph export of `len` bytes.
-    fn export(len: usize, watermark: u64) -> (Vec<u8>, Exported) {
+    fn export(len: usize, watermark: u64) -> (Vec<u8>, CheckpointExtent) {
         (
             (0..len).map(|i| (i * i / 7) as u8).collect(),
-            Exported {
+            CheckpointExtent {
                 watermark,
-                count: len / 100,
+                embedding_count: len / 100,
             },
         )
     }
@@ -293,13 +356,14 @@ pub(in crate::images) mod tests {
     fn write(
         folder: &Path,
         collection: &StoredCollection,
-        graph: &(Vec<u8>, Exported),
+        graph: &(Vec<u8>, CheckpointExtent),
         attributes: &[u8],
     ) -> Result<CheckpointExtent, StateError> {
         super::write(
             folder,
             collection,
             &[1],
+            &[],
             |_, out| out.write_all(&graph.0).map(|()| graph.1),
             |out| out.write_all(attributes),
         )

@@ -1,6 +1,6 @@
-//! Stores a checkpoint, the on-disk copy of a collection's indexes, in a write-once sled database. Each index is one
-//! numbered byte stream, called a *part*, which is split into *chunks* of one database entry each. No other module uses
-//! sled.
+//! Stores a checkpoint (the on-disk copy of a collection's indexes), or one of its sealed segments, in a write-once
+//! sled database. Each index or segment is one numbered byte stream, called a *part*, which is split into *chunks* of
+//! one database entry each. No other module uses sled.
 //!
 //! On corrupt files, sled can hang or allocate memory without bound. The digest of its large files is therefore
 //! verified before sled opens them. sled rewrites its few small files on every open, so these cannot be checksummed.

@@ -1,6 +1,7 @@
 //! The in-memory indexes of one collection. A *checkpoint* is a copy of them on disk, from which a replica restarts.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -12,7 +13,7 @@ use omma_proto::internal::v1::{StoredCollection, StoredRecord};
 use parking_lot::{Mutex, RwLock};
 
 use super::changes::DeferredBatch;
-use super::checkpoint::{Checkpoint, CheckpointExtent};
+use super::checkpoint::{Checkpoint, CheckpointExtent, stored_segments};
 use super::checkpoint_store;
 use super::config::ImagesConfig;
 use super::vector::VectorIndex;
@@ -37,6 +38,8 @@ pub(crate) struct Indexes {
     pub(in crate::images) deferred: Mutex<VecDeque<DeferredBatch>>,
     /// What the newest checkpoint covers.
     pub(in crate::images) checkpoint_extent: Mutex<CheckpointExtent>,
+    /// The value of [`Indexes::layout_digests`] for the newest checkpoint.
+    pub(in crate::images) checkpoint_layout: Mutex<Vec<u64>>,
     /// Approximate number of updates and removals that a restart would have to replay on top of the latest checkpoint.
     pub(in crate::images) changes_since_checkpoint: AtomicU64,
     /// The collection as of the checkpoint from which these indexes were loaded; the default value if there was none.
@@ -49,7 +52,7 @@ impl Indexes {
         Self { uid, ..Self::default() }
     }
 
-    /// Loads a checkpoint into memory, skipping the graphs of fields that `stored_collection` no longer has.
+    /// Loads a checkpoint into memory, skipping the indexes of fields that `stored_collection` no longer has.
     ///
     /// The attribute index is loaded on a second thread. If it is unusable, it starts empty.
     pub(in crate::images) fn restore(
@@ -63,6 +66,7 @@ impl Indexes {
             graphs,
             mut attributes,
             collection,
+            segments,
         } = checkpoint;
         let read_attributes = || {
             AttributeIndex::restore(&mut attributes).unwrap_or_else(|error| {
@@ -71,7 +75,8 @@ impl Indexes {
             })
         };
         let read_graph = |(id, graph)| {
-            let index = LiveIndex::restore(config.index_config(stored_collection, id)?, graph);
+            let index_config = config.index_config(stored_collection, id)?;
+            let index = LiveIndex::restore(index_config, graph, |segment_id| segments.open(segment_id));
             Some(index.map(|index| (id, Arc::new(VectorIndex::new(index)))))
         };
 
@@ -82,14 +87,16 @@ impl Indexes {
             (attributes, vectors)
         });
 
-        Ok(Self {
+        let indexes = Self {
             uid,
             vectors: RwLock::new(vectors?),
             attributes: RwLock::new(attributes),
             checkpoint_extent: Mutex::new(checkpoint_extent),
             collection_at_checkpoint: collection.unwrap_or_default(),
             ..Self::default()
-        })
+        };
+        *indexes.checkpoint_layout.lock() = indexes.layout_digests();
+        Ok(indexes)
     }
 
     /// The index of a field, if it has one.
@@ -116,12 +123,20 @@ impl Indexes {
         self.vectors.read().values().cloned().collect()
     }
 
-    /// The numbers of embeddings that are in a graph, not yet in a graph, and removed, summed over all vector indexes.
+    /// The [`LiveIndex::layout_digest`] of each vector index, in field order.
+    pub(in crate::images) fn layout_digests(&self) -> Vec<u64> {
+        self.vector_indexes()
+            .iter()
+            .map(|vector_index| vector_index.index.layout_digest())
+            .collect()
+    }
+
+    /// The numbers of indexed, unindexed and removed embeddings, summed over all vector indexes.
     pub(in crate::images) fn stats(&self) -> IndexStats {
         let mut total = IndexStats::default();
         for vector_index in self.vector_indexes() {
             let stats = vector_index.index.stats();
-            total.graph += stats.graph;
+            total.indexed += stats.indexed;
             total.unindexed += stats.unindexed;
             total.removed += stats.removed;
         }
@@ -143,8 +158,24 @@ impl Indexes {
         (vectors + self.deferred_bytes() + self.attribute_bytes.load(Ordering::Relaxed)) as u64
     }
 
-    /// Approximate additional memory needed to write a checkpoint, in bytes.
-    pub(in crate::images) fn checkpoint_memory_bytes(&self) -> usize {
+    /// Approximate number of bytes that a new checkpoint in `folder` would write.
+    pub(in crate::images) fn checkpoint_disk_bytes(&self, folder: &Path) -> usize {
+        // An index is larger in memory than on disk, so its memory size is an upper bound.
+        let mut bytes = self.memory_bytes() as usize;
+        let Ok(stored) = stored_segments(folder, self.uid) else {
+            return bytes;
+        };
+        for vector_index in self.vector_indexes() {
+            let export = vector_index.index.export();
+            for segment in export.sealed_segments().filter(|segment| stored.contains(segment.id())) {
+                bytes = bytes.saturating_sub(segment.size_bytes());
+            }
+        }
+        bytes
+    }
+
+    /// Approximate additional memory needed for a checkpoint that writes `disk_bytes`, in bytes.
+    pub(in crate::images) fn checkpoint_memory_bytes(&self, disk_bytes: usize) -> usize {
         /// Exporting the attribute index holds a copy of one attribute, and a new row number, for each record.
         const BYTES_PER_RECORD: usize = 40;
 
@@ -152,11 +183,11 @@ impl Indexes {
         let graph_bytes = self
             .vector_indexes()
             .iter()
-            .map(|vector_index| vector_index.index.export_bytes())
+            .map(|vector_index| vector_index.index.export_memory_bytes())
             .max()
             .unwrap_or(0);
         let attribute_bytes = self.attributes.read().len() * BYTES_PER_RECORD;
-        graph_bytes.max(attribute_bytes) + checkpoint_store::write_memory_bytes(self.memory_bytes() as usize)
+        graph_bytes.max(attribute_bytes) + checkpoint_store::write_memory_bytes(disk_bytes)
     }
 }
 

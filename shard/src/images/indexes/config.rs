@@ -2,11 +2,12 @@
 
 use omma_common::ids::FieldId;
 use omma_common::schema::stored::has_embeddings;
-use omma_index::IndexConfig;
+use omma_index::{IndexConfig, IndexKind};
 use omma_proto::internal::v1::StoredCollection;
-use omma_proto::v1::Quantization;
+use omma_proto::v1::{IndexType, Quantization};
 
 use super::cache::RecordCache;
+use super::query_samples::QuerySamples;
 use super::recall_targets::RecallTargets;
 use crate::disk_space::DiskSpace;
 use crate::images::schema_of;
@@ -23,16 +24,16 @@ pub struct ImagesConfig {
     pub default_quantization: Option<omma_index::Quantization>,
     /// Number of threads that build the graph of one collection while no search is running.
     pub index_threads: usize,
-    /// Indexes with fewer vectors than this are searched exactly, without their graph.
+    /// See [`IndexConfig::full_scan_threshold`].
     pub full_scan_threshold: usize,
-    /// Indexes larger than this switch from scalar quantization to a more compact, lossier encoding of their vectors
-    /// (*codes*). See [`omma_index::IndexConfig`].
-    pub quantize_above_bytes: usize,
-    /// An index consists of segments, each with its own HNSW graph. This is the number of vectors in each of its first
-    /// segments. See [`omma_index::IndexConfig`].
-    pub segment_rows: usize,
-    /// The recall targets to which indexes are tuned, shared by all groups.
+    /// See [`IndexConfig::ivf_threshold`].
+    pub ivf_threshold: usize,
+    /// See [`IndexConfig::max_segment_size`].
+    pub max_segment_size: usize,
+    /// The recall targets for which indexes are calibrated, shared by all groups.
     pub recall_targets: RecallTargets,
+    /// The typical queries for which indexes are optimized, shared by all groups.
+    pub query_samples: QuerySamples,
     /// The node's memory budget. Rebuilds and checkpoints wait while too little memory is free.
     pub memory: MemoryMonitor,
     /// Checkpoints are written only while the disk has enough free space.
@@ -43,16 +44,14 @@ pub struct ImagesConfig {
 
 impl Default for ImagesConfig {
     fn default() -> Self {
-        // The defaults that are used here do not depend on the dimension.
-        let any_dimension = 1;
-        let defaults = IndexConfig::new(any_dimension);
         Self {
             default_quantization: None,
             index_threads: crate::runtime::core_count() + 1,
-            full_scan_threshold: defaults.exact_below,
-            quantize_above_bytes: defaults.codes_above_bytes,
-            segment_rows: defaults.segment_rows,
+            full_scan_threshold: omma_index::DEFAULT_FULL_SCAN_THRESHOLD,
+            ivf_threshold: omma_index::DEFAULT_IVF_THRESHOLD,
+            max_segment_size: omma_index::DEFAULT_MAX_SEGMENT_SIZE,
             recall_targets: RecallTargets::default(),
+            query_samples: QuerySamples::default(),
             memory: MemoryMonitor::default(),
             disk_space: DiskSpace::unchecked(),
             record_cache: RecordCache::new(DEFAULT_RECORD_CACHE_BYTES),
@@ -71,12 +70,17 @@ impl ImagesConfig {
             Quantization::I16 => omma_index::Quantization::I16,
             Quantization::I8 => omma_index::Quantization::I8,
         };
+        let kind = match schema.index() {
+            IndexType::Unspecified | IndexType::Auto => IndexKind::Auto,
+            IndexType::Hnsw => IndexKind::Hnsw,
+        };
         Some(IndexConfig {
+            kind,
             quantization,
             threads: self.index_threads,
-            exact_below: self.full_scan_threshold,
-            codes_above_bytes: self.quantize_above_bytes,
-            segment_rows: self.segment_rows,
+            full_scan_threshold: self.full_scan_threshold,
+            ivf_threshold: self.ivf_threshold,
+            max_segment_size: self.max_segment_size,
             ..IndexConfig::new(field.dimension as usize)
         })
     }

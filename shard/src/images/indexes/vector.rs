@@ -12,14 +12,16 @@ use std::ops::RangeInclusive;
 use std::sync::OnceLock;
 
 use omma_common::embeddings::Embeddings;
+use omma_common::ids::FieldId;
 use omma_index::attributes::Selection;
 use omma_index::{AllowList, Hit, LiveIndex, SearchOptions};
 use parking_lot::RwLock;
 
 use crate::group::state_machine::StateError;
 use crate::images::DocId;
+use crate::images::store::documents::{decode_embeddings, read_field_value};
 use crate::images::store::keys::{self, Version};
-use crate::memory::MemoryMonitor;
+use crate::store::TableView;
 
 /// A two-way map between documents and versions. It covers only values that were written after their document was
 /// created, for example by a backfill.
@@ -143,13 +145,30 @@ impl VectorIndex {
             Some(versions) => Some(versions as &dyn AllowList),
             None => selection.map(|docs| docs as &dyn AllowList),
         };
-        self.index.search(query, &SearchOptions { allowed, ..options }, rescore)
+        let options = SearchOptions { allowed, ..options };
+        Ok(self.index.search(query, &options, rescore)?.hits)
     }
 
-    /// Quantizes the index to compact codes if it is large, or if the node's memory is filling up and there is still
-    /// room for the conversion. Returns whether the index was quantized by this call.
-    pub(in crate::images) fn quantize_if_due(&self, memory: &MemoryMonitor) -> bool {
-        self.index.shorten_if_due(memory.is_half_full())
+    /// Reads the exact vectors of `version` from `table`. Returns none if that version has been replaced or removed.
+    pub(in crate::images) fn read_vectors(
+        &self,
+        table: &TableView,
+        uid: u64,
+        field: FieldId,
+        version: Version,
+    ) -> Result<Vec<Vec<f32>>, StateError> {
+        let value = read_field_value(table, uid, field, self.doc_for_version(version))?;
+        let Some(value) = value.filter(|value| value.version == version) else {
+            return Ok(Vec::new());
+        };
+
+        let Embeddings { whole_image, parts } = decode_embeddings(&value.bytes)?;
+        let mut vectors = Vec::with_capacity(1 + parts.len());
+        if !whole_image.is_empty() {
+            vectors.push(whole_image);
+        }
+        vectors.extend(parts.into_iter().map(|(_, vector)| vector));
+        Ok(vectors)
     }
 
     /// Approximate memory, in bytes.

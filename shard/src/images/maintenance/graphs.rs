@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use omma_common::ids::FieldId;
-use omma_index::attributes;
+use omma_index::{MaintenanceContext, attributes};
 use rand::seq::SliceRandom;
 
 use super::{BATCH_SIZE, MIN_IDLE_WAIT};
@@ -21,35 +21,50 @@ use crate::images::indexes::vector::VectorIndex;
 use crate::images::replica::Replica;
 use crate::images::replica::data::ReplicaData;
 use crate::images::schema_of;
-use crate::images::store::documents::{DocumentReader, decode_embeddings};
 use crate::images::store::keys::{self, Version};
 use crate::metrics::CHECKPOINT_SECONDS;
 use crate::store::{Batch, Value};
 
-/// Returns a function that reads the embeddings of `field` with a given version from the live table.
-///
-/// The function returns no embeddings if that version has been replaced or removed. A *version* is the position in the
-/// Raft log of the write that stored a value, and is the value's key in the vector index.
-pub(super) fn embedding_reader<'a>(
-    data: &'a ReplicaData,
+/// Calls `work` with the context that sealing, merging and calibrating the index of `field` need.
+pub(super) fn with_context<T>(
+    data: &ReplicaData,
     uid: u64,
     field: FieldId,
-    vector_index: &'a VectorIndex,
-) -> impl Fn(Version) -> Result<Vec<Vec<f32>>, StateError> + 'a {
-    let collection = data.collections.get(uid).unwrap_or_default();
-    move |version| {
-        let images = DocumentReader {
-            table: &*data.table,
-            collection: &collection,
-        };
-        let value = images.value(field, vector_index.doc_for_version(version))?;
-        let Some(value) = value.filter(|value| value.version == version) else {
-            return Ok(Vec::new());
-        };
+    vector_index: &VectorIndex,
+    work: impl FnOnce(&MaintenanceContext<StateError>) -> T,
+) -> T {
+    // Requesting a query sample may load a text encoder, which is worthwhile only for an IVF index.
+    let query_sample = if vector_index.index.has_sealed_segments() {
+        data.config.query_samples.get(uid, field)
+    } else {
+        None
+    };
+    let read_vectors = |version| match vector_index.read_vectors(&data.table, uid, field, version) {
+        // One damaged value must not stop all indexing. The index then uses its own approximate copy of the vectors.
+        Err(error @ StateError::Damaged { .. }) => {
+            tracing::error!(collection_uid = uid, field, %error, "cannot read a vector for indexing");
+            Ok(Vec::new())
+        }
+        result => result,
+    };
+    work(&MaintenanceContext {
+        query_sample: query_sample.as_deref(),
+        is_bulk_loading: vector_index.index.is_bulk_loading(),
+        is_memory_low: data.config.memory.is_half_full(),
+        ..MaintenanceContext::new(&read_vectors)
+    })
+}
 
-        let embeddings = decode_embeddings(&value.bytes)?;
-        Ok(embeddings.iter().map(|(_, embedding)| embedding.to_vec()).collect())
+/// Indexes a batch of new images in each vector index of a collection. Returns whether more may be pending.
+pub(super) fn index_pending(data: &ReplicaData, collection: &Indexes) -> Result<bool, StateError> {
+    let vectors = collection.vectors.read().clone();
+    let mut has_backlog = false;
+    for (field, vector_index) in &vectors {
+        has_backlog |= with_context(data, collection.uid, *field, vector_index, |context| {
+            vector_index.index.index_pending(context, BATCH_SIZE)
+        })?;
     }
+    Ok(has_backlog)
 }
 
 /// Returns a callback for long-running work to call frequently.
@@ -60,7 +75,7 @@ pub(super) fn interleave_indexing(data: &ReplicaData, should_continue: impl Fn()
     let mut next_indexing = Instant::now();
     move || {
         let started = Instant::now();
-        if started >= next_indexing {
+        if started >= next_indexing && should_continue() {
             index_next_batches(data);
             // Give the caller's work at least as much time as the indexing just took.
             next_indexing = Instant::now() + started.elapsed().max(MIN_IDLE_WAIT);
@@ -69,17 +84,12 @@ pub(super) fn interleave_indexing(data: &ReplicaData, should_continue: impl Fn()
     }
 }
 
-/// Adds a batch of new images to the graphs. Errors are ignored here, because the main loop of the maintenance thread
-/// makes the same calls, and reports their errors.
+/// Indexes a batch of new images. Errors are ignored here, because the main loop of the maintenance thread makes the
+/// same calls, and reports their errors.
 fn index_next_batches(data: &ReplicaData) {
     let _ = for_each_collection_fairly(data, |collection| {
         collection.try_apply_deferred(data.applied_index())?;
-        let mut has_more = false;
-        for vector_index in collection.vector_indexes() {
-            // `link` inserts pending vectors into the HNSW graph, and returns whether more may be pending.
-            has_more |= vector_index.index.link(BATCH_SIZE) == Ok(true);
-        }
-        Ok(has_more)
+        Ok(index_pending(data, collection).unwrap_or(false))
     });
 }
 
@@ -105,12 +115,20 @@ pub(super) fn for_each_collection_fairly(
 }
 
 /// Marks the checkpoint of a collection as outdated, for example because it contains embeddings that were since removed
-/// from the graphs. A large collection then gets a new checkpoint. A small collection loses its checkpoint.
+/// from the indexes. A large collection then gets a new checkpoint. A small collection loses its checkpoint.
 pub(super) fn invalidate_checkpoint(data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
-    // With a count of 0, all embeddings count as new, which makes the next checkpoint due.
-    collection.checkpoint_extent.lock().embedding_count = 0;
+    discount_checkpoint(data, collection, usize::MAX)
+}
+
+/// Lowers the number of embeddings that the checkpoint of a collection is considered to cover by `count`. As many
+/// embeddings then count as new, so the next checkpoint is due sooner. A small collection loses its checkpoint.
+pub(super) fn discount_checkpoint(data: &ReplicaData, collection: &Indexes, count: usize) -> Result<(), StateError> {
+    let mut extent = collection.checkpoint_extent.lock();
+    extent.embedding_count = extent.embedding_count.saturating_sub(count);
+    drop(extent);
+
     let stats = collection.stats();
-    if stats.graph + stats.unindexed >= checkpoint::MIN_NEW_IMAGES {
+    if stats.indexed + stats.unindexed >= checkpoint::MIN_NEW_IMAGES {
         return Ok(());
     }
 
@@ -137,7 +155,20 @@ pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection
         .filter_map(|id| Some((*id, collection.vector_index(*id)?)))
         .collect();
     let fields: Vec<_> = vectors.keys().copied().collect();
-    let write_graph = |field, out: &mut dyn Write| vectors[&field].index.export(out);
+    let layout = collection.layout_digests();
+    let exports: BTreeMap<_, _> = vectors
+        .iter()
+        .map(|(field, vector_index)| (*field, vector_index.index.export()))
+        .collect();
+    let segments: Vec<_> = exports.values().flat_map(|export| export.sealed_segments()).collect();
+
+    let write_root = |field: FieldId, out: &mut dyn Write| {
+        let export = &exports[&field];
+        export.write_root(out).map(|()| checkpoint::CheckpointExtent {
+            watermark: export.watermark,
+            embedding_count: export.indexed_count,
+        })
+    };
     let write_attributes = |out: &mut dyn Write| {
         // `attributes_as_of` applies the queued updates to the attribute index. Its read guard is not needed.
         drop(
@@ -153,11 +184,13 @@ pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection
         &data.checkpoint_dir,
         &stored_collection,
         &fields,
-        write_graph,
+        &segments,
+        write_root,
         write_attributes,
     )?;
 
     *collection.checkpoint_extent.lock() = extent;
+    *collection.checkpoint_layout.lock() = layout;
     *replica.last_checkpoint_time.lock() = Some(Instant::now());
     CHECKPOINT_SECONDS.observe_duration(started.elapsed());
     obsolete.delete(data, collection)?;
@@ -175,7 +208,7 @@ pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection
 /// Invalidates the checkpoint if the change lists in the table have grown too large. Replacing or removing the
 /// checkpoint then deletes the lists.
 ///
-/// A new checkpoint rewrites all graphs, so this happens only when the lists hold several changes for each image.
+/// A new checkpoint is expensive, so this happens only when the lists hold several changes for each image.
 pub(super) fn limit_change_lists(data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
     const MIN_CHANGES: u64 = 10_000;
     const CHANGES_PER_IMAGE: u64 = 4;

@@ -1,13 +1,12 @@
 //! The background maintenance thread of a replica.
 //!
-//! The thread works in rounds. Each round adds new embeddings to the HNSW graphs, rebuilds and tunes indexes, writes
+//! The thread works in rounds. Each round indexes new embeddings, merges segments, calibrates indexes, writes
 //! checkpoints, and removes dropped collections, dropped fields and the saved results of requests that can no longer be
 //! retried. Reads never depend on it for correctness: they search unindexed embeddings exactly.
 //!
 //! A *checkpoint* is a copy of a collection's indexes on disk. The saved result of a request is called its *outcome*.
 
 mod compaction;
-mod dequantization;
 mod graphs;
 mod outcomes;
 
@@ -18,8 +17,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError, TryRecvError};
 use std::time::{Duration, Instant};
 
-use omma_common::ids::{FieldId, GroupId};
-use omma_index::attributes;
+use omma_common::ids::GroupId;
+use omma_index::{LiveIndex, MaintenanceContext, attributes};
 use parking_lot::{Mutex, MutexGuard};
 
 use self::compaction::{IDLE_TIME, LastApplied};
@@ -41,12 +40,17 @@ const MIN_IDLE_WAIT: Duration = Duration::from_millis(50);
 const MAX_IDLE_WAIT: Duration = Duration::from_secs(1);
 /// The wait after a failure, which avoids retrying in a tight loop on a full disk.
 const RETRY_WAIT: Duration = Duration::from_secs(5);
+/// How long after a restart merges and calibration wait for a field's query sample.
+const QUERY_SAMPLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// Minimum interval between attempts to free memory while the node is at its memory limit.
 const MEMORY_RELEASE_INTERVAL: Duration = Duration::from_secs(10);
+/// A *layout checkpoint* is written only to save new segments or a new calibration. The next one waits for this many
+/// times its duration, which limits layout checkpoints to 5% of the time.
+const LAYOUT_CHECKPOINT_WAIT_RATIO: u32 = 19;
 /// A rebuild or checkpoint that needs more memory than this is *large*. A process runs at most one large rebuild and
 /// one large checkpoint at a time. All groups of a node tend to grow together, so they would otherwise all start at
 /// once.
-const MAX_SMALL_WORK_BYTES: usize = 16 << 20;
+const MAX_SMALL_WORK_BYTES: usize = 32 << 20;
 static LARGE_REBUILD_LOCK: Mutex<()> = Mutex::new(());
 static LARGE_CHECKPOINT_LOCK: Mutex<()> = Mutex::new(());
 
@@ -84,11 +88,12 @@ impl Drop for Maintenance {
 fn run(replica: &Replica, stop_receiver: mpsc::Receiver<()>) {
     let mut state = MaintenanceState {
         stop_receiver,
+        started: Instant::now(),
         next_optimization_check: Instant::now(),
         last_memory_release: Instant::now(),
         blocked_work: HashSet::new(),
         outcomes_removed_through: 0,
-        dequantize_backoff: dequantization::Backoff::default(),
+        next_layout_checkpoint: Instant::now(),
         last_applied: LastApplied {
             index: 0,
             time: Instant::now(),
@@ -117,6 +122,8 @@ fn run(replica: &Replica, stop_receiver: mpsc::Receiver<()>) {
 struct MaintenanceState {
     /// Disconnects when the thread must stop.
     stop_receiver: mpsc::Receiver<()>,
+    /// When the thread started.
+    started: Instant,
     /// When to check again whether a rebuild or checkpoint is due. The check is expensive for a large graph, so it is
     /// postponed after a failure, or if the node has no room for the work.
     next_optimization_check: Instant,
@@ -126,7 +133,8 @@ struct MaintenanceState {
     blocked_work: HashSet<&'static str>,
     /// The log index up to which all expired request outcomes have been removed.
     outcomes_removed_through: u64,
-    dequantize_backoff: dequantization::Backoff,
+    /// The earliest time for the next layout checkpoint. See [`LAYOUT_CHECKPOINT_WAIT_RATIO`].
+    next_layout_checkpoint: Instant,
     last_applied: LastApplied,
 }
 
@@ -186,24 +194,16 @@ fn run_round(replica: &Replica, state: &mut MaintenanceState) -> Result<bool, St
     Ok(has_more_work)
 }
 
-/// Adds a batch of new images to each graph of a collection, and does any other work on its indexes that is due.
+/// Indexes a batch of a collection's new images, and does any other work on its indexes that is due.
 ///
-/// Returns whether the graphs have more images to add.
+/// Returns whether more work may be left.
 fn maintain_collection(
     replica: &Replica,
     data: &Arc<ReplicaData>,
     collection: &Indexes,
     state: &mut MaintenanceState,
 ) -> Result<bool, StateError> {
-    let mut has_backlog = false;
-    for vector_index in collection.vector_indexes() {
-        if vector_index.quantize_if_due(&data.config.memory) {
-            state.dequantize_backoff.begin(Instant::now());
-            graphs::invalidate_checkpoint(data, collection)?;
-        }
-        // `link` inserts pending vectors into the HNSW graph, and returns whether more may be pending.
-        has_backlog |= vector_index.index.link(BATCH_SIZE)?;
-    }
+    let has_backlog = graphs::index_pending(data, collection)?;
 
     // Apply the queued updates to the attribute index. If a slow read holds the lock of that index, skip the remaining
     // steps, because they would block on the same lock.
@@ -213,14 +213,19 @@ fn maintain_collection(
     graphs::limit_change_lists(data, collection)?;
     attributes::compact(&collection.attributes);
 
-    // A failure here is only logged, so that new images continue to be indexed.
-    if state.next_optimization_check <= Instant::now()
-        && let Err(error) = rebuild_and_checkpoint(replica, data, collection, state, has_backlog)
-    {
-        state.next_optimization_check = Instant::now() + RETRY_WAIT;
-        tracing::error!(group = replica.group, collection_uid = collection.uid, %error, "cannot update a graph; trying again");
+    if Instant::now() < state.next_optimization_check {
+        return Ok(has_backlog);
     }
-    Ok(has_backlog)
+    match optimize_and_checkpoint(replica, data, collection, state, has_backlog) {
+        Ok(has_more_work) => Ok(has_more_work),
+        // The failure is only logged, so that new images continue to be indexed.
+        Err(error) => {
+            state.next_optimization_check = Instant::now() + RETRY_WAIT;
+            let collection_uid = collection.uid;
+            tracing::error!(group = replica.group, collection_uid, %error, "cannot update an index; trying again");
+            Ok(has_backlog)
+        }
+    }
 }
 
 /// Removes all entries with a key prefix. This can take minutes, so indexing is interleaved with it.
@@ -251,66 +256,75 @@ fn release_memory_if_full(data: &ReplicaData, last_release: &mut Instant) -> Res
     Ok(())
 }
 
-/// Dequantizes, rebuilds and tunes a vector index, skipping the steps that are not due. Returns `false` if the index is
-/// no longer needed.
+/// Runs the next merge or rebuild of a vector index, and returns whether it did. If none can run, calibrates the index
+/// if that is due.
 fn optimize_index(
     replica: &Replica,
     data: &Arc<ReplicaData>,
     collection: &Indexes,
-    (field, vector_index): (FieldId, &Arc<VectorIndex>),
+    vector_index: &Arc<VectorIndex>,
+    context: &MaintenanceContext<StateError>,
     state: &mut MaintenanceState,
-    has_backlog: bool,
 ) -> Result<bool, StateError> {
     let uid = collection.uid;
     let index = &vector_index.index;
     let memory = &data.config.memory;
-    let read_embeddings = graphs::embedding_reader(data, uid, field, vector_index);
 
-    // Dequantize: load the full embeddings again if the index no longer needs to save memory. The first call returns
-    // the size after dequantization if the index is small enough, and `lengthen` performs the conversion.
-    if let Some(bytes) = index.bytes_without_needless_codes()
-        && state.dequantize_backoff.is_over(Instant::now())
-        && memory.has_ample_room_for(bytes)
-        && let Some(_permit) = LARGE_REBUILD_LOCK.try_lock()
-    {
-        let should_continue = || state.should_continue(replica, data, uid, vector_index) && !memory.is_half_full();
-        if index.lengthen(&read_embeddings, graphs::interleave_indexing(data, should_continue))? {
-            tracing::info!(
-                collection_uid = uid,
-                field,
-                "an index keeps its embeddings in memory again"
-            );
-            graphs::invalidate_checkpoint(data, collection)?;
-        } else {
-            state.dequantize_backoff.begin(Instant::now());
-        }
+    // After a restart, the query sample loads in the background. Work that ran without it would have to be redone.
+    if context.query_sample.is_none() && index.uses_query_sample() && state.started.elapsed() < QUERY_SAMPLE_TIMEOUT {
+        return Ok(false);
     }
 
-    // Rebuild the graph to get rid of its tombstones. `rebuild_bytes` returns the memory needed, if a rebuild is due.
-    if let Some(bytes) = index.rebuild_bytes()
+    let context = &limit_merge_size(index, context, |bytes| memory.check_room_for_maintenance(bytes).is_ok());
+    if let Some(bytes) = index.rebuild_memory_bytes(context)
         && let Some(_permit) = try_acquire(&LARGE_REBUILD_LOCK, bytes)
         && !state.must_wait("rebuilds", replica.group, memory.check_room_for_maintenance(bytes))
     {
-        tracing::info!(collection_uid = uid, "rebuilding the graph without removed images");
+        tracing::debug!(collection_uid = uid, "rebuilding segments of a vector index");
+        let removed_count = index.stats().removed;
         let should_continue = || state.should_continue(replica, data, uid, vector_index);
-        if !index.rebuild(&read_embeddings, graphs::interleave_indexing(data, should_continue))? {
+        if !index.rebuild(context, graphs::interleave_indexing(data, should_continue))? {
             return Ok(false);
         }
         REBUILDS.inc();
-        graphs::invalidate_checkpoint(data, collection)?;
+
+        if index.has_sealed_segments() {
+            // A merge forces no checkpoint. But the vectors that it drops must not cancel out new ones, or a collection
+            // that is being overwritten would never seem to need a checkpoint.
+            let dropped_count = removed_count.saturating_sub(index.stats().removed);
+            graphs::discount_checkpoint(data, collection, dropped_count)?;
+        } else {
+            graphs::invalidate_checkpoint(data, collection)?;
+        }
+        return Ok(true);
     }
 
-    // Tune the search parameters for the target recall.
+    let target = data.config.recall_targets.get(uid);
     let should_continue = || state.should_continue(replica, data, uid, vector_index);
-    let is_idle = !has_backlog && index.rebuild_bytes().is_none();
-    let recall_target = data.config.recall_targets.get(uid, replica.group);
-    index.tune(
-        recall_target,
-        is_idle,
-        &read_embeddings,
-        graphs::interleave_indexing(data, should_continue),
-    )?;
-    Ok(should_continue())
+    index.calibrate(context, target, graphs::interleave_indexing(data, should_continue))?;
+    Ok(false)
+}
+
+/// Halves the maximum merge size until the next rebuild fits into memory, so that a merge that is too large does not
+/// block smaller ones. If no rebuild fits, returns a copy of `context`.
+fn limit_merge_size<'a>(
+    index: &LiveIndex,
+    context: &MaintenanceContext<'a, StateError>,
+    fits_into_memory: impl Fn(usize) -> bool,
+) -> MaintenanceContext<'a, StateError> {
+    let mut limited = MaintenanceContext {
+        max_merge_size: index.config().max_segment_size,
+        ..*context
+    };
+    while limited.max_merge_size > 0
+        && let Some(bytes) = index.rebuild_memory_bytes(&limited)
+    {
+        if fits_into_memory(bytes) {
+            return limited;
+        }
+        limited.max_merge_size /= 2;
+    }
+    MaintenanceContext { ..*context }
 }
 
 /// Permission to run memory-intensive work, which lasts until it is dropped.
@@ -330,36 +344,64 @@ fn try_acquire(lock: &'static Mutex<()>, bytes: usize) -> Option<WorkPermit> {
 }
 
 /// Optimizes the vector indexes of a collection, and writes a checkpoint if one is due. Work is postponed if the node
-/// lacks the memory or disk space for it.
-fn rebuild_and_checkpoint(
+/// lacks the memory or disk space for it. Returns whether more work may be left.
+fn optimize_and_checkpoint(
     replica: &Replica,
     data: &Arc<ReplicaData>,
     collection: &Indexes,
     state: &mut MaintenanceState,
     has_backlog: bool,
-) -> Result<(), StateError> {
+) -> Result<bool, StateError> {
     let vectors = collection.vectors.read().clone();
+    let mut has_more_work = has_backlog;
     for (field, vector_index) in &vectors {
-        if !optimize_index(replica, data, collection, (*field, vector_index), state, has_backlog)? {
-            return Ok(());
+        // One merge often makes the next one due.
+        has_more_work |= graphs::with_context(data, collection.uid, *field, vector_index, |context| {
+            optimize_index(replica, data, collection, vector_index, context, state)
+        })?;
+        if !state.should_continue(replica, data, collection.uid, vector_index) {
+            return Ok(has_more_work);
         }
     }
 
     let stats = collection.stats();
     // An idle group writes checkpoints sooner. Wait until all images are indexed, because a restart would have to index
     // the rest again.
-    let is_idle = !has_backlog && stats.unindexed == 0 && state.last_applied.time.elapsed() >= IDLE_TIME;
-    if !checkpoint::is_due(*collection.checkpoint_extent.lock(), stats.graph, is_idle) {
-        return Ok(());
+    let is_idle = !has_more_work && stats.unindexed == 0 && state.last_applied.time.elapsed() >= IDLE_TIME;
+    let last_checkpoint = *collection.checkpoint_extent.lock();
+    let started = Instant::now();
+    if checkpoint::is_due(last_checkpoint, stats.indexed, is_idle) {
+        checkpoint_if_room(replica, data, collection, state)?;
+    } else if !has_more_work && started >= state.next_layout_checkpoint && needs_layout_checkpoint(collection) {
+        checkpoint_if_room(replica, data, collection, state)?;
+        state.next_layout_checkpoint = Instant::now() + started.elapsed() * LAYOUT_CHECKPOINT_WAIT_RATIO;
     }
+    Ok(has_more_work)
+}
 
-    // A graph is larger in memory than on disk, so its memory size is an upper bound for the file.
+/// Whether the segments or calibrations of a collection have changed since its last checkpoint, and are worth saving.
+/// A bulk load would soon replace them.
+fn needs_layout_checkpoint(collection: &Indexes) -> bool {
+    let is_bulk_loading = |vector_index: &Arc<VectorIndex>| vector_index.index.is_bulk_loading();
+    collection.stats().indexed >= checkpoint::MIN_NEW_IMAGES
+        && !collection.vector_indexes().iter().any(is_bulk_loading)
+        && collection.layout_digests() != *collection.checkpoint_layout.lock()
+}
+
+/// Writes a checkpoint of a collection, unless the node lacks the memory or disk space for it.
+fn checkpoint_if_room(
+    replica: &Replica,
+    data: &ReplicaData,
+    collection: &Indexes,
+    state: &mut MaintenanceState,
+) -> Result<(), StateError> {
+    let disk_bytes = collection.checkpoint_disk_bytes(&data.checkpoint_dir);
     let disk_space = data
         .config
         .disk_space
-        .check_room_for_optional_file(collection.memory_bytes())
+        .check_room_for_optional_file(disk_bytes as u64)
         .map_err(|reason| reason.to_string());
-    let bytes = collection.checkpoint_memory_bytes();
+    let bytes = collection.checkpoint_memory_bytes(disk_bytes);
     let permit = try_acquire(&LARGE_CHECKPOINT_LOCK, bytes);
     let memory = data
         .config
@@ -386,7 +428,7 @@ fn clear_dropped_collections(data: &ReplicaData) -> Result<(), StateError> {
     Ok(())
 }
 
-/// Removes the values of dropped fields, and invalidates the checkpoints that contain their graphs.
+/// Removes the values of dropped fields, and invalidates the checkpoints that contain their indexes.
 fn clear_dropped_fields(data: &ReplicaData) -> Result<(), StateError> {
     for entry in data.table.scan_prefix(keys::DROPPED_FIELDS) {
         let marker = entry?.0;

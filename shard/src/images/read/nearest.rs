@@ -118,9 +118,9 @@ impl Snapshot {
             vector_index,
             reader: self.embedding_reader(field),
             query: Arc::from(embedding),
-            // A slot filter needs the image IDs. They are also read if the index is not quantized to compact codes:
-            // nearly all of its candidates then become hits, whose IDs are needed anyway.
-            should_read_ids: self.slot_filter.is_some() || !vector_index.index.has_codes(),
+            // A slot filter needs the image IDs. They are also read if the index has no IVF segments: nearly all of its
+            // candidates then become hits, whose IDs are needed anyway.
+            should_read_ids: self.slot_filter.is_some() || !vector_index.index.has_sealed_segments(),
         };
 
         let defaults = SearchOptions::new(k);
@@ -130,12 +130,10 @@ impl Snapshot {
             .map_or(defaults.max_ties, |limit| defaults.max_ties.min(limit as usize));
         let options = SearchOptions {
             accuracy,
-            // The fraction of the collection that this index holds.
-            share: self.slot_fraction,
-            least: min_score,
+            min_score,
             max_ties,
             // For leave-one-out recall measurements, the graph search acts as if this document were not indexed.
-            left_out: scope.unseen_doc.and_then(|doc| self.visible_version(vector_index, doc)),
+            held_out_key: scope.unseen_doc.and_then(|doc| self.visible_version(vector_index, doc)),
             ..defaults
         };
         let hits = vector_index.search(embedding, options, scope.allowed.as_ref(), |versions| {

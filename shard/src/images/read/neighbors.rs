@@ -33,7 +33,7 @@ pub(crate) struct KnnQuery<'a> {
     pub(crate) k: usize,
     /// The score threshold. Images with a lower score may be omitted.
     pub(crate) min_score: f32,
-    /// Multiplies the `ef` that the index has chosen; 1 is the default. See [`omma_index::SearchOptions::accuracy`].
+    /// Trades latency for recall; 1 is the default. See [`omma_index::SearchOptions::accuracy`].
     pub(crate) accuracy: f32,
 }
 

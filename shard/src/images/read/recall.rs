@@ -1,12 +1,14 @@
 //! Measures search recall by repeating a query as an exact search, and counting the hits that the index missed.
 //!
-//! For a quantized index, the ground truth comes from an exhaustive search of its quantized vectors (*codes*) instead.
+//! For an IVF index, the ground truth comes from an exhaustive search of its quantized vectors (*codes*) instead.
 //! Reading all of its full embeddings would take too long, and would evict the page cache.
 
 use omma_common::ids::FieldId;
 use omma_common::topk::TopK;
-use omma_index::SearchOptions;
+use omma_index::attributes::Selection;
+use omma_index::{AllowList, SearchOptions};
 use omma_proto::internal::v1::GroupHit;
+use omma_proto::v1::Filter;
 
 use super::neighbors::{KnnQuery, SearchScope, best_embedding_score};
 use crate::group::state_machine::StateError;
@@ -24,6 +26,8 @@ pub struct RecallSample {
     pub field: FieldId,
     /// The query vector, normalized to unit length.
     pub query: Vec<f32>,
+    /// The filter of the query. It is evaluated again when the measurement begins.
+    pub filter: Option<Filter>,
     /// Number of requested hits.
     pub k: usize,
     /// The hits that were returned.
@@ -58,11 +62,14 @@ impl ImageState {
         mut may_continue: impl FnMut() -> bool,
     ) -> Result<Option<Recall>, StateError> {
         let data = self.data();
-        let vector_index = data
-            .collections
-            .indexes(sample.uid)
-            .and_then(|collection| collection.vector_index(sample.field));
-        let ground_truth = if vector_index.is_some_and(|vector_index| vector_index.index.has_codes()) {
+        let (snapshot, allowed) = self.snapshot_and_select(sample.uid, None, |evaluator| {
+            let filter = sample.filter.as_ref()?;
+            Some(evaluator.select_ignoring_expiry_and_slots(filter))
+        })?;
+
+        // Both branches drop the snapshot before `may_continue` blocks, because it retains old data in the store.
+        let vector_index = snapshot.view.vectors.get(&sample.field);
+        let ground_truth = if vector_index.is_some_and(|vector_index| vector_index.index.has_sealed_segments()) {
             let query = KnnQuery {
                 field: sample.field,
                 embedding: &sample.query,
@@ -70,14 +77,18 @@ impl ImageState {
                 min_score: f32::MIN,
                 accuracy: SearchOptions::EXACT,
             };
-            let neighbors = self
-                .collection_snapshot(sample.uid)?
-                .search_nearest(query, &SearchScope::default())?;
+            let scope = SearchScope {
+                allowed,
+                ..SearchScope::default()
+            };
+            let neighbors = snapshot.search_nearest(query, &scope)?;
+            drop(snapshot);
             let hits = neighbors.iter().map(|hit| (hit.record.id.as_str(), hit.score.value));
             let scores = self.unchanged_scores(sample, hits)?;
             may_continue().then_some(scores)
         } else {
-            exact_scores(&data.table, sample, may_continue)?
+            drop(snapshot);
+            exact_scores(&data.table, sample, allowed.as_ref(), may_continue)?
         };
 
         let hits = sample.hits.iter().map(|hit| (hit.id.as_str(), hit.score));
@@ -109,13 +120,14 @@ impl ImageState {
     }
 }
 
-/// Scans all embeddings that are older than the query, and returns the top `k` scores in descending order.
+/// Scans the `allowed` embeddings that are older than the query, and returns the top `k` scores in descending order.
 ///
 /// No iterator is open while `may_continue` blocks, because it would retain old data in the store (see
 /// [`Table::snapshot_view`]).
 fn exact_scores(
     table: &Table,
     sample: &RecallSample,
+    allowed: Option<&Selection>,
     mut may_continue: impl FnMut() -> bool,
 ) -> Result<Option<Vec<f32>>, StateError> {
     let mut top = TopK::new(sample.k);
@@ -130,6 +142,9 @@ fn exact_scores(
                 break;
             }
             next_doc = doc + 1;
+            if allowed.is_some_and(|allowed| !allowed.contains(doc)) {
+                continue;
+            }
             let score = best_embedding_score(&sample.query, &decode_embeddings(&value.bytes)?);
             // An older image may still have received this embedding after the query, for example from a backfill.
             let predates_query = keys::log_index_of(value.version) <= sample.applied_index;

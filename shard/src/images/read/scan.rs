@@ -32,7 +32,7 @@ pub(crate) struct BackfillScan {
     /// The scan starts after this document.
     pub(crate) cursor: DocId,
     /// The last document to scan.
-    pub(crate) last_doc: DocId,
+    pub(crate) max_doc: DocId,
     /// Only documents in these slots are returned. The scan fails if this shard group does not accept writes to them.
     pub(crate) slots: SlotSet,
     /// Maximum number of documents to return.
@@ -87,14 +87,14 @@ impl Snapshot {
 
         for (scanned_count, document) in documents.enumerate() {
             let Document { doc, record, .. } = document?;
-            if doc > scan.last_doc {
+            if doc > scan.max_doc {
                 break;
             }
             if result.documents.len() >= scan.limit || bytes > MAX_SCAN_BYTES || scanned_count == MAX_SCANNED_DOCS {
                 let remaining = match &self.view.indexes {
                     Some(indexes) => indexes
                         .attributes_as_of(self.view.applied_index)?
-                        .count_between(result.cursor, scan.last_doc),
+                        .count_between(result.cursor, scan.max_doc),
                     None => 0,
                 };
                 return Ok(ScanResult { remaining, ..result });

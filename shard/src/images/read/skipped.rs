@@ -116,7 +116,7 @@ impl ImageState {
         let mut bytes = 0;
         for doc in marked_for_retry
             .keys()
-            .filter(|doc| *doc > scan.cursor && *doc <= scan.last_doc)
+            .filter(|doc| *doc > scan.cursor && *doc <= scan.max_doc)
         {
             if result.documents.len() >= scan.limit || bytes > MAX_SCAN_BYTES {
                 result.remaining += 1;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
 use omma_common::schema::values::Values;
-use omma_common::slot::{SLOT_COUNT, SlotSet, slot_of};
+use omma_common::slot::{SlotSet, slot_of};
 use omma_index::attributes::{AttributeIndex, KeyLookup, Selection};
 use omma_proto::internal::v1::{StoredCollection, StoredRecord};
 use omma_proto::v1::Filter;
@@ -34,9 +34,6 @@ pub(crate) struct Snapshot {
     pub(super) view: CollectionView,
     /// The slots whose images may be returned. `None` if every image in the group may be returned.
     pub(super) slot_filter: Option<SlotSet>,
-    /// The fraction of all slots that the indexes cover, from 0 to 1. It is 1 if unknown. A vector search uses it to
-    /// estimate how many of this group's hits can reach the merged result of all groups.
-    pub(super) slot_fraction: f32,
 }
 
 impl ImageState {
@@ -80,17 +77,10 @@ impl ImageState {
         })?;
         let (slot_filter, selected) = selected?;
 
-        // IDs are hashed evenly over the slots, so the fraction of slots is also the fraction of images. If a slot
-        // filter is needed, the indexes hold more than the requested slots, and their fraction is treated as unknown.
-        let slot_fraction = match slots {
-            Some(slots) if slot_filter.is_none() => slots.len() as f32 / SLOT_COUNT as f32,
-            _ => 1.0,
-        };
         let snapshot = Snapshot {
             data,
             view,
             slot_filter,
-            slot_fraction,
         };
         Ok((snapshot, selected))
     }
@@ -103,7 +93,6 @@ impl ImageState {
             view: data.view(uid)?,
             data,
             slot_filter: None,
-            slot_fraction: 1.0,
         })
     }
 }

@@ -5,11 +5,13 @@
 //! checkpoint is the version up to which it is complete. A *document* is a stored image, and its ID is the version of
 //! the write that created it, so document IDs and versions can be compared with each other.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use omma_common::ids::FieldId;
 use omma_common::schema::stored::filterable_field_ids;
 use omma_common::schema::values;
+use omma_index::MaintenanceContext;
 use omma_index::attributes::AttributeIndex;
 use omma_proto::internal::v1::{ChangedDocuments, StoredCollection, StoredValue};
 
@@ -28,6 +30,9 @@ use crate::store::TableView;
 /// The approximate cost of looking up one document, relative to reading it in a sequential scan. The attribute index is
 /// rebuilt with a scan if looking up each updated document would cost more.
 const RELATIVE_LOOKUP_COST: u64 = 8;
+/// A replay converts its vectors into an IVF segment after this many bytes. Doing so more often would delay the start
+/// after a short replay, and leave thousands of small segments after a long one.
+const REPLAYED_BYTES_PER_SEAL: usize = if cfg!(test) { 1 } else { 32 << 20 };
 
 impl ReplicaData {
     /// Builds indexes that match the collection's data in the table. If the checkpoint is corrupt, they are rebuilt
@@ -41,7 +46,7 @@ impl ReplicaData {
         let mut indexes = match self.load_checkpoint(collection, preloaded) {
             Ok(restored) => restored,
             Err(error) => {
-                tracing::warn!(collection_uid = uid, %error, "checkpoint unusable: building the graph again from records");
+                tracing::warn!(collection_uid = uid, %error, "checkpoint unusable: rebuilding from records");
                 checkpoint::remove(&self.checkpoint_dir, uid)?;
                 Indexes::new(uid)
             }
@@ -56,8 +61,6 @@ impl ReplicaData {
                 continue;
             };
             let vector_index = indexes.get_or_create_vector_index(field, config)?;
-            // The replay includes the write at the watermark itself. One write can store several embeddings for an
-            // image, and the checkpoint may hold only some of them.
             self.catch_up_vector(&images, field, &vector_index, vector_index.index.stats().watermark)?;
         }
 
@@ -122,9 +125,19 @@ impl ReplicaData {
             }
         }
 
+        let read_vectors = |version| vector_index.read_vectors(table, uid, field, version);
+        let replayed_bytes = Cell::new(0);
         let insert = |doc, value: StoredValue| {
             vector_index.insert(doc, value.version, &decode_embeddings(&value.bytes)?);
-            vector_index.quantize_if_due(&self.config.memory);
+            // Sealing bounds the memory of a long replay. The maintenance thread merges the segments later.
+            replayed_bytes.set(replayed_bytes.get() + value.bytes.len());
+            if replayed_bytes.get() >= REPLAYED_BYTES_PER_SEAL {
+                replayed_bytes.set(0);
+                vector_index.index.seal_if_full(&MaintenanceContext {
+                    is_memory_low: self.config.memory.is_half_full(),
+                    ..MaintenanceContext::new(&read_vectors)
+                })?;
+            }
             if value.version > watermark {
                 REPLAYED_IMAGES.inc();
             }

@@ -96,6 +96,7 @@ pub(crate) fn schema_of(collection: &StoredCollection) -> &StoredSchema {
         last_field_id: 0,
         fields: BTreeMap::new(),
         quantization: 0,
+        index: 0,
     };
     collection.schema.as_ref().unwrap_or(&EMPTY)
 }
@@ -103,6 +104,19 @@ pub(crate) fn schema_of(collection: &StoredCollection) -> &StoredSchema {
 /// Number of images that have a value for `field`.
 pub(crate) fn count_images_with_field(collection: &StoredCollection, field: FieldId) -> u64 {
     collection.totals.get(&field).map_or(0, |totals| totals.image_count)
+}
+
+/// Reads a document's value for `field`, if it has one.
+pub(in crate::images) fn read_field_value(
+    table: &impl Lookup,
+    uid: u64,
+    field: FieldId,
+    doc: DocId,
+) -> Result<Option<StoredValue>, StateError> {
+    table
+        .look_up(&keys::value(uid, field, doc))?
+        .map(|value| decode_value(doc, &value))
+        .transpose()
 }
 
 /// A reader for the images of one collection. `table` may be a snapshot, or a table with staged changes.
@@ -163,10 +177,7 @@ impl<'a, T: Lookup> DocumentReader<'a, T> {
         if !self.collection.totals.contains_key(&field) {
             return Ok(None);
         }
-        self.table
-            .look_up(&keys::value(self.collection.uid, field, doc))?
-            .map(|value| decode_value(doc, &value))
-            .transpose()
+        read_field_value(self.table, self.collection.uid, field, doc)
     }
 
     /// Builds a document from its record, and loads its values for `fields`.

@@ -1,5 +1,4 @@
-//! Tests indexes that are quantized to compact codes. A search rescores only its likely hits, and must still have high
-//! recall.
+//! Tests indexes with IVF segments, which keep only RaBitQ codes in memory: their recall, merges and restarts.
 
 use omma_common::vector::normalize;
 use rand::rngs::StdRng;
@@ -13,10 +12,10 @@ fn random_vector(rng: &mut StdRng) -> Vec<f32> {
     (0..WIDE_DIMENSION).map(|_| rng.random_range(-1.0..1.0f32)).collect()
 }
 
-fn wait_until_quantized(state: &ImageState) {
-    until("the index is quantized", || {
+fn wait_until_sealed(state: &ImageState) {
+    until("the index has a sealed segment", || {
         let indexes = state.data().collections.indexes(UID).unwrap();
-        indexes.vector_index(FIRST).unwrap().index.has_codes()
+        indexes.vector_index(FIRST).unwrap().index.has_sealed_segments()
     });
 }
 
@@ -29,9 +28,9 @@ fn recall_is_high_for_image_and_text_queries() {
     let items: Vec<_> = (0..4_000)
         .map(|i| (format!("i{i}"), near(rng, &centers, 1.0, |x, _| x)))
         .collect();
-    // Disable the graph. Other tests measure the hits that it misses.
+    // Scan all posting lists. Other tests measure the hits that are lost by skipping lists.
     let config = ImagesConfig {
-        quantize_above_bytes: 0,
+        ivf_threshold: 200,
         full_scan_threshold: usize::MAX,
         ..ImagesConfig::default()
     };
@@ -39,7 +38,7 @@ fn recall_is_high_for_image_and_text_queries() {
     for (index, chunk) in (1..).zip(items.chunks(1_000)) {
         upsert_in_eight_bits(&state, index, chunk);
     }
-    wait_until_quantized(&state);
+    wait_until_sealed(&state);
 
     // Text queries are out of distribution: they are far from all images, so many images have nearly the same score.
     for (kind, is_image_query) in [("image queries", true), ("text queries", false)] {
@@ -71,7 +70,7 @@ fn an_image_among_thousands_of_nearly_equal_ones_is_found_by_its_embedding() {
     let scene = [random_vector(rng)];
     let others: Vec<_> = (0..200).map(|_| random_vector(rng)).collect();
     let config = ImagesConfig {
-        quantize_above_bytes: 0,
+        ivf_threshold: 200,
         ..ImagesConfig::default()
     };
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
@@ -81,7 +80,7 @@ fn an_image_among_thousands_of_nearly_equal_ones_is_found_by_its_embedding() {
             .collect()
     };
     upsert_in_eight_bits(&state, 1, &generate(0, 200, &others));
-    wait_until_quantized(&state);
+    wait_until_sealed(&state);
 
     let mut frames = generate(200, 4_000, &scene);
     // Round the values to 16 bits, as a leader does.
@@ -91,6 +90,7 @@ fn an_image_among_thousands_of_nearly_equal_ones_is_found_by_its_embedding() {
     for (index, chunk) in (2..).zip(frames.chunks(1_000)) {
         upsert_in_eight_bits(&state, index, chunk);
     }
+    until("all images are sealed", || state.stats().unindexed_count == 0);
 
     for (id, embedding) in frames.iter().rev().step_by(200) {
         assert_eq!(state.search(embedding, 1).unwrap()[0].id, *id);
@@ -98,56 +98,51 @@ fn an_image_among_thousands_of_nearly_equal_ones_is_found_by_its_embedding() {
 }
 
 #[test]
-fn a_small_index_is_dequantized_without_losing_concurrent_writes() {
-    for segment_rows in [500, 5_000] {
-        write_during_dequantization(segment_rows);
-    }
-}
-
-fn write_during_dequantization(segment_rows: usize) {
+fn writes_during_merges_survive_restarts_and_the_loss_of_segments() {
     let dir = tempfile::tempdir().unwrap();
     let rng = &mut StdRng::seed_from_u64(seed());
-    let center = [random_vector(rng)];
     let config = ImagesConfig {
-        quantize_above_bytes: 10_000 * WIDE_DIMENSION,
-        segment_rows,
+        ivf_threshold: 200,
+        max_segment_size: 1_000,
         full_scan_threshold: usize::MAX,
         ..ImagesConfig::default()
     };
-    let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
-    let vector = || {
-        state
-            .data()
-            .collections
-            .indexes(UID)
-            .unwrap()
-            .vector_index(FIRST)
-            .unwrap()
-    };
-    let mut items: Vec<_> = (0..1_500)
-        .map(|i| (format!("i{i}"), near(rng, &center, 1.0, |x, _| x)))
-        .collect();
-    upsert_in_eight_bits(&state, 1, &items);
-    until("the index is quantized, as if memory were low", || {
-        vector().index.shorten_if_due(true)
+    let open = || ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
+    let state = open();
+    let mut items: Vec<_> = (0..2_200).map(|i| (format!("i{i}"), unit(rng))).collect();
+    for (index, chunk) in (1..).zip(items.chunks(100)) {
+        apply(&state, index, upsert(chunk));
+        until("the new images are indexed", || state.stats().unindexed_count == 0);
+    }
+    until("a checkpoint is written", || state.stats().checkpoint_log_index > 0);
+
+    // Replace too few images for a regular checkpoint. Some are replaced again before they are sealed.
+    let first_replacement = 100;
+    for index in first_replacement..first_replacement + 600 {
+        let position = rng.random_range(0..400);
+        items[position].1 = unit(rng);
+        apply(&state, index, upsert(&items[position..=position]));
+    }
+    until("the new segments are saved", || {
+        state.stats().checkpoint_log_index > first_replacement
     });
 
-    // Keep replacing images until the maintenance thread has dequantized the index.
-    let started = Instant::now();
-    for index in (2..).take_while(|_| vector().index.has_codes()) {
-        assert!(
-            started.elapsed() < Duration::from_secs(120),
-            "the index keeps its codes"
-        );
-        let position = rng.random_range(0..items.len());
-        items[position].1 = near(rng, &center, 1.0, |x, _| x);
-        upsert_in_eight_bits(&state, index, &items[position..=position]);
-    }
-    until("the index has no other images", || {
-        let stats = vector().index.stats();
-        stats.graph + stats.unindexed - stats.removed == items.len()
-    });
-    for (id, embedding) in &items {
-        assert_eq!(state.search(embedding, 1).unwrap()[0].id, *id);
-    }
+    let check_and_close = |state: ImageState| {
+        until("the index has no other images", || {
+            let stats = state.stats();
+            stats.graph_image_count + stats.unindexed_count == items.len() as u64 + stats.tombstone_count
+        });
+        for (id, embedding) in &items[..500] {
+            assert_eq!(state.search(embedding, 1).unwrap()[0].id, *id);
+        }
+        state.flush().unwrap();
+    };
+    check_and_close(state);
+
+    let state = open();
+    assert!(state.stats().checkpoint_log_index > first_replacement);
+    check_and_close(state);
+
+    std::fs::remove_dir_all(dir.path().join("checkpoints/1.0/segments")).unwrap();
+    check_and_close(open());
 }

@@ -79,6 +79,7 @@ fn measuring_recall_retains_no_old_versions_of_the_store_while_paused() {
         uid: UID,
         field: FIRST,
         query: unit(&mut rng),
+        filter: None,
         k: 1,
         hits: Vec::new(),
         applied_index: 1,
@@ -101,17 +102,16 @@ fn measuring_recall_retains_no_old_versions_of_the_store_while_paused() {
 
 #[test]
 fn recall_counts_missed_images_but_not_later_changes() {
-    for has_codes in [false, true] {
-        measure_recall(has_codes);
+    for is_ivf in [false, true] {
+        measure_recall(is_ivf);
     }
 }
 
-fn measure_recall(has_codes: bool) {
+fn measure_recall(is_ivf: bool) {
     let dir = tempfile::tempdir().unwrap();
     let mut rng = StdRng::seed_from_u64(seed());
-    let codes_above_bytes = if has_codes { 0 } else { usize::MAX };
     let config = ImagesConfig {
-        quantize_above_bytes: codes_above_bytes,
+        ivf_threshold: if is_ivf { 100 } else { usize::MAX },
         ..ImagesConfig::default()
     };
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
@@ -124,8 +124,8 @@ fn measure_recall(has_codes: bool) {
         .unwrap()
         .vector_index(FIRST)
         .unwrap();
-    until("the index has the expected quantization", || {
-        vector.index.has_codes() == has_codes
+    until("the index has the expected structure", || {
+        vector.index.has_sealed_segments() == is_ivf
     });
 
     let query = unit(&mut rng);
@@ -138,6 +138,7 @@ fn measure_recall(has_codes: bool) {
         uid: UID,
         field: FIRST,
         query,
+        filter: None,
         k: 10,
         hits,
         applied_index: 1,
@@ -154,6 +155,15 @@ fn measure_recall(has_codes: bool) {
     worse.hits.remove(3);
     assert_eq!(measured(&worse), Recall { expected: 10, found: 9 });
     assert_eq!(state.measure_recall(&sample, || false).unwrap(), None);
+
+    // An image that the filter rejects does not count as a miss.
+    let filter = format!("not id in ('{}')", sample.hits[3].id);
+    let filtered = RecallSample {
+        filter: Some(omma_common::filter::parse(&filter).unwrap()),
+        k: 9,
+        ..worse
+    };
+    assert_eq!(measured(&filtered), Recall { expected: 9, found: 9 });
 
     // Later deletes and writes do not count as misses.
     let ids = vec![sample.hits[0].id.clone()];

@@ -67,7 +67,7 @@ fn computed(state: &ImageState, limit: usize) -> Vec<(String, ComputedValue)> {
         required_field: Some(THUMBNAIL),
         fields,
         cursor: 0,
-        last_doc: u64::MAX,
+        max_doc: u64::MAX,
         slots,
         limit,
     };

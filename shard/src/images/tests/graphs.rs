@@ -140,10 +140,10 @@ async fn a_preloaded_checkpoint_is_used_only_if_its_configuration_matches() {
         let data = Replica::open(store.clone(), 1, config, preloaded).unwrap().data();
         let collection = data.collections.indexes(UID).unwrap();
         let stats = collection.stats();
-        assert_eq!((stats.graph >= 2_000, stats.removed), (is_used, usize::from(is_used)));
+        assert_eq!((stats.indexed >= 2_000, stats.removed), (is_used, usize::from(is_used)));
         assert_eq!(
             (
-                stats.graph + stats.unindexed - stats.removed,
+                stats.indexed + stats.unindexed - stats.removed,
                 collection.attributes.read().len()
             ),
             (2_099, 2_099)

@@ -121,7 +121,7 @@ impl Photos {
         let all = self.state.data().collections.indexes(UID).unwrap().vector_indexes();
         all.iter()
             .map(|vector| vector.index.stats())
-            .map(|stats| (stats.graph, stats.unindexed, stats.removed, stats.watermark))
+            .map(|stats| (stats.indexed, stats.unindexed, stats.removed, stats.watermark))
             .collect()
     }
 

@@ -200,6 +200,6 @@ fn the_quota_on_weights_also_bounds_the_words_in_the_metadata() {
         subscriptions: &[],
     };
 
-    let max_fields = MAX_PROJECTION_BYTES as usize / resources.projection_bytes();
+    let max_fields = MAX_PROJECTION_BYTES as usize / resources.weight_bytes();
     assert!(max_fields * metadata_bytes < MAX_SNAPSHOT_BYTES / 7);
 }

@@ -53,16 +53,20 @@ impl TextQueue {
         let queue = Arc::clone(&pending_requests);
         let cache = Arc::clone(&embedding_cache);
 
-        let handle_request = move |_, request: TextRequest| {
-            let compute = || {
+        let handle_request = move |flow: Flow, request: TextRequest| {
+            let mut compute = || {
                 request.latest_start.check()?;
                 catch_unwind(AssertUnwindSafe(|| infer(&request.text)))
                     .unwrap_or_else(|_| Err("the runtime panicked".into()))
                     .map_err(|error| ApiError::new(Reason::Internal, format!("the text could not be encoded: {error}")))
             };
             if !request.sender.is_closed() {
-                // Check the cache again: an equal text may have been encoded while this request was queued.
-                let embedding = cache.get_or_insert_with(request.text.as_str(), compute);
+                let embedding = if flow.is_urgent {
+                    // Check the cache again: an equal text may have been encoded while this request was queued.
+                    cache.get_or_insert_with(request.text.as_str(), compute)
+                } else {
+                    compute()
+                };
                 let _ = request.sender.send(embedding);
             }
         };
@@ -79,23 +83,21 @@ impl TextQueue {
         })
     }
 
-    pub(super) async fn embed(&self, text: String, tenant: u64, deadline: Deadline) -> Result<Vec<f32>, ApiError> {
+    /// Embeds `text`. Only urgent flows, which carry search queries, use the cache.
+    pub(super) async fn embed(&self, text: String, flow: Flow, deadline: Deadline) -> Result<Vec<f32>, ApiError> {
         let deadline_exceeded =
             || ApiError::new(Reason::DeadlineExceeded, "the text was not encoded before the deadline");
         if deadline.has_passed() {
             return Err(deadline_exceeded());
         }
-        if let Some(embedding) = self.embedding_cache.get(&text) {
+        if flow.is_urgent
+            && let Some(embedding) = self.embedding_cache.get(&text)
+        {
             return Ok(embedding);
         }
 
         self.pending_requests
             .remove_cancelled(|request| request.sender.is_closed());
-        // A flow is the unit of fair queuing: the queries (urgent) or the writes of one tenant. Texts count as queries.
-        let flow = Flow {
-            tenant,
-            is_urgent: true,
-        };
         let (sender, receiver) = oneshot::channel();
         // There are no estimates of the queue time and the processing time for texts, so both are passed as zero.
         let latest_start = LatestStart::admit(deadline, Duration::ZERO, Duration::ZERO)?;
@@ -134,7 +136,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_text_overtakes_another_tenants_backlog_that_contains_the_same_text() {
+    async fn a_background_text_is_not_cached() {
+        let queue = TextQueue::start(1, |_: &str| Ok(vec![1.0])).unwrap();
+        let deadline = Deadline::after(Duration::from_secs(60));
+        assert_eq!(queue.embed("dog".into(), Flow::DEFAULT, deadline).await.unwrap(), [1.0]);
+        assert!(queue.embedding_cache.is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_text_overtakes_another_tenants_backlog_even_if_it_contains_the_same_text() {
         let (release, blocker) = std::sync::mpsc::channel::<()>();
         let mut runs = 0.0;
         // The fake encoder blocks until `release` is dropped. Its "embedding" is the sequence number of the run.
@@ -145,7 +155,11 @@ mod tests {
         };
         let queue = TextQueue::start(1, count_runs).unwrap();
         let deadline = Deadline::after(Duration::from_secs(60));
-        let request = |text: usize, tenant| Box::pin(queue.embed(text.to_string(), tenant, deadline));
+        let flow = |tenant| Flow {
+            tenant,
+            is_urgent: true,
+        };
+        let request = |text: usize, tenant| Box::pin(queue.embed(text.to_string(), flow(tenant), deadline));
         // Tenant 1 fills its share of the queue, which is about half. Tenant 2 then sends tenant 1's last text.
         let mut requests: Vec<_> = (0..513).map(|text| request(text, 1)).chain([request(512, 2)]).collect();
         assert!(requests.iter_mut().all(|request| request.now_or_never().is_none()));

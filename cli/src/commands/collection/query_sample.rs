@@ -1,0 +1,44 @@
+//! Reads the file of `--query-sample`: the embeddings of typical queries, for which a field's index is optimized.
+
+use std::path::Path;
+
+use omma_client::proto::{VectorSpace, Weights};
+use omma_common::vector;
+
+use crate::commands::search::parse_embedding;
+use crate::exit::CliError;
+
+pub(super) const HELP: &str = "File with the embeddings of 32 to 1,024 typical queries, as one JSON array per line. A \
+    large index is optimized for them, which speeds up text queries. Defaults to built-in prompts if Omma runs the \
+    model. Cannot be changed later";
+
+/// Reads the sample at `path`, if any, for a field in the vector space `space`.
+///
+/// # Errors
+/// Fails if the file cannot be read, or if a line is not an embedding of the right dimension. The server cannot check
+/// the dimension reliably, because it receives the matrix without its shape.
+pub(super) fn read(path: Option<&Path>, space: Option<&VectorSpace>) -> Result<Option<Weights>, CliError> {
+    let Some(path) = path else { return Ok(None) };
+    let text = std::fs::read_to_string(path).map_err(CliError::read_error(path))?;
+
+    let mut values = Vec::new();
+    for (index, line) in text.lines().enumerate() {
+        if line.trim().is_empty() {
+            continue;
+        }
+        let query = parse_embedding(line, path)?;
+        if let Some(space) = space
+            && query.len() != space.dimension as usize
+        {
+            return Err(CliError::Usage(format!(
+                "{}: line {} has {} dimensions, but the field has {}",
+                path.display(),
+                index + 1,
+                query.len(),
+                space.dimension
+            )));
+        }
+        values.extend(query);
+    }
+    Ok(Some(Weights::new(vector::to_bytes(&values))))
+}

@@ -1,0 +1,5 @@
+//! Fuzzes loading a vector index from a checkpoint.
+
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| omma_shard::fuzzing::vector_index(bytes));

@@ -1,0 +1,69 @@
+//! What the background work of an index needs from its caller.
+
+use crate::task::Task;
+use crate::{IndexError, QuerySample};
+
+/// Reads the exact vectors of a key, in the order in which they were inserted. Returns no vectors if the key has been
+/// deleted from the store.
+pub type ReadVectors<'a, E> = &'a dyn Fn(u64) -> Result<Vec<Vec<f32>>, E>;
+
+/// The inputs of sealing, merging and calibration. `E` is the error type of the caller's store.
+pub struct MaintenanceContext<'a, E> {
+    /// Reads from the caller's store.
+    pub read_vectors: ReadVectors<'a, E>,
+    /// Typical queries. Segments and calibrations that were made without this sample are redone. `None` leaves them as
+    /// they are, so a caller may pass `None` while it is still loading the sample.
+    pub query_sample: Option<&'a QuerySample>,
+    /// Postpones work that further inserts would soon make obsolete. See [`crate::LiveIndex::is_bulk_loading`].
+    pub is_bulk_loading: bool,
+    /// Makes the index switch from HNSW to IVF, which needs far less memory, at a quarter of the usual size.
+    pub is_memory_low: bool,
+    /// Limits merges to this many vectors. A caller without the memory for a merge lowers it to get a smaller one.
+    pub max_merge_size: usize,
+}
+
+impl<'a, E> MaintenanceContext<'a, E> {
+    /// Returns a context without a query sample, for an idle node with enough memory.
+    pub fn new(read_vectors: ReadVectors<'a, E>) -> Self {
+        Self {
+            read_vectors,
+            query_sample: None,
+            is_bulk_loading: false,
+            is_memory_low: false,
+            max_merge_size: usize::MAX,
+        }
+    }
+
+    /// Whether the context has a query sample other than the one with the given digest.
+    pub(super) fn replaces_sample(&self, digest: Option<u64>) -> bool {
+        self.query_sample.is_some_and(|sample| Some(sample.digest) != digest)
+    }
+}
+
+impl<E: From<IndexError>> MaintenanceContext<'_, E> {
+    /// Runs `work` as a throttled task on an index of the given dimension. Returns whether it ran to completion.
+    pub(super) fn run_task(
+        &self,
+        dimension: usize,
+        should_continue: &mut dyn FnMut() -> bool,
+        work: impl FnOnce(&mut Task) -> Option<()>,
+    ) -> Result<bool, E> {
+        if self.query_sample.is_some_and(|sample| sample.dimension() != dimension) {
+            return Err(IndexError::Config("the query sample has the wrong dimension").into());
+        }
+
+        let mut failure = None;
+        let mut read_vectors = |key| match (self.read_vectors)(key) {
+            Ok(vectors) => Some(vectors),
+            Err(error) => {
+                failure = Some(error);
+                None
+            }
+        };
+        let is_complete = work(&mut Task::new(dimension, &mut read_vectors, should_continue)).is_some();
+        match failure {
+            Some(error) => Err(error),
+            None => Ok(is_complete),
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! The list of an index's segments.
+
+use std::sync::Arc;
+
+use crate::SearchResult;
+use crate::hnsw::HnswSegment;
+use crate::hnsw::search::{HnswQuery, HnswSearch};
+use crate::ivf::IvfSegment;
+use crate::ivf::search::IvfSearch;
+use crate::search::{self, Request, Rescore, SegmentSearch};
+use crate::segment::Segment;
+
+/// Bounds the disk reads of a search at the default accuracy when RaBitQ codes cannot tell its candidates apart.
+const MAX_RABITQ_NEAR_TIES: usize = 2_000;
+
+/// The segments of an index at one point in time. Their key ranges are ascending, and do not overlap.
+#[derive(Clone)]
+pub(crate) struct Segments {
+    pub(crate) sealed: Vec<Arc<IvfSegment>>,
+    /// The segment that receives new vectors.
+    pub(crate) growing: Arc<HnswSegment>,
+}
+
+impl Segments {
+    /// Iterates over all segments in key order.
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &dyn Segment> {
+        let sealed = self.sealed.iter().map(|segment| &**segment as &dyn Segment);
+        sealed.chain([&*self.growing as &dyn Segment])
+    }
+
+    /// The number of vectors, including removed ones.
+    pub(super) fn len(&self) -> usize {
+        self.iter().map(Segment::len).sum()
+    }
+
+    pub(super) fn live_count(&self) -> usize {
+        self.iter().map(Segment::live_count).sum()
+    }
+
+    /// The greatest key, or 0 if there is none.
+    pub(super) fn watermark(&self) -> u64 {
+        let last_range = self.iter().rev().find_map(Segment::key_range);
+        last_range.map_or(0, |keys| *keys.end())
+    }
+
+    /// The segment whose key range contains `key`.
+    pub(super) fn segment_for(&self, key: u64) -> Option<&dyn Segment> {
+        self.iter()
+            .find(|segment| segment.key_range().is_some_and(|keys| keys.contains(&key)))
+    }
+
+    pub(super) fn is_removed(&self, key: u64) -> bool {
+        self.segment_for(key)
+            .is_some_and(|segment| segment.find(key).any(|row| segment.is_removed(row)))
+    }
+
+    /// Searches all segments. Returns `None` if `rescore` aborts the search.
+    pub(super) fn search(&self, request: &Request, rescore: Rescore) -> Option<SearchResult> {
+        let options = &request.options;
+        let hnsw_query = HnswQuery::new(&self.growing, request);
+        let mut searches: Vec<Box<dyn SegmentSearch>> = vec![Box::new(HnswSearch::new(&hnsw_query))];
+        for segment in &self.sealed {
+            if let Some(search) = IvfSearch::new(segment, request) {
+                searches.push(Box::new(search));
+            }
+        }
+
+        let max_near_ties = if self.sealed.is_empty() {
+            options.max_ties
+        } else {
+            let limit = MAX_RABITQ_NEAR_TIES.max(options.k.saturating_mul(4));
+            (limit as f32 * options.accuracy) as usize
+        };
+        search::run(searches, options, max_near_ties, rescore)
+    }
+}

@@ -1,0 +1,225 @@
+//! Loads the query samples that this node's vector indexes request.
+//!
+//! A *query sample* holds the embeddings of typical queries, for which a large index is clustered and calibrated.
+//!
+//! - `source` decides where the sample of a field comes from.
+//! - `prompts` embeds the built-in prompts, which are the default sample, and stores the result.
+
+mod prompts;
+mod source;
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use omma_common::ids::FieldId;
+use omma_common::retry::Backoff;
+use omma_index::QuerySample;
+use omma_proto::internal::v1::Metadata;
+
+use self::prompts::PromptEmbeddings;
+use self::source::SampleSource;
+use crate::config::ShardConfig;
+use crate::images::QuerySamples;
+use crate::models::Models;
+use crate::runtime::blocking;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const MIN_RETRY_DELAY: Duration = Duration::from_secs(2);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(600);
+
+type LoadError = Box<dyn std::error::Error + Send + Sync>;
+
+/// Loads the requested samples one at a time, and frees those of dropped fields. Never returns, and can be canceled at
+/// any time.
+pub(crate) async fn run(config: &ShardConfig, models: &Models) {
+    let prompt_embeddings = PromptEmbeddings {
+        directory: config.flags.data_dir.join("query-samples"),
+        disk_space: config.disk_space.clone(),
+    };
+    let text_encoder_id = |space_id: &str| {
+        let model = models.get(space_id)?;
+        let info = model.info();
+        info.supports_text.then(|| info.text_encoder_id.clone())
+    };
+    let mut entries = HashMap::new();
+    let mut metadata = models.metadata();
+
+    loop {
+        let previous_metadata = std::mem::replace(&mut metadata, models.metadata());
+        for space_id in dropped_model_spaces(&previous_metadata, &metadata) {
+            prompt_embeddings.delete(&space_id).await;
+        }
+        reconcile(&mut entries, &config.images.query_samples, |uid, field| {
+            SampleSource::for_field(source::find_field(&metadata, uid, field)?, text_encoder_id)
+        });
+
+        let now = Instant::now();
+        let due_entry = entries.iter_mut().find(|(_, entry)| entry.is_due(now));
+        let Some((source, entry)) = due_entry else {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            continue;
+        };
+        match Box::pin(load(source, models, &prompt_embeddings)).await {
+            Ok(sample) => entry.sample = Some(Arc::new(sample)),
+            Err(error) => {
+                if entry.retry_at.is_none() {
+                    tracing::warn!(%source, %error, "cannot load a query sample; retrying in the background");
+                }
+                entry.schedule_retry(Instant::now());
+            }
+        }
+    }
+}
+
+/// The state of one sample. Fields with the same source share an entry.
+struct Entry {
+    sample: Option<Arc<QuerySample>>,
+    /// The earliest time of the next attempt. `None` until an attempt has failed.
+    retry_at: Option<Instant>,
+    backoff: Backoff,
+}
+
+impl Entry {
+    fn new() -> Self {
+        Self {
+            sample: None,
+            retry_at: None,
+            backoff: Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY),
+        }
+    }
+
+    /// Whether the sample should be loaded now.
+    fn is_due(&self, now: Instant) -> bool {
+        self.sample.is_none() && self.retry_at.is_none_or(|retry_at| now >= retry_at)
+    }
+
+    fn schedule_retry(&mut self, now: Instant) {
+        self.retry_at = Some(now + self.backoff.next_delay());
+    }
+}
+
+/// Adds and removes `entries` to match the requests in `samples`, and publishes the samples that are loaded.
+///
+/// A request without a source is discarded. If its field still exists, index maintenance repeats the request, so the
+/// field gets its sample once this node has caught up with the metadata and loaded the model.
+fn reconcile(
+    entries: &mut HashMap<SampleSource, Entry>,
+    samples: &QuerySamples,
+    find_source: impl Fn(u64, FieldId) -> Option<SampleSource>,
+) {
+    let mut used_sources = HashSet::new();
+    for (uid, field) in samples.requested_fields() {
+        let Some(source) = find_source(uid, field) else {
+            samples.remove(uid, field);
+            continue;
+        };
+        let entry = entries.entry(source.clone()).or_insert_with(Entry::new);
+        samples.set(uid, field, entry.sample.clone());
+        used_sources.insert(source);
+    }
+    entries.retain(|source, _| used_sources.contains(source));
+}
+
+/// Returns the vector space IDs of the models that are in `previous`, but not in `current`.
+///
+/// That a model is missing from `current` does not prove that it was dropped, because the metadata of a restarted node
+/// can be older than its files.
+fn dropped_model_spaces(previous: &Metadata, current: &Metadata) -> Vec<String> {
+    previous
+        .models
+        .iter()
+        .filter(|model| {
+            current
+                .models
+                .iter()
+                .all(|other| other.vector_space != model.vector_space)
+        })
+        .filter_map(|model| Some(model.vector_space.as_ref()?.id.clone()))
+        .collect()
+}
+
+async fn load(
+    source: &SampleSource,
+    models: &Models,
+    prompt_embeddings: &PromptEmbeddings,
+) -> Result<QuerySample, LoadError> {
+    let (dimension, values): (usize, Arc<[f32]>) = match source {
+        SampleSource::Supplied { weights, dimension } => (*dimension, models.weights.get(weights).await?),
+        SampleSource::Prompts { space_id, .. } => {
+            let model = models.get(space_id).ok_or("the model is not loaded")?;
+            let values = prompt_embeddings.read_or_compute(&model).await?;
+            (model.info().dimension as usize, values.into())
+        }
+    };
+
+    let value_count = values.len();
+    let sample = blocking(move || QuerySample::new(dimension, &values)).await?;
+    tracing::info!(%source, queries = value_count / dimension, "loaded a query sample");
+    Ok(sample)
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_proto::v1::{Model, VectorSpace};
+
+    use super::*;
+
+    fn prompts_source(text_encoder_id: &str) -> SampleSource {
+        SampleSource::Prompts {
+            space_id: "space".into(),
+            text_encoder_id: text_encoder_id.into(),
+        }
+    }
+
+    #[test]
+    fn a_sample_is_loaded_on_demand_shared_and_freed() {
+        let samples = QuerySamples::default();
+        let mut entries = HashMap::new();
+        reconcile(&mut entries, &samples, |_, _| Some(prompts_source("old")));
+        assert!(entries.is_empty());
+
+        assert!(samples.get(1, 7).is_none() && samples.get(2, 7).is_none());
+        reconcile(&mut entries, &samples, |_, _| Some(prompts_source("old")));
+        let sample = Arc::new(QuerySample::new(2, &[1.0, 0.0, 0.0, 1.0]).unwrap());
+        entries.get_mut(&prompts_source("old")).unwrap().sample = Some(sample.clone());
+        reconcile(&mut entries, &samples, |_, _| Some(prompts_source("old")));
+        assert!(Arc::ptr_eq(&samples.get(1, 7).unwrap(), &samples.get(2, 7).unwrap()));
+        assert!(!entries[&prompts_source("old")].is_due(Instant::now()));
+
+        // The source of the first field changes, and the second field is dropped.
+        reconcile(&mut entries, &samples, |uid, _| {
+            (uid == 1).then(|| prompts_source("new"))
+        });
+        assert_eq!(samples.requested_fields(), [(1, 7)]);
+        assert_eq!(Arc::strong_count(&sample), 1);
+        assert!(entries[&prompts_source("new")].is_due(Instant::now()));
+    }
+
+    #[test]
+    fn a_failed_load_is_retried_after_a_delay() {
+        let now = Instant::now();
+        let mut entry = Entry::new();
+        entry.schedule_retry(now);
+        assert!(!entry.is_due(now));
+        assert!(entry.is_due(now + MIN_RETRY_DELAY));
+    }
+
+    #[test]
+    fn only_a_model_that_has_left_the_metadata_counts_as_dropped() {
+        let model = |id: &str| Model {
+            vector_space: Some(VectorSpace {
+                id: id.into(),
+                dimension: 2,
+            }),
+            ..Model::default()
+        };
+        let metadata = |models| Metadata {
+            models,
+            ..Metadata::default()
+        };
+        let previous = metadata(vec![model("kept"), model("dropped")]);
+        let current = metadata(vec![model("kept"), model("added")]);
+        assert_eq!(dropped_model_spaces(&previous, &current), ["dropped"]);
+    }
+}
