@@ -25,6 +25,10 @@ JEMALLOC = "LD_PRELOAD=libjemalloc.so.2"
 START_TIMEOUT = 120
 INDEXING_TIMEOUT = 4 * 3600
 IDLE_TIMEOUT = 1800
+# Segment merges start 3 seconds after the last write, so a shorter pause does not mean that indexing has finished.
+IDLE_SECONDS = 6
+# An idle server uses less than this fraction of a core.
+IDLE_CPU_SHARE = 0.05
 
 
 def free_port():
@@ -35,7 +39,16 @@ def free_port():
 
 def cpu_seconds(pid):
     fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+    user_ticks = int(fields[11])
+    system_ticks = int(fields[12])
+    return (user_ticks + system_ticks) / os.sysconf("SC_CLK_TCK")
+
+
+def read_proc_value(pid, file, key):
+    """Returns the number on the line `key: number` of /proc/PID/FILE."""
+    lines = pathlib.Path(f"/proc/{pid}/{file}").read_text().splitlines()
+    values = dict(line.split(":", 1) for line in lines)
+    return int(values[key].split()[0])
 
 
 def run(*args, check=True):
@@ -53,8 +66,7 @@ def run(*args, check=True):
 
 
 class Cgroup:
-    """Limits the memory of processes, including page cache. Requires root. With cgroup v1, nests in the current group.
-    """
+    """Limits the memory of processes, including page cache. Requires root. With cgroup v1, nests in the current group."""
 
     def __init__(self, limit):
         root = pathlib.Path("/sys/fs/cgroup")
@@ -165,7 +177,9 @@ class Cluster:
         while not condition():
             for server in self.servers():
                 if server.process and server.process.poll() is not None:
-                    raise SystemExit(f"{server.name} ended while waiting until {description}:\n{server.log.read_text()[-3000:]}")
+                    raise SystemExit(
+                        f"{server.name} ended while waiting until {description}:\n{server.log.read_text()[-3000:]}"
+                    )
             if time.monotonic() - started_at > timeout:
                 raise SystemExit(f"not {description} after {timeout} s")
             time.sleep(0.2)
@@ -179,21 +193,28 @@ class Cluster:
         self.wait("ready", START_TIMEOUT, ready)
 
     def wait_idle(self):
-        """Waits until graphs are verified and checkpoints are written, so that only heartbeats use the CPU."""
+        """Waits until merges, calibration and checkpoints have finished, so that only heartbeats use the CPU."""
 
-        def idle():
-            before = [cpu_seconds(server.process.pid) for server in self.servers()]
-            time.sleep(2)
-            after = [cpu_seconds(server.process.pid) for server in self.servers()]
-            return sum(after) - sum(before) < 0.05 * 2 * len(before)
+        def stays_idle():
+            interval = 2
+            for _ in range(IDLE_SECONDS // interval):
+                before = self.cpu_seconds()
+                time.sleep(interval)
+                cores_used = (self.cpu_seconds() - before) / interval
+                if cores_used >= IDLE_CPU_SHARE * len(self.servers()):
+                    return False
+            return True
 
-        self.wait("idle", IDLE_TIMEOUT, idle)
+        self.wait("idle", IDLE_TIMEOUT, stays_idle)
+
+    def cpu_seconds(self):
+        """Returns the CPU time of all servers since they started."""
+        return sum(cpu_seconds(server.process.pid) for server in self.servers())
+
+    def written_bytes(self):
+        """Returns the bytes that all servers have written to disk since they started."""
+        return sum(read_proc_value(server.process.pid, "io", "write_bytes") for server in self.servers())
 
     def resident_bytes(self):
         """Returns the anonymous resident memory of all servers."""
-
-        def anonymous_bytes(pid):
-            status = pathlib.Path(f"/proc/{pid}/status").read_text()
-            return int(status.split("RssAnon:")[1].split()[0]) * 1024
-
-        return sum(anonymous_bytes(server.process.pid) for server in self.servers())
+        return 1024 * sum(read_proc_value(server.process.pid, "status", "RssAnon") for server in self.servers())

@@ -1,16 +1,22 @@
-"""Runs other vector indexes as in-process libraries, with binary quantization and rescoring where supported."""
+"""Runs other vector indexes as in-process libraries, with quantization and rescoring where supported."""
 
 import resource
 import shutil
+import time
+from typing import NamedTuple
 
 import numpy
 
 from .cluster import WORK
+from .vectors import row_buckets
 
 K = 10
-# The HNSW parameters of Omma's unquantized index. Its quantized index uses half this efConstruction.
+# The HNSW parameters of hnswlib and Qdrant's engine.
 HNSW_M = 16
 EF_CONSTRUCTION = 128
+# Text queries are out of distribution, and need a much higher `ef` than image queries.
+EF_VALUES = (16, 32, 48, 64, 96, 128, 256, 512, 1024, 2048, 4096, 8192)
+SCORE_TOLERANCE = 1e-5
 FILTER_PERCENTAGES = {"1 % filter": 1, "30 % filter": 30}
 
 
@@ -19,49 +25,63 @@ def process_cpu_seconds():
     return usage.ru_utime + usage.ru_stime
 
 
-def read_fvecs(path):
-    numbers = numpy.fromfile(path, dtype=numpy.float32)
-    dimension = int(numbers[:1].view(numpy.int32)[0])
-    return numpy.ascontiguousarray(numbers.reshape(-1, dimension + 1)[:, 1:])
+class Measurement(NamedTuple):
+    recall: float
+    cpu_ms: float
 
 
-def write_fvecs(path, rows):
-    """Writes an array in the format that `omma-bench` reads, and returns the path."""
-    numpy.hstack([numpy.full((len(rows), 1), rows.shape[1], numpy.int32).view(numpy.float32), rows.astype(numpy.float32)]).tofile(path)
-    return path
+class QuerySet:
+    """The query `vectors` in one .fvecs `file`, with their ground truth in the data set `base`."""
 
+    def __init__(self, name, file, vectors, base):
+        self.name = name
+        self.file = file
+        self.vectors = vectors
+        self.base = base
+        self.kth_scores = {}
 
-def as_fvecs(path, copy):
-    """Returns the path of an .fvecs file, converting a .npy file to `copy` if necessary."""
-    return write_fvecs(copy, numpy.load(path)) if path.suffix == ".npy" else path
+    def compute_kth_scores(self, percent):
+        """Returns each query's K-th best score among the rows that match a filter for `percent` of the rows."""
+        matches = row_buckets(len(self.base)) < percent
+        batch_size = 50
+        kth_scores = []
+        for start in range(0, len(self.vectors), batch_size):
+            for scores in self.vectors[start : start + batch_size] @ self.base.T:
+                kth_scores.append(numpy.partition(scores[matches], -K)[-K])
+
+        # BLAS threads spin briefly after a multiplication, which would count toward the next measurement.
+        time.sleep(0.5)
+        return kth_scores
+
+    def recall(self, results, percent):
+        """Returns the recall of `results`, which lists each query's hit rows. Ties with the K-th score are correct."""
+        if percent not in self.kth_scores:
+            self.kth_scores[percent] = self.compute_kth_scores(percent)
+
+        correct_count = 0
+        for rows, query, kth_score in zip(results, self.vectors, self.kth_scores[percent]):
+            scores = self.base[list(rows)] @ query
+            correct_count += int((scores >= kth_score - SCORE_TOLERANCE).sum())
+        return correct_count / (K * len(results))
 
 
 class Library:
     """An in-process engine. `searches` maps each setting to a function that returns the hit rows for a query."""
 
-    def __init__(self, base, queries, quantize):
+    def __init__(self, base, quantization):
         self.base = base
-        self.queries = queries
-        self.quantize = quantize
-
-        # Hash each row into one of 100 buckets for the filters, in the same way as `omma-bench`.
-        self.buckets = (numpy.arange(len(base), dtype=numpy.uint32) * numpy.uint32(2_654_435_761)).astype(numpy.uint64) * 100 >> 32
-        # The ground truth: each query's K-th best score, without a filter and with each filter.
-        kth_scores = lambda rows: numpy.hstack([numpy.partition(batch @ rows.T, -K)[:, -K] for batch in numpy.array_split(queries, 10)])
-        self.kth_scores = {name: kth_scores(base[self.buckets < percent]) for name, percent in {None: 100, **FILTER_PERCENTAGES}.items()}
+        self.quantization = quantization
+        self.buckets = row_buckets(len(base))
 
         started_at = process_cpu_seconds()
         self.searches = self.build()
         self.build_seconds = process_cpu_seconds() - started_at
 
-    def measure(self, setting):
+    def measure(self, setting, queries):
         started_at = process_cpu_seconds()
-        results = [self.searches[setting](query) for query in self.queries]
-        milliseconds = (process_cpu_seconds() - started_at) / len(results) * 1e3
-
-        thresholds = self.kth_scores.get(setting, self.kth_scores[None]) - 1e-5
-        correct_counts = [(self.base[list(ids)] @ query >= threshold).sum() for ids, query, threshold in zip(results, self.queries, thresholds)]
-        return sum(correct_counts) / (K * len(correct_counts)), milliseconds
+        results = [self.searches[setting](query) for query in queries.vectors]
+        cpu_ms = (process_cpu_seconds() - started_at) / len(results) * 1e3
+        return Measurement(queries.recall(results, FILTER_PERCENTAGES.get(setting, 100)), cpu_ms)
 
 
 class Hnswlib(Library):
@@ -82,11 +102,14 @@ class Hnswlib(Library):
 
             return run_query
 
-        return {f"ef {ef}": search(ef) for ef in (32, 48, 64, 96, 128, 256)}
+        return {f"ef {ef}": search(ef) for ef in EF_VALUES}
 
 
 class Qdrant(Library):
-    name = "Qdrant's engine"
+    @property
+    def name(self):
+        precision = "float32" if self.quantization == "none" else self.quantization
+        return f"Qdrant's engine, {precision}"
 
     def build(self):
         import qdrant_edge as q
@@ -94,9 +117,14 @@ class Qdrant(Library):
         path = WORK / "qdrant"
         shutil.rmtree(path, ignore_errors=True)
         path.mkdir(parents=True)
+        quantization_configs = {
+            "none": None,
+            "int8": q.ScalarQuantizationConfig(type=q.ScalarType.Int8),
+            "binary": q.BinaryQuantizationConfig(query_encoding=q.BinaryQuantizationQueryEncoding.Scalar8Bits),
+        }
         config = q.EdgeConfig(
             vectors=q.EdgeVectorParams(size=self.base.shape[1], distance=q.Distance.Dot),
-            quantization_config=q.BinaryQuantizationConfig(query_encoding=q.BinaryQuantizationQueryEncoding.Scalar8Bits) if self.quantize else None,
+            quantization_config=quantization_configs[self.quantization],
             hnsw_config=q.HnswIndexConfig(m=HNSW_M, ef_construct=EF_CONSTRUCTION, full_scan_threshold=10_000),
             optimizers=q.EdgeOptimizersConfig(default_segment_number=1, indexing_threshold=1_000),
         )
@@ -110,14 +138,22 @@ class Qdrant(Library):
         shard.optimize()
 
         def search(ef, where=None):
-            # Rescore all candidates.
-            params = q.SearchParams(hnsw_ef=ef, quantization=q.QuantizationSearchParams(rescore=True, oversampling=ef / K) if self.quantize else None)
-            make_request = lambda query: q.SearchRequest(q.Query.Nearest(query.tolist()), K, filter=where, params=params)
-            return lambda query: [hit.id for hit in shard.search(make_request(query))]
+            # Binary scores are coarse, so all candidates are rescored. With int8, the best 4 × K are rescored.
+            oversampling = ef / K if self.quantization == "binary" else min(ef / K, 4)
+            rescoring = q.QuantizationSearchParams(rescore=True, oversampling=oversampling)
+            params = q.SearchParams(hnsw_ef=ef, quantization=None if self.quantization == "none" else rescoring)
 
-        where = lambda percent: q.Filter(must=[q.FieldCondition("bucket", range=q.RangeFloat(lt=percent))])
-        filtered = {name: search(128, where(percent)) for name, percent in FILTER_PERCENTAGES.items()}
-        return {f"ef {ef}": search(ef) for ef in (32, 48, 64, 96, 128, 192, 256, 512)} | filtered
+            def run_query(query):
+                request = q.SearchRequest(q.Query.Nearest(query.tolist()), K, filter=where, params=params)
+                return [hit.id for hit in shard.search(request)]
+
+            return run_query
+
+        def bucket_filter(percent):
+            return q.Filter(must=[q.FieldCondition("bucket", range=q.RangeFloat(lt=percent))])
+
+        filtered = {name: search(128, bucket_filter(percent)) for name, percent in FILTER_PERCENTAGES.items()}
+        return {f"ef {ef}": search(ef) for ef in EF_VALUES} | filtered
 
 
 class Faiss(Library):
@@ -157,7 +193,9 @@ class Lance(Library):
         columns = {"row": numpy.arange(len(self.base)), "bucket": self.buckets, "vector": vectors}
         table = lancedb.connect(WORK / "lance").create_table("vectors", pyarrow.table(columns))
         lists = round(len(self.base) ** 0.5)
-        table.create_index("vector", config=lancedb.index.IvfRq(distance_type="cosine", num_partitions=lists, sample_rate=64))
+        table.create_index(
+            "vector", config=lancedb.index.IvfRq(distance_type="cosine", num_partitions=lists, sample_rate=64)
+        )
         table.create_index("bucket", config=lancedb.index.BTree())
 
         def search(divisor, percent=None):

@@ -2,36 +2,52 @@
 
 import numpy
 
-from .scalability import RECALL_QUERIES, search, format_metrics, store
 from .cluster import WORK, Cluster
-from .engines import write_fvecs
+from .scalability import TIMED_QUERIES, search, store
 from .table import print_header, print_row
+from .vectors import read_vectors, row_buckets, write_fvecs
 
 CLUSTERS = 300
+REPLACED_PERCENT = 34
+
+
+def normal_sampler(random):
+    """Returns a function that draws a float32 array of a given shape from the standard normal distribution."""
+    return lambda *shape: random.standard_normal(shape, dtype=numpy.float32)
 
 
 def overlapping(random, dimension):
-    """Returns a sampler of equally sized clusters that share half of their directions of variance, as in `omma-bench`.
-    """
-    normal = lambda *shape: random.standard_normal(shape, dtype=numpy.float32)
+    """Returns a sampler of equally sized clusters that share half of their directions of variance, as in `omma-bench`."""
+    normal = normal_sampler(random)
     centers = normal(CLUSTERS, dimension)
     directions = normal(CLUSTERS, 16, dimension)
     shared = normal(16, dimension)
-    sample = lambda c, n: centers[c] + 0.2 * normal(n, dimension) + 0.35 * (normal(n, 16) @ directions[c] + normal(n, 16) @ shared)
-    return lambda count: by_cluster(random.integers(CLUSTERS, size=count), dimension, sample)
+
+    def sample(cluster, count):
+        noise = normal(count, dimension)
+        variation = normal(count, 16) @ directions[cluster] + normal(count, 16) @ shared
+        return centers[cluster] + 0.2 * noise + 0.35 * variation
+
+    return lambda count: sample_clusters(random.integers(CLUSTERS, size=count), dimension, sample)
 
 
 def low_rank(random, dimension):
     """Returns a sampler of unequal, overlapping clusters of rank 24, in which near neighbors are hard to tell apart."""
-    normal = lambda *shape: random.standard_normal(shape, dtype=numpy.float32)
-    centers = 0.7 * normal(dimension) + 0.1 * normal(CLUSTERS, 48) @ normal(48, dimension) + 0.5 * normal(CLUSTERS, dimension)
+    normal = normal_sampler(random)
+    centers = (
+        0.7 * normal(dimension) + 0.1 * normal(CLUSTERS, 48) @ normal(48, dimension) + 0.5 * normal(CLUSTERS, dimension)
+    )
     directions = normal(CLUSTERS, 24, dimension)
     sizes = random.lognormal(size=CLUSTERS)
-    sample = lambda c, n: centers[c] + 0.12 * normal(n, 24) @ directions[c] + 0.1 * normal(n, dimension)
-    return lambda count: by_cluster(random.choice(CLUSTERS, count, p=sizes / sizes.sum()), dimension, sample)
+
+    def sample(cluster, count):
+        return centers[cluster] + 0.12 * normal(count, 24) @ directions[cluster] + 0.1 * normal(count, dimension)
+
+    return lambda count: sample_clusters(random.choice(CLUSTERS, count, p=sizes / sizes.sum()), dimension, sample)
 
 
-def by_cluster(clusters, dimension, sample):
+def sample_clusters(clusters, dimension, sample):
+    """Returns one vector for each cluster number in `clusters`, drawn with `sample(cluster, count)`."""
     rows = numpy.empty((len(clusters), dimension), numpy.float32)
     for cluster in range(CLUSTERS):
         rows[clusters == cluster] = sample(cluster, (clusters == cluster).sum())
@@ -40,15 +56,17 @@ def by_cluster(clusters, dimension, sample):
 
 def mixtures(random, images):
     """Returns a sampler that perturbs real embeddings toward four neighbors and three random images."""
-    normal = lambda *shape: random.standard_normal(shape, dtype=numpy.float32)
+    normal = normal_sampler(random)
     neighbors = numpy.argsort(-images @ images.T)[:, 1:30]
     mean = images.mean(0)
 
     def sample(count):
-        first = random.integers(len(images), size=count)
-        rows = images[first] + 0.004 * normal(count, images.shape[1])
+        source_rows = random.integers(len(images), size=count)
+        rows = images[source_rows] + 0.004 * normal(count, images.shape[1])
         for _ in range(4):
-            rows += 0.35 * normal(count, 1) * (images[neighbors[first, random.integers(neighbors.shape[1], size=count)]] - images[first])
+            weights = 0.35 * normal(count, 1)
+            neighbor_rows = neighbors[source_rows, random.integers(neighbors.shape[1], size=count)]
+            rows += weights * (images[neighbor_rows] - images[source_rows])
         for _ in range(3):
             rows += 0.15 * normal(count, 1) * (images[random.integers(len(images), size=count)] - mean)
         return rows
@@ -56,47 +74,61 @@ def mixtures(random, images):
     return sample
 
 
-def measure(name, new_sampler, count, texts, shard_flags):
-    """Measures one distribution. Each call to `new_sampler` returns an independent sampler for it."""
-    first = new_sampler()
-    second = new_sampler()
-    base = first(count)
-    files = [WORK / file for file in ("base.fvecs", "queries.fvecs", "texts.fvecs")]
-    write_fvecs(files[0], base)
-    write_fvecs(files[1], first(2_000))
+def measure_distribution(name, sample_original, sample_replacement, count, shard_flags, texts=None):
+    """Loads `count` vectors in two halves, and then replaces a third. Prints the recall after each stage."""
+    base_file = WORK / "base.fvecs"
+    query_file = WORK / "queries.fvecs"
+    base = sample_original(count)
+    write_fvecs(base_file, base)
+    write_fvecs(query_file, sample_original(TIMED_QUERIES))
+
+    query_files = {name: query_file}
+    if texts is not None:
+        text_file = WORK / "texts.fvecs"
+        write_fvecs(text_file, texts)
+        query_files[f"{name}, texts"] = text_file
+
     with Cluster(shard_flags=shard_flags) as cluster:
 
-        def measure_stage(stage_name, size, *extra_flags):
-            data = lambda queries: ["--vectors", files[0], "--count", size, "--query-vectors", queries]
-            store(cluster, data(files[1]), *extra_flags)
-            for kind, queries in [(name, files[1]), *([(f"{name}, texts", write_fvecs(files[2], texts))] if texts is not None else [])]:
-                metrics = search(cluster, data(queries))
+        def measure_stage(stage, size, *ingest_flags):
+            data = ["--vectors", base_file, "--count", size]
+            store(cluster, [*data, "--query-vectors", query_file], *ingest_flags)
+            for label, file in query_files.items():
+                metrics = search(cluster, [*data, "--query-vectors", file])
+                # Sampled live queries are checked in the background, and may change the reported recall.
                 cluster.wait_idle()
                 collection = cluster.omma("collection", "show", "bench")
-                reported = "".join(f"{recall:.3f}" for recall in collection.get("recalls", {}).values())
-                print_row(kind, stage_name, f"{int(collection['memory_bytes']) / size:,.0f}", reported, *format_metrics(metrics)[:2])
+                bytes_per_vector = int(collection["memory_bytes"]) / size
+                reported_recall = next(iter(collection.get("recalls", {}).values()), "")
+                print_row(label, stage, f"{bytes_per_vector:,.0f}", reported_recall, metrics.recall, f"{metrics.cpu_ms:.1f}")
 
-        measure_stage(f"{count // 2:,}", count // 2)
-        measure_stage(f"{count:,}", count, "--skip", count // 2)
-        replaced = (numpy.arange(count, dtype=numpy.uint32) * numpy.uint32(2_654_435_761)).astype(numpy.uint64) * 100 >> 32 < 34
-        base[replaced] = second(replaced.sum())
-        write_fvecs(files[0], base)
-        write_fvecs(files[1], random_order(numpy.vstack([first(4 * RECALL_QUERIES - 680), second(680)])))
-        measure_stage("a third replaced", count, "--replaced", 34)
+        half = count // 2
+        measure_stage(f"{half:,}", half)
+        measure_stage(f"{count:,}", count, "--skip", half)
+
+        is_replaced = row_buckets(count) < REPLACED_PERCENT
+        base[is_replaced] = sample_replacement(is_replaced.sum())
+        write_fvecs(base_file, base)
+
+        # The queries come from the two distributions in the same proportion as the stored vectors.
+        new_query_count = TIMED_QUERIES * REPLACED_PERCENT // 100
+        queries = numpy.vstack([sample_original(TIMED_QUERIES - new_query_count), sample_replacement(new_query_count)])
+        write_fvecs(query_file, numpy.random.default_rng(0).permutation(queries))
+        measure_stage("a third replaced", count, "--replaced", REPLACED_PERCENT)
 
 
-def random_order(rows):
-    return numpy.random.default_rng(0).permutation(rows)
-
-
-def kinds(count, dimension, files, shard_flags, seed):
-    """Measures the synthetic distributions, and mixtures of real embeddings if `files` of images and texts are given.
-    """
+def measure_distributions(count, dimension, files, shard_flags, seed):
+    """Measures synthetic distributions, and mixtures of real embeddings if `files` of images and texts are given."""
     random = numpy.random.default_rng(seed)
     print_header("data", "images", "bytes each", "reported recall", "recall@10", "CPU ms")
-    for name, kind in (("overlapping clusters", overlapping), ("clusters of low rank", low_rank)):
-        measure(name, lambda: kind(random, dimension), count, None, shard_flags)
+    for name, new_sampler in (("overlapping clusters", overlapping), ("clusters of low rank", low_rank)):
+        sample_original = new_sampler(random, dimension)
+        sample_replacement = new_sampler(random, dimension)
+        measure_distribution(name, sample_original, sample_replacement, count, shard_flags)
+
     if files:
-        images, texts = map(numpy.load, files)
-        halves = iter(numpy.array_split(images, 2))
-        measure("mixtures of photos", lambda: mixtures(random, next(halves)), count, texts, shard_flags)
+        images, texts = map(read_vectors, files)
+        original_images, replacement_images = numpy.array_split(images, 2)
+        sample_original = mixtures(random, original_images)
+        sample_replacement = mixtures(random, replacement_images)
+        measure_distribution("mixtures of photos", sample_original, sample_replacement, count, shard_flags, texts)

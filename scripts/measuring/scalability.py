@@ -1,5 +1,6 @@
 """Benchmarks Omma with millions of vectors, churn, many shard groups or collections, and single writes."""
 
+import collections
 import contextlib
 import json
 import os
@@ -7,6 +8,7 @@ import statistics
 import subprocess
 import threading
 import time
+from typing import NamedTuple
 
 from . import plot
 from .cluster import IDLE_TIMEOUT, INDEXING_TIMEOUT, WORK, Cluster, cpu_seconds
@@ -15,55 +17,66 @@ from .table import print_header, print_row
 # The number of queries for measuring recall and cost. Each timed query runs only once, to avoid cache hits.
 RECALL_QUERIES = 500
 TIMED_QUERIES = 2_000
-SIZES = (100_000, 300_000, 1_000_000, 2_000_000, 3_000_000, 5_000_000)
-OTHER_SEARCHES = {"accuracy 0.7": ["--accuracy", 0.7], "filter of 30 %": ["--selectivity", 0.3], "filter of 1 %": ["--selectivity", 0.01]}
+SIZES = (100_000, 300_000, 1_000_000, 2_000_000, 3_000_000, 5_000_000, 10_000_000)
+OTHER_SEARCHES = {
+    "accuracy 0.7": ["--accuracy", 0.7],
+    "filter of 30 %": ["--selectivity", 0.3],
+    "filter of 1 %": ["--selectivity", 0.01],
+}
+
+
+class SearchMetrics(NamedTuple):
+    recall: float
+    cpu_ms: float
+    median_ms: float
+    p99_ms: float
 
 
 def store(cluster, data, *extra_flags):
     """Stores vectors, and returns the CPU seconds until the servers are idle again."""
-    total_cpu_seconds = lambda: sum(cpu_seconds(server.process.pid) for server in cluster.servers())
-    before = total_cpu_seconds()
+    before = cluster.cpu_seconds()
     cluster.bench("ingest", *data, *extra_flags, "--settle", f"{INDEXING_TIMEOUT}s")
     cluster.wait_idle()
-    return total_cpu_seconds() - before
+    return cluster.cpu_seconds() - before
+
+
+def single_pass_flags(query_count):
+    """Returns the flags that make `omma-bench` send each query once, from one client."""
+    return ["--queries", query_count, "--requests", query_count, "--warm-up", "0s", "--clients", 1]
 
 
 def search(cluster, data, *extra_flags):
     """Returns recall@10, and the CPU time, median latency and p99 latency in milliseconds with one client."""
-    single_pass_flags = lambda count: ["--queries", count, "--requests", count, "--warm-up", "0s", "--clients", 1]
     recall = cluster.bench("search", *data, *extra_flags, *single_pass_flags(RECALL_QUERIES))["recall"]["mean"]
-    # Give the index idle time to calibrate itself with the queries that it has received.
-    time.sleep(3)
-    if cluster.nodes == 1:
-        cluster.wait_idle()
     report = cluster.bench("search", *data, *extra_flags, *single_pass_flags(TIMED_QUERIES), "--no-recall")
-    return recall, report["server_cpu_ms_per_item"], report["latency"]["p50"] * 1e3, report["latency"]["p99"] * 1e3
+    latency = report["latency"]
+    return SearchMetrics(recall, report["server_cpu_ms_per_item"], latency["p50"] * 1e3, latency["p99"] * 1e3)
 
 
 def format_metrics(metrics):
-    return [f"{metrics[0]:.3f}", *(f"{milliseconds:.1f}" for milliseconds in metrics[1:])]
+    return [f"{metrics.recall:.3f}", f"{metrics.cpu_ms:.1f}", f"{metrics.median_ms:.1f}", f"{metrics.p99_ms:.1f}"]
 
 
 def disk_bytes(cluster):
     return sum(file.stat().st_blocks * 512 for file in cluster.folder.rglob("*") if file.is_file())
 
 
-def watch_peak(cluster):
-    """Tracks the servers' peak anonymous memory in the background. Returns a list whose only item is that peak."""
-    peak = [0]
+class PeakMemory:
+    """Tracks the servers' peak anonymous memory in the background, until a server is killed."""
 
-    def watch():
-        # The thread stops when a server is killed.
-        with contextlib.suppress(AttributeError, IndexError, OSError):
+    def __init__(self, cluster):
+        self.bytes = 0
+        threading.Thread(target=self.watch, args=[cluster], daemon=True).start()
+
+    def watch(self, cluster):
+        with contextlib.suppress(AttributeError, KeyError, OSError):
             while True:
-                peak[0] = max(peak[0], cluster.resident_bytes())
+                self.bytes = max(self.bytes, cluster.resident_bytes())
                 time.sleep(0.1)
-
-    threading.Thread(target=watch, daemon=True).start()
-    return peak
 
 
 def restart_seconds(cluster, data):
+    """Kills and restarts a single server, and returns the seconds until its first successful search."""
     cluster.coordinator.kill()
     started_at = time.monotonic()
     cluster.coordinator.start()
@@ -72,26 +85,43 @@ def restart_seconds(cluster, data):
     return time.monotonic() - started_at
 
 
-def growth(count, dimension, memory, shard_flags):
+def measure_growth(count, dimension, memory, shard_flags):
     """Measures one server, limited to `memory` bytes, while it grows to `count` vectors. Writes a plot."""
-    print_header("images", "memory, MB", "at the peak", "disk, MB", "CPU min per million", "recall@10", "CPU ms", "median ms", "p99 ms")
+    print_header(
+        "images",
+        "memory, MB",
+        "at the peak",
+        "disk, MB",
+        "CPU min per million",
+        "recall@10",
+        "CPU ms",
+        "median ms",
+        "p99 ms",
+    )
     with Cluster(memory=memory, shard_flags=shard_flags) as cluster:
-        peak = watch_peak(cluster)
+        peak = PeakMemory(cluster)
         stored = 0
-        points = []
+        plots = collections.defaultdict(list)
         for size in [*(size for size in SIZES if size < count), count]:
             data = ["--count", size, "--dimension", dimension]
             minutes = store(cluster, data, "--skip", stored) / 60 / (size - stored) * 1e6
             metrics = search(cluster, data)
             resident = cluster.resident_bytes() / 1e6
             disk = disk_bytes(cluster) / 1e6
-            print_row(f"{size:,}", f"{resident:,.0f}", f"{peak[0] / 1e6:,.0f}", f"{disk:,.0f}", f"{minutes:.1f}", *format_metrics(metrics))
+            print_row(
+                f"{size:,}",
+                f"{resident:,.0f}",
+                f"{peak.bytes / 1e6:,.0f}",
+                f"{disk:,.0f}",
+                f"{minutes:.1f}",
+                *format_metrics(metrics),
+            )
             stored = size
-            points.append((size, resident / 1e3, disk / 1e3, metrics[1]))
+            plots["memory, GB"].append((size, resident / 1e3))
+            plots["disk, GB"].append((size, disk / 1e3))
+            plots["CPU ms per query"].append((size, metrics.cpu_ms))
 
-        titles = ["memory, GB", "disk, GB", "CPU ms for a search"]
-        plots = [(title, [(point[0], point[i]) for point in points]) for i, title in enumerate(titles, 1)]
-        (WORK / "large-growth.svg").write_text(plot.panels(plots))
+        (WORK / "large-growth.svg").write_text(plot.panels(plots.items()))
 
         print_header("search", "recall@10", "CPU ms", "median ms", "p99 ms")
         for name, flags in OTHER_SEARCHES.items():
@@ -100,27 +130,27 @@ def growth(count, dimension, memory, shard_flags):
         print(f"\nFirst response after kill -9: {', '.join(seconds)} s")
 
 
-def churn(count, dimension, memory, shard_flags):
+def measure_churn(count, dimension, memory, shard_flags):
     """Replaces a scattered third of the vectors with vectors from new clusters."""
     print_header("", "CPU min for the writes", "memory at the peak, MB", "recall@10", "CPU ms", "median ms", "p99 ms")
     with Cluster(memory=memory, shard_flags=shard_flags) as cluster:
-        peak = watch_peak(cluster)
+        peak = PeakMemory(cluster)
         for name, replaced in (("before", 0), ("after", 34)):
             data = ["--count", count, "--dimension", dimension, "--replaced", replaced]
             minutes = store(cluster, data) / 60
-            print_row(name, f"{minutes:.1f}", f"{peak[0] / 1e6:,.0f}", *format_metrics(search(cluster, data)))
+            print_row(name, f"{minutes:.1f}", f"{peak.bytes / 1e6:,.0f}", *format_metrics(search(cluster, data)))
 
 
-def full(count, dimension, memory, shard_flags):
+def measure_memory_limit(count, dimension, memory, shard_flags):
     """Exceeds the memory limit, and checks that the server rejects writes, stays available and can restart."""
     print_header("images", "memory, MB", "at the peak")
     with Cluster(groups=4, memory=memory, shard_flags=shard_flags) as cluster:
-        peak = watch_peak(cluster)
+        peak = PeakMemory(cluster)
         step = 50_000
         vectors = ["--dimension", dimension]
         for stored in range(0, count, step):
             errors = cluster.bench("ingest", *vectors, "--count", stored + step, "--skip", stored)["errors"]
-            print_row(f"{stored + step:,}", f"{cluster.resident_bytes() / 1e6:,.0f}", f"{peak[0] / 1e6:,.0f}")
+            print_row(f"{stored + step:,}", f"{cluster.resident_bytes() / 1e6:,.0f}", f"{peak.bytes / 1e6:,.0f}")
             if errors:
                 break
 
@@ -143,9 +173,19 @@ def idle_percent(pid):
     raise SystemExit(f"not idle after {IDLE_TIMEOUT} s")
 
 
-def groups(count, dimension, _memory, shard_flags):
+def measure_shard_groups(count, dimension, _memory, shard_flags):
     """Compares three-node clusters with 4, 16 and 64 shard groups, three replicas and the same vectors."""
-    print_header("groups", "idle node, % of a core", "its memory, MB", "its threads", "status, KB", "recall@10", "CPU ms", "median ms", "p99 ms")
+    print_header(
+        "groups",
+        "idle node, % of a core",
+        "its memory, MB",
+        "its threads",
+        "status, KB",
+        "recall@10",
+        "CPU ms",
+        "median ms",
+        "p99 ms",
+    )
     data = ["--count", count, "--dimension", dimension]
     for number in (4, 16, 64):
         with Cluster(nodes=3, groups=number, shard_flags=shard_flags) as cluster:
@@ -154,10 +194,17 @@ def groups(count, dimension, _memory, shard_flags):
             idle = idle_percent(node)
             memory, threads = subprocess.check_output(["ps", "-o", "rss=,nlwp=", "-p", str(node)]).split()
             status = len(json.dumps(cluster.omma("status"))) / 1e3
-            print_row(number, f"{idle:.1f}", int(memory) * 1024 // 10**6, int(threads), f"{status:.0f}", *format_metrics(search(cluster, data)))
+            print_row(
+                number,
+                f"{idle:.1f}",
+                int(memory) * 1024 // 10**6,
+                int(threads),
+                f"{status:.0f}",
+                *format_metrics(search(cluster, data)),
+            )
 
 
-def tiny(_count, dimension, _memory, shard_flags):
+def measure_tiny_collections(_count, dimension, _memory, shard_flags):
     """Measures the memory and disk overhead of a collection with one image."""
     print_header("collections", "memory, KB each", "disk, KB each")
     with Cluster(shard_flags=shard_flags) as cluster:
@@ -186,7 +233,7 @@ def sync_seconds(path):
     return statistics.median(durations)
 
 
-def writes(count, dimension, _memory, shard_flags):
+def measure_single_writes(count, dimension, _memory, shard_flags):
     """Writes one vector per request to three nodes: `count` from 128 clients, and `count` / 20 from one client."""
     print_header("writers", "writes per second", "median ms")
     with Cluster(nodes=3, shard_flags=shard_flags) as cluster:
@@ -199,3 +246,13 @@ def writes(count, dimension, _memory, shard_flags):
             cluster.wait_idle()
             syncs.append(sync_seconds(cluster.folder / "sync"))
         print(f"\nfdatasync latency: {statistics.mean(syncs) * 1e3:.2f} ms")
+
+
+BENCHMARKS = {
+    "growth": measure_growth,
+    "churn": measure_churn,
+    "full": measure_memory_limit,
+    "groups": measure_shard_groups,
+    "tiny": measure_tiny_collections,
+    "writes": measure_single_writes,
+}
