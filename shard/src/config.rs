@@ -356,7 +356,7 @@ mod tests {
     /// Every limit has a unit, is on by default, and is listed in docs/reference/limits.md.
     #[test]
     fn every_limit_has_a_unit_a_default_and_a_row() {
-        const UNITS: [&str; 10] = [
+        const UNITS: [&str; 11] = [
             "BYTES",
             "MIB",
             "PIXELS",
