@@ -2,7 +2,7 @@
 
 from pages import DOCS
 
-PLOTS = [DOCS / f"internals/{name}.svg" for name in ("quality", "performance", "reliability")]
+PLOTS = [DOCS / f"internals/{name}.svg" for name in ("quality", "reliability")]
 WIDTH = 880
 NAME_WIDTH = 200
 TOP_MARGIN = 46
