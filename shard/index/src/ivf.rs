@@ -9,10 +9,11 @@
 //! | Stage | Modules |
 //! |---|---|
 //! | Building | `build`, which reads a `source` and runs `kmeans` on a `projection` of the vectors |
-//! | Encoding | `transform` with its `rotation`, then `centroids`, `rabitq` and `signatures` |
+//! | Encoding | `transform` with its `rotation`, then `centroids`, `signatures`, and `rabitq` into `bit_planes` |
 //! | Searching | `search`, which asks `routing` for the next lists and applies the `filter` |
 //! | Persistence | `format` |
 
+mod bit_planes;
 mod build;
 mod centroids;
 mod filter;

@@ -106,7 +106,11 @@ fn validate(vector: &[f32], dimension: usize) -> Result<(), IndexError> {
             actual: vector.len(),
         });
     }
-    if !vector.iter().all(|value| value.is_finite()) {
+    // Unlike `all`, a fold has no early exit, so the compiler vectorizes it.
+    if !vector
+        .iter()
+        .fold(true, |is_finite, value| is_finite & value.is_finite())
+    {
         return Err(IndexError::NotFinite);
     }
     Ok(())

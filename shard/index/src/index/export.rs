@@ -19,7 +19,7 @@ use crate::segment::Segment;
 use crate::{IndexConfig, IndexError};
 
 /// The format version of all streams. The caller rebuilds an index with another version from its store.
-const FORMAT_VERSION: u32 = 12;
+const FORMAT_VERSION: u32 = 13;
 
 /// A snapshot of an index's segments that can be serialized while searches and writes continue.
 pub struct Export<'a> {

@@ -43,7 +43,7 @@ impl IvfSegment {
         let mean_query = queries.map_or_else(|| vec![0.0; dimension], Matrix::mean_row);
         let transform = Transform::from_means(&vector_sample.mean_row(), &mean_query);
         let (assignments, means) = if list_count(count) > 1 {
-            let projection = Projection::train(vector_sample, queries, rng, task)?;
+            let projection = Projection::train(vector_sample, queries, list_count(count), rng, task)?;
             let kmeans_centroids = train_kmeans(source, &projection, rng, task)?;
             let assigner = Assigner::new(&kmeans_centroids, rng, task)?;
             let assign = |vectors: &Matrix| assigner.assign(&projection.apply(vectors.clone()));

@@ -12,6 +12,7 @@ use crate::task::Task;
 
 /// The maximum dimension of projected vectors.
 pub(super) const MAX_PROJECTED_DIMENSION: usize = 192;
+const MIN_PROJECTED_DIMENSION: usize = 32;
 const POWER_ITERATIONS: usize = 2;
 
 /// The affine map `x → components × (x - mean)`.
@@ -25,11 +26,14 @@ impl Projection {
     pub(super) fn train(
         mut vectors: Matrix,
         queries: Option<&Matrix>,
+        cluster_count: usize,
         rng: &mut SmallRng,
         task: &mut Task,
     ) -> Option<Self> {
         let dimension = vectors.column_count();
-        let component_count = dimension.min(MAX_PROJECTED_DIMENSION);
+        // The centroids of a few clusters span only a few dimensions, so small segments need fewer components.
+        let useful_component_count = (cluster_count / 3).clamp(MIN_PROJECTED_DIMENSION, MAX_PROJECTED_DIMENSION);
+        let component_count = dimension.min(useful_component_count);
         let mean = vectors.mean_row();
         vectors.subtract_from_rows(&mean);
         let Some(queries) = queries else {

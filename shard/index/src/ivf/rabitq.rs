@@ -10,12 +10,12 @@
 
 use std::io;
 
+use super::bit_planes::{BitPlane, BlockPlane, RowPlane};
 use super::centroids::CentroidScore;
-use super::transform::{Transformed, padded_dimension};
-use crate::binary::{Reader, Writer, corrupt};
-use crate::huge_pages::request_huge_pages;
+use super::transform::Transformed;
+use crate::binary::{Reader, Writer};
 use crate::matrix::add_scaled;
-use crate::simd::fast_scan::LookupTables;
+use crate::simd::fast_scan::{BLOCK_SIZE, LookupTables};
 use crate::{IndexError, dot};
 
 /// The standard error of a 1-bit estimate, divided by `scale × |q|`. For Gaussian residuals, it is √(1 - 2/π).
@@ -25,70 +25,27 @@ const TWO_BIT_ERROR: f32 = 0.65;
 /// Covers the floating-point rounding in an estimate.
 const FLOAT_ERROR: f32 = 5e-6;
 
-/// The size of the `f32` factors after the first bits: scale, centroid correction, and the two exact components.
-const FIRST_FACTOR_BYTES: usize = 16;
-/// The size of the `f32` factors after the second bits: scale and centroid correction.
-const SECOND_FACTOR_BYTES: usize = 8;
-
-/// An array of fixed-size records, each of which has one bit per dimension followed by some `f32` factors.
-struct BitPlane {
-    bytes: Vec<u8>,
-    record_len: usize,
-}
-
-impl BitPlane {
-    fn record_len(dimension: usize, factor_bytes: usize) -> usize {
-        padded_dimension(dimension) / 8 + factor_bytes
-    }
-
-    /// Stores a record. A bit is set if its value in `signs` is positive.
-    fn set(&mut self, position: u32, signs: &[f32], factors: &[f32]) {
-        let record = &mut self.bytes[position as usize * self.record_len..][..self.record_len];
-        let (bits, factor_bytes) = record.split_at_mut(signs.len() / 8);
-        for (byte, signs) in bits.iter_mut().zip(signs.as_chunks::<8>().0) {
-            *byte = (0..8).fold(0, |byte, bit| byte | u8::from(signs[bit] > 0.0) << bit);
-        }
-        for (bytes, factor) in factor_bytes.as_chunks_mut().0.iter_mut().zip(factors) {
-            *bytes = factor.to_le_bytes();
-        }
-    }
-
-    /// Returns 1 if the bit for the dimension `index` is set, and -1 otherwise.
-    fn sign(&self, position: u32, index: usize) -> f32 {
-        let byte = self.bytes[position as usize * self.record_len + index / 8];
-        if byte >> (index % 8) & 1 == 1 { 1.0 } else { -1.0 }
-    }
-
-    #[inline(always)]
-    fn factors<const N: usize>(&self, position: u32) -> [f32; N] {
-        let end = (position as usize + 1) * self.record_len;
-        let (factors, _) = self.bytes[end - 4 * N..end].as_chunks();
-        std::array::from_fn(|index| f32::from_le_bytes(factors[index]))
-    }
-}
+/// The first bits, each with four factors: the scale, the centroid correction, and the two exact components.
+type FirstBits = BlockPlane<4>;
+/// The second bits, each with two factors: the scale and the centroid correction.
+type SecondBits = RowPlane<2>;
 
 /// The codes of a segment, addressed by their position in the concatenated posting lists.
 pub(super) struct Codes {
-    first_bits: BitPlane,
-    second_bits: BitPlane,
+    first_bits: FirstBits,
+    second_bits: SecondBits,
 }
 
 impl Codes {
     pub(super) fn zeroed(dimension: usize, count: usize) -> Self {
-        let plane = |factor_bytes| {
-            let record_len = BitPlane::record_len(dimension, factor_bytes);
-            let bytes = vec![0; count * record_len];
-            request_huge_pages(&bytes);
-            BitPlane { bytes, record_len }
-        };
         Self {
-            first_bits: plane(FIRST_FACTOR_BYTES),
-            second_bits: plane(SECOND_FACTOR_BYTES),
+            first_bits: BitPlane::zeroed(dimension, count),
+            second_bits: BitPlane::zeroed(dimension, count),
         }
     }
 
     pub(super) fn bytes_per_vector(dimension: usize) -> usize {
-        BitPlane::record_len(dimension, FIRST_FACTOR_BYTES) + BitPlane::record_len(dimension, SECOND_FACTOR_BYTES)
+        FirstBits::bytes_per_vector(dimension) + SecondBits::bytes_per_vector(dimension)
     }
 
     /// Encodes `vector` at `position`, and returns its distance from `centroid`.
@@ -105,8 +62,9 @@ impl Codes {
         };
 
         let first_signs: Vec<f32> = residual.iter().map(|value| 1f32.copysign(*value)).collect();
-        self.first_bits
-            .set(position, &first_signs, [factors(&first_signs), exact].as_flattened());
+        let [scale, centroid_correction] = factors(&first_signs);
+        let first_factors = [scale, centroid_correction, exact[0], exact[1]];
+        self.first_bits.set(position, &first_signs, first_factors);
 
         // The best uniform quantizer with four levels for Gaussian values has a step of one standard deviation.
         let step = (squared_norm / residual.len() as f32).sqrt();
@@ -114,14 +72,14 @@ impl Codes {
         let second_signs: Vec<f32> = remainders.map(|remainder| 1f32.copysign(remainder)).collect();
         let mut levels = second_signs.clone();
         add_scaled(&mut levels, 2.0, &first_signs);
-        self.second_bits.set(position, &second_signs, &factors(&levels));
+        self.second_bits.set(position, &second_signs, factors(&levels));
 
         (squared_norm + dot(&exact, &exact)).sqrt()
     }
 
     /// Approximately reconstructs the vector at `position`.
     pub(super) fn decode(&self, position: u32, centroid: Transformed) -> Transformed {
-        let [_, _, exact @ ..] = self.first_bits.factors::<4>(position);
+        let [_, _, exact @ ..] = self.first_bits.factors(position);
         let [scale, _] = self.second_bits.factors(position);
         let mut vector = centroid;
         add_scaled(&mut vector.exact, 1.0, &exact);
@@ -132,19 +90,15 @@ impl Codes {
     }
 
     pub(super) fn write(&self, writer: &mut Writer) -> io::Result<()> {
-        writer.write_bytes(&self.first_bits.bytes)?;
-        writer.write_bytes(&self.second_bits.bytes)
+        self.first_bits.write(writer)?;
+        self.second_bits.write(writer)
     }
 
     pub(super) fn read(reader: &mut Reader, dimension: usize, count: usize) -> Result<Self, IndexError> {
-        let mut codes = Self::zeroed(dimension, count);
-        for plane in [&mut codes.first_bits, &mut codes.second_bits] {
-            if reader.read_u64()? != plane.bytes.len() as u64 {
-                return Err(corrupt("the number of codes differs from the number of keys"));
-            }
-            reader.read_raw(&mut plane.bytes)?;
-        }
-        Ok(codes)
+        Ok(Self {
+            first_bits: BitPlane::read(reader, dimension, count)?,
+            second_bits: BitPlane::read(reader, dimension, count)?,
+        })
     }
 }
 
@@ -205,21 +159,39 @@ impl<'a> Estimator<'a> {
         }
     }
 
-    /// The inner products of the query with the first bits of the codes at `positions`.
-    pub(super) fn first_bit_products(&self, positions: &[u32]) -> Vec<f32> {
-        let plane = &self.codes.first_bits;
-        self.tables.inner_products(&plane.bytes, plane.record_len, positions)
+    /// The inner products of the query with the first bits of the codes in `block`. Also prefetches `next_block`.
+    #[inline]
+    pub(super) fn first_bit_products(&self, block: usize, next_block: usize) -> [f32; BLOCK_SIZE] {
+        self.codes.first_bits.inner_products(&self.tables, block, next_block)
     }
 
     /// The inner products of the query with the second bits of the codes at `positions`.
     pub(super) fn second_bit_products(&self, positions: &[u32]) -> Vec<f32> {
-        let plane = &self.codes.second_bits;
-        self.tables.inner_products(&plane.bytes, plane.record_len, positions)
+        self.codes.second_bits.inner_products(&self.tables, positions)
+    }
+
+    /// Returns the 1-bit estimate plus `margin` standard errors for each code in `block`. The results are valid only
+    /// for the codes that belong to `list`.
+    #[inline]
+    pub(super) fn one_bit_upper_bounds(
+        &self,
+        list: &ListTerms,
+        block: usize,
+        first_products: &[f32; BLOCK_SIZE],
+        margin: f32,
+    ) -> [f32; BLOCK_SIZE] {
+        let factors = self.codes.first_bits.block_factors(block);
+        let mut upper_bounds = [0.0; BLOCK_SIZE];
+        for (lane, upper_bound) in upper_bounds.iter_mut().enumerate() {
+            let estimate = self.one_bit_estimate(list, factors.get(lane), first_products[lane]);
+            *upper_bound = estimate.upper_bound(margin);
+        }
+        upper_bounds
     }
 
     #[inline(always)]
-    pub(super) fn one_bit_estimate(&self, list: &ListTerms, position: u32, first_product: f32) -> Estimate {
-        let [scale, correction, exact @ ..] = self.codes.first_bits.factors::<4>(position);
+    fn one_bit_estimate(&self, list: &ListTerms, factors: [f32; 4], first_product: f32) -> Estimate {
+        let [scale, correction, exact @ ..] = factors;
         Estimate {
             score: self.exact_terms(list, correction, exact) + scale * first_product,
             standard_error: scale * list.one_bit_error,
@@ -228,7 +200,7 @@ impl<'a> Estimator<'a> {
 
     #[inline(always)]
     pub(super) fn two_bit_estimate(&self, list: &ListTerms, position: u32, products: [f32; 2]) -> Estimate {
-        let [_, _, exact @ ..] = self.codes.first_bits.factors::<4>(position);
+        let [_, _, exact @ ..] = self.codes.first_bits.factors(position);
         let [scale, correction] = self.codes.second_bits.factors(position);
         Estimate {
             score: self.exact_terms(list, correction, exact) + scale * (2.0 * products[0] + products[1]),
@@ -275,7 +247,10 @@ mod tests {
                 let transformed = transform.apply(query);
                 let estimator = Estimator::new(&codes, &transformed);
                 let list = estimator.list_terms(centroids.score_all(&transformed)[0]);
-                let first = estimator.first_bit_products(&positions);
+                let blocks = 0..COUNT.div_ceil(BLOCK_SIZE);
+                let first: Vec<f32> = blocks
+                    .flat_map(|block| estimator.first_bit_products(block, 0))
+                    .collect();
                 let second = estimator.second_bit_products(&positions);
                 let check = |estimate: &dyn Fn(usize) -> Estimate| {
                     let error = |i| (estimate(i).score - dot(query, &vectors[i])) / estimate(i).standard_error;
@@ -284,7 +259,7 @@ mod tests {
                     let deviation = (dot(&errors, &errors) / COUNT as f32).sqrt();
                     assert!(bias.abs() < 0.1 && (deviation - 1.0).abs() < 0.1, "{bias}, {deviation}");
                 };
-                check(&|i| estimator.one_bit_estimate(&list, i as u32, first[i]));
+                check(&|i| estimator.one_bit_estimate(&list, codes.first_bits.factors(i as u32), first[i]));
                 check(&|i| estimator.two_bit_estimate(&list, i as u32, [first[i], second[i]]));
             }
         }

@@ -7,19 +7,21 @@
 use std::ops::Range;
 
 use super::IvfSegment;
+use super::bit_planes::{LaneMask, blocks};
 use super::centroids::CentroidScore;
 use super::filter::PositionBitmap;
 use super::rabitq::{Estimate, Estimator};
 use super::routing::{ListState, Router};
 use crate::search::{Candidate, Request, SegmentSearch, Threshold};
 use crate::segment::Segment;
+use crate::simd::fast_scan::BLOCK_SIZE;
 
 /// The number of lists in the first round, which has no threshold yet and makes every vector a candidate.
 const FIRST_ROUND_LISTS: usize = 3;
 /// Each round scans up to this many times as many lists as the round before.
 const ROUND_GROWTH: usize = 8;
-/// Lists are scanned in batches of about this many vectors, whose codes fit into the CPU's L2 cache.
-const BATCH_SIZE: usize = 1_024;
+/// The second stage runs whenever this many vectors wait for it, while their data is still in the CPU cache.
+const SHORTLIST_SIZE: usize = 96;
 /// The spread of a query's scores is estimated from this many of the best lists, and this many vectors of each.
 const SPREAD_SAMPLE_LISTS: usize = 16;
 const SPREAD_SAMPLE_PER_LIST: usize = 24;
@@ -46,15 +48,41 @@ pub(crate) struct IvfSearch<'a> {
     compared_vectors: usize,
 }
 
-/// Vectors from several lists that are scored together, so that short lists also fill the SIMD registers.
+/// One step of the first stage: the vectors within one block that belong to `list` and pass the pre-filter.
+struct ScanStep {
+    list: usize,
+    block: usize,
+    lanes: LaneMask,
+    /// The block of the following step, to prefetch.
+    next_block: usize,
+}
+
+/// The vectors that have passed the first stage. They come from several lists, so that they fill the SIMD registers.
 #[derive(Default)]
-struct Batch {
+struct Shortlist {
     positions: Vec<u32>,
+    /// For each position, the query's inner product with the first bits of the code.
+    first_products: Vec<f32>,
     /// Each list, with the part of `positions` that belongs to it.
     lists: Vec<(usize, Range<usize>)>,
 }
 
-impl Batch {
+impl Shortlist {
+    /// Appends the given `lanes` of `block`.
+    fn push(&mut self, block: usize, mut lanes: LaneMask, first_products: &[f32; BLOCK_SIZE]) {
+        while lanes != 0 {
+            let lane = lanes.trailing_zeros() as usize;
+            self.positions.push((block * BLOCK_SIZE + lane) as u32);
+            self.first_products.push(first_products[lane]);
+            lanes &= !(1 << lane);
+        }
+    }
+
+    fn clear(&mut self) {
+        self.positions.clear();
+        self.first_products.clear();
+        self.lists.clear();
+    }
     /// Assigns the positions that were appended since the last call to `list`.
     fn finish_list(&mut self, list: usize) {
         let start = self.lists.last().map_or(0, |(_, range)| range.end);
@@ -103,15 +131,20 @@ impl<'a> IvfSearch<'a> {
 
     /// Estimates [`Router::score_spread`] from a sample of the vectors in the best lists.
     fn estimate_score_spread(&self) -> f32 {
-        let mut sample = Batch::default();
+        let mut sample = Shortlist::default();
         for list in self.router.best_lists(SPREAD_SAMPLE_LISTS) {
             let positions = self.segment.lists.positions(list);
             let step = positions.len().div_ceil(SPREAD_SAMPLE_PER_LIST).max(1);
-            sample.positions.extend(positions.step_by(step));
+            let sampled_positions: Vec<usize> = positions.step_by(step).map(|position| position as usize).collect();
+            for block_positions in sampled_positions.chunk_by(|a, b| a / BLOCK_SIZE == b / BLOCK_SIZE) {
+                let block = block_positions[0] / BLOCK_SIZE;
+                let lanes = block_positions.iter().map(|position| 1 << (position % BLOCK_SIZE));
+                sample.push(block, lanes.sum(), &self.estimator.first_bit_products(block, block));
+            }
             sample.finish_list(list);
         }
 
-        let estimates = self.refine(&sample, &self.estimator.first_bit_products(&sample.positions));
+        let estimates = self.two_bit_estimates(&sample);
         let mut sum_of_squares = 0.0;
         for (list, range) in sample.lists {
             for estimate in &estimates[range] {
@@ -135,66 +168,74 @@ impl<'a> IvfSearch<'a> {
         }
     }
 
-    /// Adds the vectors of `list` that pass the pre-filter to `batch`.
-    fn add_list(&mut self, list: usize, batch: &mut Batch) {
-        let previous_len = batch.positions.len();
-        let positions = self.segment.lists.positions(list);
-        match &self.prefilter {
-            Some(bitmap) => bitmap.append_allowed(positions, &mut batch.positions),
-            None => batch.positions.extend(positions),
-        }
-        batch.finish_list(list);
-        self.router.states[list] = if batch.positions.len() > previous_len {
-            ListState::Scanned
-        } else {
-            ListState::FilteredOut
-        };
-    }
-
-    /// Scores `batch` with one bit per dimension. Returns the vectors that may reach `threshold`, and the query's inner
-    /// products with their first bits.
-    fn shortlist(&self, batch: &Batch, threshold: Threshold) -> (Batch, Vec<f32>) {
-        let products = self.estimator.first_bit_products(&batch.positions);
-        let margin = self.request.margins.refine;
-        let mut shortlist = Batch::default();
-        let mut shortlist_products = Vec::new();
-        for (list, range) in &batch.lists {
-            let terms = self.estimator.list_terms(self.centroids[*list]);
-            for (position, product) in batch.positions[range.clone()].iter().zip(&products[range.clone()]) {
-                let estimate = self.estimator.one_bit_estimate(&terms, *position, *product);
-                if estimate.upper_bound(margin) >= threshold.score {
-                    shortlist.positions.push(*position);
-                    shortlist_products.push(*product);
+    /// Returns the steps that scan `lists`, and marks the lists as scanned.
+    fn plan_scan(&mut self, lists: &[usize]) -> Vec<ScanStep> {
+        let mut steps: Vec<ScanStep> = Vec::new();
+        for &list in lists {
+            let mut state = ListState::FilteredOut;
+            for (block, mut lanes) in blocks(self.segment.lists.positions(list)) {
+                if let Some(prefilter) = &self.prefilter {
+                    lanes &= prefilter.allowed_lanes(block);
                 }
+                if lanes == 0 {
+                    continue;
+                }
+
+                state = ListState::Scanned;
+                self.compared_vectors += lanes.count_ones() as usize;
+                if let Some(previous) = steps.last_mut() {
+                    previous.next_block = block;
+                }
+                steps.push(ScanStep {
+                    list,
+                    block,
+                    lanes,
+                    next_block: block,
+                });
             }
-            shortlist.finish_list(*list);
+            self.router.states[list] = state;
         }
-        (shortlist, shortlist_products)
+        steps
     }
 
-    /// Scores `batch` with two bits per dimension, given the query's inner products with the first bits.
-    fn refine(&self, batch: &Batch, first_products: &[f32]) -> Vec<Estimate> {
-        let second_products = self.estimator.second_bit_products(&batch.positions);
-        let mut estimates = Vec::with_capacity(batch.positions.len());
-        for (list, range) in &batch.lists {
+    /// The first stage: scores the vectors of one list with one bit per dimension, and adds those that may reach
+    /// `threshold` to `shortlist`.
+    fn scan_list(&self, steps: &[ScanStep], threshold: Threshold, shortlist: &mut Shortlist) {
+        let estimator = &self.estimator;
+        let list = steps[0].list;
+        let terms = estimator.list_terms(self.centroids[list]);
+        let margin = self.request.margins.refine;
+        for step in steps {
+            let products = estimator.first_bit_products(step.block, step.next_block);
+            let upper_bounds = estimator.one_bit_upper_bounds(&terms, step.block, &products, margin);
+            let mut promising_lanes = 0;
+            for (lane, upper_bound) in upper_bounds.iter().enumerate() {
+                promising_lanes |= LaneMask::from(*upper_bound >= threshold.score) << lane;
+            }
+            shortlist.push(step.block, step.lanes & promising_lanes, &products);
+        }
+        shortlist.finish_list(list);
+    }
+
+    fn two_bit_estimates(&self, shortlist: &Shortlist) -> Vec<Estimate> {
+        let second_products = self.estimator.second_bit_products(&shortlist.positions);
+        let mut estimates = Vec::with_capacity(shortlist.positions.len());
+        for (list, range) in &shortlist.lists {
             let terms = self.estimator.list_terms(self.centroids[*list]);
             for index in range.clone() {
-                let products = [first_products[index], second_products[index]];
-                estimates.push(
-                    self.estimator
-                        .two_bit_estimate(&terms, batch.positions[index], products),
-                );
+                let position = shortlist.positions[index];
+                let products = [shortlist.first_products[index], second_products[index]];
+                estimates.push(self.estimator.two_bit_estimate(&terms, position, products));
             }
         }
         estimates
     }
 
-    fn scan(&mut self, batch: &Batch, threshold: Threshold, candidates: &mut Vec<Candidate>) {
-        self.compared_vectors += batch.positions.len();
-        let (shortlist, first_products) = self.shortlist(batch, threshold);
-        let estimates = self.refine(&shortlist, &first_products);
-
-        for (list, range) in shortlist.lists {
+    /// The second stage: scores `shortlist` with two bits per dimension, and appends the vectors that pass the filter
+    /// and still may reach `threshold` to `candidates`.
+    fn refine(&mut self, shortlist: &Shortlist, threshold: Threshold, candidates: &mut Vec<Candidate>) {
+        let estimates = self.two_bit_estimates(shortlist);
+        for (list, range) in shortlist.lists.iter().cloned() {
             let previous_candidate_count = candidates.len();
             let previous_rejected_count = self.rejected_count;
             for index in range {
@@ -238,16 +279,15 @@ impl SegmentSearch for IvfSearch<'_> {
         let lists = self.router.next_lists(self.lists_per_round, threshold.score, margin);
         self.lists_per_round = self.lists_per_round.saturating_mul(ROUND_GROWTH);
 
-        let mut batch = Batch::default();
-        for list in &lists {
-            self.add_list(*list, &mut batch);
-            if batch.positions.len() >= BATCH_SIZE {
-                self.scan(&batch, threshold, candidates);
-                batch.positions.clear();
-                batch.lists.clear();
+        let mut shortlist = Shortlist::default();
+        for list_steps in self.plan_scan(&lists).chunk_by(|a, b| a.list == b.list) {
+            self.scan_list(list_steps, threshold, &mut shortlist);
+            if shortlist.positions.len() >= SHORTLIST_SIZE {
+                self.refine(&shortlist, threshold, candidates);
+                shortlist.clear();
             }
         }
-        self.scan(&batch, threshold, candidates);
+        self.refine(&shortlist, threshold, candidates);
         !lists.is_empty()
     }
 
