@@ -20,6 +20,7 @@ use std::sync::{Arc, OnceLock};
 
 /// A stored key or value. It dereferences to `[u8]`.
 pub use fjall::Slice as Value;
+use fjall::compaction::Leveled;
 use fjall::config::PartitioningPolicy;
 use fjall::{Database, KeyspaceCreateOptions};
 use parking_lot::Mutex;
@@ -31,6 +32,8 @@ pub use self::view::TableView;
 
 /// Size at which a table's memtable is written to an SSTable.
 pub(crate) const MEMTABLE_BYTES: u64 = 16 << 20;
+/// Number of SSTables in L0 at which they are compacted into L1.
+const L0_COMPACTION_THRESHOLD: u8 = 8;
 /// Size limit of the journal, which holds the changes of all tables that are not in SSTables yet. Recovery replays all
 /// of it.
 const MAX_JOURNAL_BYTES: u64 = 128 << 20;
@@ -222,7 +225,13 @@ impl Store {
             // Partition the index and filter blocks on all levels but L0. Otherwise, once they outgrow the cache, a
             // single read would load the whole index or filter of a large SSTable, which is about half a megabyte.
             let partition_below_l0 = || PartitioningPolicy::new([false, true]);
+            // Every compaction of L0 rewrites all of L1, whose size is the SSTable size times the L0 threshold. With
+            // SSTables of the size of a memtable, L1 is no larger than L0, which keeps write amplification low.
+            let compaction = Leveled::default()
+                .with_table_target_size(MEMTABLE_BYTES)
+                .with_l0_threshold(L0_COMPACTION_THRESHOLD);
             KeyspaceCreateOptions::default()
+                .compaction_strategy(Arc::new(compaction))
                 .max_memtable_size(MEMTABLE_BYTES)
                 .expect_point_read_hits(true)
                 .index_block_partitioning_policy(partition_below_l0())
