@@ -157,8 +157,8 @@ fn strip_thousands_separators(text: &str, separators: &[char]) -> Option<String>
     let all_digits = groups
         .iter()
         .all(|group| !group.is_empty() && group.bytes().all(|b| b.is_ascii_digit()));
-    let has_valid_groups =
-        groups.len() == 1 || (groups[0].len() <= 3 && groups[1..].iter().all(|group| group.len() == 3));
+    let has_valid_groups = groups.len() == 1
+        || (groups[0] != "0" && groups[0].len() <= 3 && groups[1..].iter().all(|group| group.len() == 3));
     let sign = &text[..text.len() - digits.len()];
     (all_digits && has_valid_groups).then(|| format!("{sign}{}", groups.concat()))
 }

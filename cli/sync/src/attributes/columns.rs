@@ -36,11 +36,11 @@ impl ColumnParser {
     }
 }
 
-/// Infers the format of a column from its non-empty `cells`.
+/// Returns all formats in the order in which they are tried.
 ///
 /// A comma in a number can mark decimals or thousands. If the file's columns are separated by commas, the file probably
 /// follows the English convention, so thousands are tried first. In all other files, decimals are tried first.
-pub(super) fn infer_format(cells: &[(u64, &str)], column_separator: u8) -> ColumnParser {
+fn formats_by_preference(column_separator: u8) -> Vec<CellFormat> {
     let mut formats = CellFormat::value_variants().to_vec();
     if column_separator == b',' {
         // Try `ThousandsSeparated` before `DecimalComma`. Each variant's discriminant is its index in `formats`.
@@ -49,6 +49,12 @@ pub(super) fn infer_format(cells: &[(u64, &str)], column_separator: u8) -> Colum
             CellFormat::ThousandsSeparated as usize,
         );
     }
+    formats
+}
+
+/// Infers the format of a column from its non-empty `cells`.
+pub(super) fn infer_format(cells: &[(u64, &str)], column_separator: u8) -> ColumnParser {
+    let formats = formats_by_preference(column_separator);
 
     // A unit is only removed if every cell has the same one.
     let unit = first_unit(cells).filter(|unit| cells.iter().all(|(_, cell)| without_unit(cell, unit).is_some()));
@@ -75,7 +81,11 @@ pub(super) fn infer_format(cells: &[(u64, &str)], column_separator: u8) -> Colum
 }
 
 /// Returns the format of `declared_type` that parses the most cells.
-pub(super) fn best_format_for_type(cells: &[(u64, &str)], declared_type: AttributeType) -> ColumnParser {
+pub(super) fn best_format_for_type(
+    cells: &[(u64, &str)],
+    declared_type: AttributeType,
+    column_separator: u8,
+) -> ColumnParser {
     let unit = match declared_type {
         AttributeType::Integer | AttributeType::Float => first_unit(cells),
         _ => None,
@@ -88,9 +98,9 @@ pub(super) fn best_format_for_type(cells: &[(u64, &str)], declared_type: Attribu
             .count()
     };
     // `max_by_key` returns the last maximum. Reverse the formats, so that the first and most common one wins a tie.
-    let format = declared_type
-        .formats()
+    let format = formats_by_preference(column_separator)
         .into_iter()
+        .filter(|format| format.value_type() == declared_type)
         .rev()
         .max_by_key(count_valid)
         .unwrap_or(CellFormat::String);
@@ -417,11 +427,11 @@ mod tests {
 
     #[test]
     fn a_requested_type_applies_to_all_cells() {
-        let format = |cells: &[(u64, &str)], declared_type| best_format_for_type(cells, declared_type).format;
+        let format = |cells: &[(u64, &str)], declared_type| best_format_for_type(cells, declared_type, b',').format;
         assert_eq!(format(&[(2, "1,5")], AttributeType::Float), CellFormat::DecimalComma);
         assert_eq!(format(&[(2, "00417")], AttributeType::Integer), CellFormat::Integer);
         assert_eq!(format(&[(2, "cheap")], AttributeType::Float), CellFormat::Float);
-        let column = best_format_for_type(&[(2, "cheap"), (3, "1,5 €")], AttributeType::Float);
+        let column = best_format_for_type(&[(2, "cheap"), (3, "1,5 €")], AttributeType::Float, b',');
         assert_eq!(
             (column.parse_cell("1,5 €"), column.parse_cell("cheap")),
             (Some(float(1.5)), None)
@@ -430,5 +440,13 @@ mod tests {
             format(&[(2, "03/05/2024")], AttributeType::Timestamp),
             CellFormat::DayFirst
         );
+    }
+
+    #[test]
+    fn the_column_separator_decides_what_a_comma_in_a_declared_float_means() {
+        for (cell, separator, expected) in [("1,234", b',', 1234.0), ("1,234", b';', 1.234), ("0,125", b',', 0.125)] {
+            let column = best_format_for_type(&[(2, cell)], AttributeType::Float, separator);
+            assert_eq!(column.parse_cell(cell), Some(float(expected)), "{cell}");
+        }
     }
 }

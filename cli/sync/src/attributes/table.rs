@@ -225,7 +225,7 @@ fn infer_columns(
             .filter(|(_, cell)| !is_missing_value(cell, declared_type))
             .collect();
         let parser = match (declared_type, string_columns.get(&name)) {
-            (Some(kind), _) => best_format_for_type(&cells, kind),
+            (Some(kind), _) => best_format_for_type(&cells, kind, separator),
             (None, Some(reason)) => ColumnParser::forced_string(reason.clone()),
             (None, None) => infer_format(&cells, separator),
         };
