@@ -144,9 +144,20 @@ impl<'a> Directory<'a> {
         (0..self.entry_count).filter_map(|index| self.file.read_u16(self.position + 2 + index * ENTRY_BYTES))
     }
 
-    /// Returns the file offset of the value field of `tag`, which holds the value itself if it has at most four bytes.
-    pub(crate) fn value_offset(&self, tag: u16) -> Option<usize> {
-        self.entry_offset(tag).map(|position| position + 8)
+    /// Returns the file offset of the least significant byte of the first value of `tag`. Returns `None` unless the
+    /// values are stored in the directory entry itself.
+    pub(crate) fn low_byte_offset(&self, tag: u16) -> Option<usize> {
+        let (values, size) = self.values(tag)?;
+        if !(1..=4).contains(&values.len()) {
+            return None;
+        }
+
+        let start = self.entry_offset(tag)? + 8;
+        Some(if self.file.is_big_endian {
+            start + size - 1
+        } else {
+            start
+        })
     }
 
     /// Returns the raw values of `tag`, and the size of one value in bytes.
@@ -331,6 +342,21 @@ pub(crate) mod tests {
                 prop_assert!(directory.jpegs().count() <= 3);
                 prop_assert!(directory.integers(SUB_DIRECTORIES).count() <= file.len());
             }
+        }
+    }
+
+    #[test]
+    fn finds_the_low_byte_of_big_endian_integers() {
+        for (field_type, value) in [(BYTE, vec![3_u8]), (SHORT, vec![0, 3]), (LONG, vec![0, 0, 0, 3])] {
+            // The file has a header and one directory entry, and ends right after the entry's value.
+            let mut file = b"MM\0*\0\0\0\x08\0\x01".to_vec();
+            file.extend(PHOTOMETRIC.to_be_bytes());
+            file.extend(field_type.to_be_bytes());
+            file.extend(1_u32.to_be_bytes());
+            file.extend(value);
+
+            let directory = Tiff::new(&file).unwrap().directories()[0];
+            assert_eq!(directory.low_byte_offset(PHOTOMETRIC), Some(file.len() - 1));
         }
     }
 }

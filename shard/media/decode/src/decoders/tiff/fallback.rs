@@ -70,13 +70,11 @@ impl<'a> FallbackDecoder<'a> {
     ) -> TiffResult<Self> {
         let mut patched = Cow::Borrowed(file);
         if matches!(kind, PixelKind::Palette(_))
-            && let Some(offset) = directory.value_offset(PHOTOMETRIC)
+            && let Some(offset) = directory.low_byte_offset(PHOTOMETRIC)
         {
             // The `tiff` crate does not support palettes. Declare the image as grayscale in a copy of the file, so that
             // the crate returns the palette indices as gray values. `convert_row` then looks up their colors.
-            let is_big_endian = file.starts_with(b"MM");
-            let black_is_zero = if is_big_endian { [0, 1] } else { [1, 0] };
-            patched.to_mut()[offset..offset + 2].copy_from_slice(&black_is_zero);
+            patched.to_mut()[offset] = BLACK_IS_ZERO as u8;
         }
 
         let mut decoder = Decoder::new(Cursor::new(patched))?;
