@@ -24,6 +24,7 @@ use super::snapshot::{SNAPSHOT_STALL_TIMEOUT, SnapshotSpool};
 use super::state_machine::SnapshotChunks;
 use super::types::{Snapshot, TypeConfig};
 use super::wire::{self, MalformedMessage};
+use crate::disk_space::DiskSpace;
 use crate::runtime::blocking;
 
 type RpcResult<T> = Result<Response<T>, Status>;
@@ -209,7 +210,8 @@ impl RaftHost {
         self.disk_space.check_room_for_images().map_err(GroupError::from)?;
 
         let data_dir = self.data_dir.clone();
-        let chunks = blocking(move || spool_snapshot(&data_dir, messages)).await?;
+        let disk_space = self.disk_space.clone();
+        let chunks = blocking(move || spool_snapshot(&data_dir, &disk_space, messages)).await?;
 
         let snapshot = Snapshot { meta, snapshot: chunks };
         let result = replica.inner.raft.install_full_snapshot(vote, snapshot).await;
@@ -232,14 +234,23 @@ async fn next_snapshot_message(messages: &mut SnapshotMessages) -> Result<Messag
 }
 
 /// Writes the chunks that follow the header to a temporary file in `dir`, and verifies them against the trailer. Blocks
-/// the calling thread.
-fn spool_snapshot(dir: &Path, mut messages: SnapshotMessages) -> Result<SnapshotChunks, Status> {
+/// the calling thread. Fails before the file takes the disk space that the store and the Raft log need.
+fn spool_snapshot(
+    dir: &Path,
+    disk_space: &DiskSpace,
+    mut messages: SnapshotMessages,
+) -> Result<SnapshotChunks, Status> {
     let to_status = |error: io::Error| Status::internal(format!("cannot receive the snapshot: {error}"));
 
     let mut spool = SnapshotSpool::create(dir).map_err(to_status)?;
     loop {
         match Handle::current().block_on(next_snapshot_message(&mut messages))? {
-            Message::Chunk(chunk) => spool.append(&chunk).map_err(to_status)?,
+            Message::Chunk(chunk) => {
+                disk_space
+                    .check_room_for_optional_file(chunk.len() as u64)
+                    .map_err(GroupError::from)?;
+                spool.append(&chunk).map_err(to_status)?;
+            }
             Message::Trailer(trailer) => return spool.finish(&trailer).map_err(to_status),
             Message::Header(_) => return Err(to_status(io::Error::other("unexpected second header"))),
         }
