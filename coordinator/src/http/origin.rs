@@ -27,8 +27,8 @@ const CORS_HEADERS: [(HeaderName, &str); 5] = [
     (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, PUT, POST, PATCH, DELETE"),
     (
         header::ACCESS_CONTROL_ALLOW_HEADERS,
-        "authorization, content-type, grpc-timeout, idempotency-key, if-match, if-none-match, last-event-id, \
-         omma-session-token, traceparent, tracestate",
+        "authorization, content-encoding, content-type, grpc-timeout, idempotency-key, if-match, if-none-match, \
+         last-event-id, omma-session-token, traceparent, tracestate",
     ),
     (header::ACCESS_CONTROL_EXPOSE_HEADERS, "omma-session-token, retry-after"),
     // Cache preflights for ten minutes instead of the default five seconds. This is safe, because the server checks the
@@ -218,5 +218,12 @@ mod tests {
         let mut response = Response::default();
         add_cors_headers(&mut response, origin);
         response.into_parts().0.headers
+    }
+
+    #[test]
+    fn allowed_origins_can_compress_request_bodies() {
+        let headers = cors_headers(Some(HeaderValue::from_static("https://app.example")));
+        let names = headers[header::ACCESS_CONTROL_ALLOW_HEADERS].to_str().unwrap();
+        assert!(names.split(", ").any(|name| name == "content-encoding"));
     }
 }
