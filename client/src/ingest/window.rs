@@ -155,12 +155,15 @@ fn estimated_size(image: &NewImage) -> usize {
         Some(Data::Embedding(embedding)) => embedding.values.len() * size_of::<f32>(),
         None => 0,
     };
-    content + image.id.len() + OVERHEAD_BYTES
+    let dimensions: usize = image.embeddings.values().map(|embedding| embedding.values.len()).sum();
+    content + dimensions * size_of::<f32>() + image.id.len() + OVERHEAD_BYTES
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
+
+    use omma_proto::v1::Embedding;
 
     use super::*;
     use crate::images::image_from_content;
@@ -229,5 +232,15 @@ mod tests {
         assert!(window.take_due_retries(now).is_empty());
         assert_eq!(window.take_due_retries(later).len(), 1);
         assert_eq!(window.next_retry_time(), None);
+    }
+
+    #[test]
+    fn named_embeddings_count_toward_the_size() {
+        let mut image = NewImage::default();
+        let embedding = Embedding {
+            values: vec![1.0; 1000],
+        };
+        image.embeddings.insert("field".to_owned(), embedding);
+        assert_eq!(estimated_size(&image), 4000 + OVERHEAD_BYTES);
     }
 }
