@@ -34,8 +34,9 @@ pub(super) fn hit_table(hits: &[Hit]) -> String {
     let mut table = Table::new(&columns);
     for (index, hit) in hits.iter().enumerate() {
         let mut cells = vec![(index + 1).to_string(), format!("{:.4}", hit.score)];
-        if let Some(relevance) = hit.relevance {
-            cells.push(format!("{relevance:.2}"));
+        if has_relevance {
+            let relevance = hit.relevance.map(|relevance| format!("{relevance:.2}"));
+            cells.push(relevance.unwrap_or_default());
         }
         cells.push(hit.id.clone());
         if has_seeds {
@@ -76,4 +77,21 @@ fn format_box(hit: &Hit) -> String {
         .map(|value| format!("{:.2}", (value * 100.0 + 0.01).floor() / 100.0))
         .join(",");
     format!("{} {coordinates}", if hit.verified { "exactly" } else { "around" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hit_without_relevance_keeps_its_columns() {
+        let hits = [Some(0.5), None].map(|relevance| Hit {
+            id: "a.jpg".to_owned(),
+            relevance,
+            ..Hit::default()
+        });
+        let table = hit_table(&hits);
+        let id_positions: Vec<_> = table.lines().filter_map(|line| line.find("a.jpg")).collect();
+        assert_eq!(id_positions[0], id_positions[1], "{table}");
+    }
 }
