@@ -45,10 +45,12 @@ pub(super) fn explain_verdict(image: &DuplicateImage) -> String {
         (ReviewReason::ExtraData, _) if image.extras == ["pixels"] => "it has more pixels, and may have more detail",
         (ReviewReason::ExtraData, _) => {
             // `extras` names the data that only this image has. The attribute `taken` is the capture date.
-            return format!(
-                "the kept copy lacks its {}",
-                image.extras.join(", ").replace('_', " ").replace("taken", "date")
-            );
+            let labels: Vec<&str> = image
+                .extras
+                .iter()
+                .map(|name| if name == "taken" { "date" } else { name.as_str() })
+                .collect();
+            return format!("the kept copy lacks its {}", labels.join(", ").replace('_', " "));
         }
         (ReviewReason::Edited, KeepReason::NotDamaged) => "it is damaged",
         (ReviewReason::Edited, KeepReason::NotCropped) => "it is cropped",
@@ -96,4 +98,19 @@ pub(super) fn relation_csv_cells(relation: Option<&Relation>) -> [String; 4] {
             .collect::<Vec<_>>()
             .join(" "),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_attribute_taken_is_shown_as_date() {
+        let image = DuplicateImage {
+            review_reason: ReviewReason::ExtraData as i32,
+            extras: vec!["taken".to_owned(), "taken_by".to_owned()],
+            ..DuplicateImage::default()
+        };
+        assert_eq!(explain_verdict(&image), "the kept copy lacks its date, taken by");
+    }
 }

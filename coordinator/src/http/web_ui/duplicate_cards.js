@@ -72,7 +72,8 @@ function describeReviewReason({ review_reason: reason, extras, relation }) {
   // `extras` lists what this image has and the kept copy lacks.
   if (extras?.length === 1 && extras[0] === 'pixels') return 'Its higher resolution may hold more detail.';
   if (reason === 'extra_data') {
-    return `The kept copy lacks its ${extras.join(', ').replaceAll('_', ' ').replace('taken', 'date')}.`;
+    const labels = extras.map((name) => (name === 'taken' ? 'date' : name.replaceAll('_', ' ')));
+    return `The kept copy lacks its ${labels.join(', ')}.`;
   }
   if (reason === 'edited' && relation?.kind === 'same_image' && !relation.differences?.length) {
     return 'One of them was saved by an image editor.';
