@@ -124,10 +124,10 @@ async fn resume_download(
 async fn hash_file(path: &Path, file: &HubFile) -> Result<(Context, u64), CliError> {
     let mut hasher = file.hasher();
     let mut bytes = 0;
-    let mut content = File::open(path).await.map_err(CliError::write_error(path))?;
+    let mut content = File::open(path).await.map_err(CliError::read_error(path))?;
     let mut buffer = vec![0; BUFFER_BYTES];
     loop {
-        match content.read(&mut buffer).await.map_err(CliError::write_error(path))? {
+        match content.read(&mut buffer).await.map_err(CliError::read_error(path))? {
             0 => return Ok((hasher, bytes)),
             n => {
                 hasher.update(&buffer[..n]);
