@@ -39,6 +39,7 @@ mod hostile;
 mod https;
 mod image_upserts;
 mod interactions;
+mod ivf_segments;
 mod jobs;
 mod learning;
 mod lists;

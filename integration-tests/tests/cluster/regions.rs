@@ -81,7 +81,8 @@ async fn the_ends_of_wide_images_are_searchable_after_a_migration() -> Result<()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_object_is_located_in_its_scene() -> Result<()> {
-    let home = Home::start("regions").await?;
+    // The threshold puts the regions into IVF segments. The other tests keep theirs in an HNSW index.
+    let home = Home::start_with("regions", &["--shard-flag=ivf-threshold=16"], &[]).await?;
     for n in 1..=4 {
         save(&home, &format!("scenes/{n}.jpg"), &scene(n))?;
     }
