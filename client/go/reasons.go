@@ -90,7 +90,7 @@ const (
 	ErrPermissionDenied Reason = "PERMISSION_DENIED"
 	// The server has too many requests, or this client has used up its share.
 	ErrOverloaded Reason = "OVERLOADED"
-	// Too many images are waiting to enter the HNSW graph.
+	// Too many images are waiting to enter the vector index.
 	ErrIndexBehind Reason = "INDEX_BEHIND"
 	// The disks of too many nodes are nearly full.
 	ErrDiskFull Reason = "DISK_FULL"

@@ -143,7 +143,7 @@ reasons! {
     PermissionDenied = "PERMISSION_DENIED", PermissionDenied, None;
     /// The server has too many requests, or this client has used up its share.
     Overloaded = "OVERLOADED", ResourceExhausted, Some(100);
-    /// Too many images are waiting to enter the HNSW graph.
+    /// Too many images are waiting to enter the vector index.
     IndexBehind = "INDEX_BEHIND", ResourceExhausted, Some(250);
     /// The disks of too many nodes are nearly full.
     DiskFull = "DISK_FULL", ResourceExhausted, Some(5_000);

@@ -110,7 +110,7 @@ pub const MAX_TEXT_ATTRIBUTE_NAME_BYTES: usize = 64;
 pub const TARGET_RECALL_RANGE: std::ops::RangeInclusive<f64> = 0.5..=0.999;
 /// The default target recall of a collection.
 pub const DEFAULT_TARGET_RECALL: f64 = 0.97;
-/// The highest value of a query's `accuracy`, which multiplies HNSW's `ef`. This value selects an exact search.
+/// The highest value of a query's `accuracy`, which scales the work of a search. This value selects an exact search.
 pub const EXACT_ACCURACY: f32 = 100.0;
 /// The maximum nesting depth of a filter.
 pub const MAX_FILTER_DEPTH: usize = 8;

@@ -263,7 +263,7 @@ groups:
           summary: "{{ $labels.instance }} is rejecting requests: its queue {{ $labels.queue }} is full"
           description: Clients get RESOURCE_EXHAUSTED and should slow down.
           runbook: >-
-            encoder: add shard nodes or a GPU. proposals, unindexed: images arrive faster than the disks or the graphs
+            encoder: add shard nodes or a GPU. proposals, unindexed: images arrive faster than the disks or the indexes
             can take them; slow down the ingest. reads: add shard nodes. responses: request fewer hits or attributes at a
             time, or raise --memory-limit-mib. disk: see OmmaDiskFull. requests: add coordinators. memory: add
             coordinators, or raise --request-memory-mib.

@@ -1,7 +1,7 @@
 {{/* Memory of shard pods. */}}
 
-{{/* The value of --memory-limit-mib: half of the pod's memory limit, because graphs and unindexed images need the other
-     half. Empty if there is no limit, or if the user sets the flag. The downward API only knows the whole limit. */}}
+{{/* The value of --memory-limit-mib: half of the pod's memory limit, because indexes and unindexed images need the
+     rest. Empty if there is no limit, or if the user sets the flag. The downward API only knows the whole limit. */}}
 {{- define "omma.shardMemoryMib" -}}
 {{- $shard := .Values.shard -}}
 {{- $limit := dig "limits" "memory" "" ($shard.resources | default dict) -}}

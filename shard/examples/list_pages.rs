@@ -170,13 +170,13 @@ fn main() -> Result<(), BoxError> {
     let started_at = Instant::now();
     fill(&state, images)?;
     eprintln!(
-        "{images} images after {:.1?}; waiting for their graph",
+        "{images} images after {:.1?}; waiting until they are indexed",
         started_at.elapsed()
     );
     while state.stats().unindexed_count > 0 {
         std::thread::sleep(Duration::from_millis(100));
     }
-    eprintln!("in the graph after {:.1?}", started_at.elapsed());
+    eprintln!("indexed after {:.1?}", started_at.elapsed());
 
     let images = state.stats().image_count;
     let is_true = |attribute: &str| {

@@ -4,7 +4,7 @@
 //! node.
 //!
 //! Prints the time to read the checkpoints, and the time until the state is searchable. With `--rebuild`, it deletes
-//! the checkpoints of all groups, and measures rebuilding the graphs from the records instead.
+//! the checkpoints of all groups, and measures rebuilding the indexes from the records instead.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -49,7 +49,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         std::thread::sleep(Duration::from_millis(20));
     }
     println!(
-        "until all of its {} images are in the graphs: {:.2?}",
+        "until all of its {} images are indexed: {:.2?}",
         state.stats().image_count,
         started_at.elapsed()
     );

@@ -37,7 +37,7 @@ pub(crate) struct IngestArgs {
     /// Skip the first N images, for example because an earlier run has stored them.
     #[arg(long, value_name = "N", default_value_t = 0)]
     skip: usize,
-    /// Afterwards wait up to this long until all images are in the HNSW graphs of all replicas. The servers' CPU time
+    /// Afterwards wait up to this long until all images are indexed on all replicas. The servers' CPU time
     /// includes this wait. (Searches find images as soon as they are acknowledged.)
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     settle: Option<Duration>,
@@ -182,13 +182,13 @@ async fn ingest_in_streams(
     })
 }
 
-/// Waits until all images are in the HNSW graphs of all replicas.
+/// Waits until all images are indexed on all replicas.
 async fn wait_until_indexed(omma: &Omma, timeout: Duration) -> Result<()> {
     let start = Instant::now();
     while !is_fully_indexed(&omma.status().await?) {
         ensure!(
             start.elapsed() < timeout,
-            "after {timeout:?}, not all images are in the graphs of all replicas"
+            "after {timeout:?}, not all images are indexed on all replicas"
         );
         tokio::time::sleep(Duration::from_millis(200)).await;
     }

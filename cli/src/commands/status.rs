@@ -262,8 +262,8 @@ fn model_table(status: &GetClusterStatusResponse) -> String {
     table.render() + "\n"
 }
 
-/// Renders one row per replica. "Applied" is the index of the last applied Raft log entry. "Graph" counts the images in
-/// the HNSW graphs, and "unindexed" counts the images that are still waiting to be added to a graph.
+/// Renders one row per replica. "Applied" is the index of the last applied Raft log entry. "Indexed" counts the images
+/// in the vector indexes, and "unindexed" counts the images that are still waiting to be added.
 fn group_table(status: &GetClusterStatusResponse) -> String {
     let mut table = Table::new(&[
         Column::left("group"),
@@ -273,7 +273,7 @@ fn group_table(status: &GetClusterStatusResponse) -> String {
         Column::left("role"),
         Column::right("applied"),
         Column::right("images"),
-        Column::right("graph"),
+        Column::right("indexed"),
         Column::right("unindexed"),
         Column::left("digest"),
     ]);

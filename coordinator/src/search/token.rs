@@ -1,6 +1,6 @@
 //! Page tokens for searches.
 //!
-//! An offset or a last score would not work. The index is approximate and each replica has a different graph, so the
+//! An offset or a last score would not work. The index is approximate and each replica builds its own, so the
 //! next search may find a new image that ranks above the last hit, or miss an earlier one. Reranking also changes the
 //! order of hits. A token therefore lists fingerprints (short hashes) of the IDs of all hits so far, and the next page
 //! repeats the search without these hits.

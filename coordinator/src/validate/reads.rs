@@ -71,7 +71,7 @@ pub(crate) fn text_weight(path: &str, weight: Option<f32>) -> Result<f32, ApiErr
     }
 }
 
-/// Checks that the accuracy factor, which multiplies HNSW's `ef`, is between 0.1 and 100. 100 selects an exact search.
+/// Checks that the accuracy factor is between 0.1 and 100. 100 selects an exact search.
 pub(crate) fn accuracy(path: &str, accuracy: Option<f32>) -> Result<Option<f32>, ApiError> {
     match accuracy {
         Some(value) if !(0.1..=omma_common::limits::EXACT_ACCURACY).contains(&value) => Err(ApiError::invalid_field(

@@ -45,17 +45,17 @@ pub struct StateStats {
     pub digest: Vec<u8>,
     /// The slot move in which the group takes part, if any.
     pub slot_move: Option<StoredSlotMove>,
-    /// Number of images in HNSW graphs, including tombstones.
+    /// Number of images in vector indexes, including tombstones.
     pub graph_image_count: u64,
-    /// Number of images not yet in a graph.
+    /// Number of images not yet in a vector index.
     pub unindexed_count: u64,
-    /// Number of removed images that are still in graphs.
+    /// Number of removed images that are still in vector indexes.
     pub tombstone_count: u64,
     /// Log index up to which every collection has a checkpoint.
     pub checkpoint_log_index: u64,
     /// Live collections.
     pub collections: Vec<StoredCollection>,
-    /// Number of images added to graphs since the latest checkpoints.
+    /// Number of images added to vector indexes since the latest checkpoints.
     pub images_since_checkpoint: u64,
     /// Time since this process last wrote a checkpoint.
     pub checkpoint_age: Option<Duration>,
@@ -134,7 +134,7 @@ impl ImageState {
 
         let all_indexes = data.collections.all_indexes();
         // `checkpoint_extent` says what a collection's latest checkpoint covers: the Raft log up to the position
-        // `watermark`, and `embedding_count` embeddings in its graphs.
+        // `watermark`, and `embedding_count` embeddings in its vector indexes.
         stats.checkpoint_log_index = all_indexes
             .iter()
             .map(|indexes| keys::log_index_of(indexes.checkpoint_extent.lock().watermark))

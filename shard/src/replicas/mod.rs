@@ -159,7 +159,7 @@ impl Replicas {
         self.storage.host.stop(group).await;
         if let Some(shard) = shard {
             self.stopped_states.lock().insert(group, shard.state.downgrade());
-            // Dropping the state joins its maintenance thread, which may be busy building an HNSW graph.
+            // Dropping the state joins its maintenance thread, which may be busy building a vector index.
             tokio::task::spawn_blocking(move || drop(shard));
         }
     }

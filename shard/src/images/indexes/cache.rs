@@ -2,7 +2,7 @@
 //!
 //! A search rescores its candidates with their stored embeddings. Reading a candidate from the store takes two lookups
 //! (ID and embeddings) of a few microseconds each, mostly spent on CPU cache misses. For all candidates together, that
-//! costs more than the graph search.
+//! costs more than the index search.
 //!
 //! Entries are keyed by *version*, the position in the Raft log of the write that stored the value. Each write has a
 //! new version, so entries cannot become stale. The cache does not know which snapshots can see a version; the caller

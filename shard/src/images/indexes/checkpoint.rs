@@ -294,7 +294,7 @@ pub(in crate::images) fn remove(folder: &Path, uid: u64) -> Result<(), StateErro
     StoredSegments::new(folder, uid, Vec::new()).remove_unlisted()
 }
 
-/// Minimum number of new images for a new checkpoint. A smaller graph can be rebuilt about as quickly as it can be
+/// Minimum number of new images for a new checkpoint. A smaller index can be rebuilt about as quickly as it can be
 /// loaded.
 pub(in crate::images) const MIN_NEW_IMAGES: usize = 2_000;
 
@@ -342,7 +342,7 @@ pub(in crate::images) mod tests {
         fs::write(&largest, bytes).unwrap();
     }
 
-    /// A fake graph export of `len` bytes.
+    /// A fake vector index export of `len` bytes.
     fn export(len: usize, watermark: u64) -> (Vec<u8>, CheckpointExtent) {
         (
             (0..len).map(|i| (i * i / 7) as u8).collect(),
@@ -376,7 +376,7 @@ pub(in crate::images) mod tests {
         }
     }
 
-    /// The extent, graph bytes and attribute bytes of the newest checkpoint.
+    /// The extent, vector index bytes and attribute bytes of the newest checkpoint.
     fn read_newest(folder: &Path) -> Option<(CheckpointExtent, Vec<u8>, Vec<u8>)> {
         Some(read_contents(read(folder, 1).unwrap()?))
     }

@@ -22,7 +22,7 @@ pub struct ImagesConfig {
     /// Scalar quantization for collections that do not choose one; `None` selects the default. Hits are always rescored
     /// with the stored embeddings.
     pub default_quantization: Option<omma_index::Quantization>,
-    /// Number of threads that build the graph of one collection while no search is running.
+    /// Number of threads that build the HNSW graph of one collection while no search is running.
     pub index_threads: usize,
     /// See [`IndexConfig::full_scan_threshold`].
     pub full_scan_threshold: usize,

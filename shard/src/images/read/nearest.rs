@@ -132,7 +132,7 @@ impl Snapshot {
             accuracy,
             min_score,
             max_ties,
-            // For leave-one-out recall measurements, the graph search acts as if this document were not indexed.
+            // For leave-one-out recall measurements, the search acts as if this document were not indexed.
             held_out_key: scope.unseen_doc.and_then(|doc| self.visible_version(vector_index, doc)),
             ..defaults
         };

@@ -44,7 +44,7 @@ pub(crate) struct SearchScope {
     pub(crate) allowed: Option<Selection>,
     /// Documents to exclude. They are dropped during rescoring, so the index search is as fast as one without a filter.
     pub(crate) excluded_docs: HashSet<DocId>,
-    /// A document that the search treats as if it had never been indexed: the graph search does not even pass through
+    /// A document that the search treats as if it had never been indexed: an HNSW search does not even pass through
     /// it. Used for leave-one-out recall measurements; see `Query.treat_as_unseen`.
     pub(crate) unseen_doc: Option<DocId>,
     /// Limits the number of extra candidates that are considered because they tie with the last hit. See

@@ -14,7 +14,7 @@
 //! | `r` | uid, document ID | record |
 //! | `v` | uid, field ID, document ID | version and value |
 //! | `l` | uid, field ID, version | document ID, for embeddings that were written after their document was created |
-//! | `t` | uid, field ID, version | empty; a tombstone for removed embeddings that an HNSW graph may still hold |
+//! | `t` | uid, field ID, version | empty; a tombstone for removed embeddings that a vector index may still hold |
 //! | `x` | uid, field ID | empty; marks a dropped field whose values have not all been removed yet |
 //! | `n` | uid, log index | documents whose attributes may be out of date in the latest checkpoint |
 //! | `s` | uid, subscription ID, producing group, version | subscription event; version 0 is the event log's header |
