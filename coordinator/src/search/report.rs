@@ -1,5 +1,7 @@
 //! Collects statistics about the shard groups during a search: failures, missing field values and latency.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use omma_common::error::{ApiError, Reason};
@@ -22,6 +24,9 @@ pub(super) struct FanOutReport {
     group_count: usize,
     /// The first failure of each group that has failed in any round.
     failures: Vec<(GroupId, ApiError)>,
+    /// Whether `PARTIAL_SEARCHES` has counted this search. Clones share the flag, because each query of a batch
+    /// continues with its own clone of the report.
+    is_counted: Arc<AtomicBool>,
     /// For each field, the number of images whose value is not computed yet, as of the latest round that fetched hits.
     pub(super) missing_counts: MissingCounts,
     /// The total time spent waiting for the groups' hits.
@@ -54,7 +59,7 @@ impl FanOutReport {
         }
 
         // Count each search only once, at its first failure.
-        if self.failures.is_empty() && !failures.is_empty() {
+        if !failures.is_empty() && !self.is_counted.swap(true, Ordering::Relaxed) {
             PARTIAL_SEARCHES.inc();
         }
         check_coverage(group_count, &failures, self.allow_partial)?;
