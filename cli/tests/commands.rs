@@ -1,4 +1,6 @@
 //! Runs the `omma` binary against an in-process fake of the public API.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 // Test helpers may panic.
 #![allow(clippy::unwrap_used)]

@@ -2,6 +2,8 @@
 //!
 //! A *field* of a collection holds one value for each image, such as an embedding. A *vector space* identifies the
 //! model, preprocessing and dimension of a field's embeddings.
+//!
+//! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
 use omma_proto::v1::{
     Collection, CreateCollectionRequest, DeleteCollectionRequest, Field, GetCollectionRequest, IndexType,

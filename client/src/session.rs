@@ -56,7 +56,7 @@ mod tests {
 
     fn token(group: u32, index: u64) -> SessionToken {
         let mut requirements = RequiredLogIndexes::default();
-        requirements.require(group, index);
+        requirements.record_write(group, index);
         requirements.to_token()
     }
 

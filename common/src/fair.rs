@@ -186,7 +186,7 @@ impl FairSemaphore {
     /// Waits for a permit. Returns `None` if the queue is full or the client is over its fair share of it. Dropping the
     /// future frees its place in the queue.
     pub async fn acquire(&self, client: u64) -> Option<Permits> {
-        let _queue_slot = self.queue.try_reserve(client, 1)?;
+        let _queue_reservation = self.queue.try_reserve(client, 1)?;
         let client_permit = self.clients.acquire(client, 1).await?;
         let global_permit = self.permits.clone().acquire_owned().await.ok()?;
         Some([client_permit, global_permit])

@@ -7,6 +7,8 @@
 //! - A *region* is a part of an image that has its own embedding.
 //! - A *subscription* is a stored query that reports the writes that match it.
 //! - A *job* is durable background work on a collection, such as computing a new field for all stored images.
+//!
+//! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
 /// The maximum length of an image ID.
 pub const MAX_ID_BYTES: usize = 256;

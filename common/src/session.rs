@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bytes::Buf;
 use omma_proto::v1::SessionToken;
 
-use crate::ids::GroupId;
+use crate::ids::{GroupId, METADATA_GROUP};
 
 /// The format version, in the first byte of a token. Tokens are short-lived, but clients may hold one during an upgrade.
 const FORMAT: u8 = 1;
@@ -34,10 +34,16 @@ pub enum InvalidToken {
 pub struct Session(BTreeMap<GroupId, u64>);
 
 impl Session {
-    /// Requires `group` to have applied `index`.
-    pub fn require(&mut self, group: GroupId, index: u64) {
+    /// Records a write at log index `index` of `group`. Only replicas that have applied it may serve later reads.
+    pub fn record_write(&mut self, group: GroupId, index: u64) {
         let required = self.0.entry(group).or_default();
         *required = index.max(*required);
+    }
+
+    /// Records the epoch (version) of the cluster map that routed a write. Later reads must use a map that is at least
+    /// as new. The token stores the epoch as the entry of the metadata group.
+    pub fn record_cluster_map_epoch(&mut self, epoch: u64) {
+        self.record_write(METADATA_GROUP, epoch);
     }
 
     /// Returns the index that a replica of `group` must have applied, or 0 if there is no requirement.
@@ -63,7 +69,7 @@ impl Session {
             for mut entry in entries.chunks(ENTRY_BYTES) {
                 let group = entry.get_u32_le();
                 let index = entry.get_u64_le();
-                session.require(group, index);
+                session.record_write(group, index);
             }
         }
         Ok(session)
@@ -89,12 +95,12 @@ mod tests {
     fn the_tokens_of_a_read_are_limited() {
         let mut session = Session::default();
         for group in 0..1 << 10 {
-            session.require(group, 7);
+            session.record_write(group, 7);
         }
         let mut tokens = vec![session.to_token(); 1 << 6];
         assert_eq!(Session::from_tokens(&tokens).as_ref(), Ok(&session));
         session = Session::default();
-        session.require(1, 1);
+        session.record_write(1, 1);
         tokens.push(session.to_token());
         assert_eq!(Session::from_tokens(&tokens), Err(InvalidToken::TooMany));
     }
@@ -105,7 +111,7 @@ mod tests {
             let mut tokens = Vec::new();
             for &(group, index) in &entries {
                 let mut session = Session::default();
-                session.require(group, index);
+                session.record_write(group, index);
                 tokens.push(session.to_token());
             }
 

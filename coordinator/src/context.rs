@@ -15,7 +15,7 @@ use prost::Message;
 use tonic::Request;
 
 use crate::access::{
-    Access, AdmittedRequest, Caller, ClientId, Limiters, RejectionCost, RequestMemory, RequestTimeout, Scope,
+    AdmittedRequest, Authenticator, Caller, ClientId, Limiters, RejectionCost, RequestMemory, RequestTimeout, Scope,
 };
 use crate::cluster_map::{ClusterCache, ClusterMap, Collection};
 use crate::config::Limits;
@@ -37,11 +37,11 @@ pub(crate) struct Coordinator {
     /// The semaphores, queues and memory budget for admission control.
     pub(crate) limiters: Arc<Limiters>,
     pub(crate) shutdown: Shutdown,
-    pub(crate) access: Access,
+    pub(crate) authenticator: Authenticator,
 }
 
 impl Coordinator {
-    pub(crate) fn new(cluster: ClusterCache, limits: Limits, access: Access, shutdown: Shutdown) -> Self {
+    pub(crate) fn new(cluster: ClusterCache, limits: Limits, authenticator: Authenticator, shutdown: Shutdown) -> Self {
         Self {
             cluster,
             search_hedge: HedgeDelay::default(),
@@ -50,7 +50,7 @@ impl Coordinator {
             limits,
             limiters: Limiters::new(&limits),
             shutdown,
-            access,
+            authenticator,
         }
     }
 }

@@ -57,14 +57,14 @@ pub(crate) struct NodeClient {
 }
 
 /// Counts a request while it is in flight, and detects on drop whether it was abandoned.
-struct InFlight<'client> {
+struct InFlightGuard<'client> {
     node: &'client NodeClient,
     /// When the request was sent. `None` while it waits for the connection, which does not count as node latency.
     sent_at: Option<Instant>,
     has_response: bool,
 }
 
-impl<'client> InFlight<'client> {
+impl<'client> InFlightGuard<'client> {
     fn enter(node: &'client NodeClient) -> Self {
         node.in_flight.fetch_add(1, Ordering::Relaxed);
         Self {
@@ -75,7 +75,7 @@ impl<'client> InFlight<'client> {
     }
 }
 
-impl Drop for InFlight<'_> {
+impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
         self.node.in_flight.fetch_sub(1, Ordering::Relaxed);
         let Some(sent_at) = self.sent_at else { return };
@@ -181,7 +181,7 @@ impl NodeClient {
         request: R,
     ) -> Result<R::Response, NodeRequestError> {
         let attempt = async {
-            let mut in_flight = InFlight::enter(self);
+            let mut in_flight = InFlightGuard::enter(self);
             let transport = self.wait_until_ready(deadline).await?;
             in_flight.sent_at = Some(Instant::now());
 

@@ -19,7 +19,7 @@ use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::server::HealthReporter;
 use tower::{BoxError, ServiceBuilder, service_fn};
 
-use crate::access::{Access, AdmissionLayer};
+use crate::access::{AdmissionLayer, Authenticator};
 use crate::api::{Api, RPC_TABLE, transport_errors};
 use crate::cluster_map::ClusterCache;
 use crate::config::Args;
@@ -79,7 +79,7 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
         // The metrics and tracing layer is outermost, so that it also sees the requests that admission control rejects.
         .layer(RpcLayer::new(TracePolicy::AllRequests))
         .layer(AdmissionLayer {
-            access: coordinator.access.clone(),
+            authenticator: coordinator.authenticator.clone(),
             limiters: coordinator.limiters.clone(),
             roles_for_path: |path| RPC_TABLE.roles(path),
         })
@@ -90,7 +90,7 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
             layers.service(routes.clone()),
             max_bytes,
             coordinator.limiters.clone(),
-            coordinator.access.clone(),
+            coordinator.authenticator.clone(),
         );
         gateway.original_renderer = args
             .originals
@@ -164,9 +164,9 @@ fn build_coordinator(
     }
 
     let dialer = peer_dialer(args.peer_tls.files().as_ref(), plaintext, &seeds)?;
-    let access = Access::new(&args.access)?;
+    let authenticator = Authenticator::new(&args.access)?;
     for address in [Some(grpc), http].into_iter().flatten() {
-        if !access.requires_credentials() && !address.ip().is_loopback() {
+        if !authenticator.requires_credentials() && !address.ip().is_loopback() {
             tracing::warn!(
                 %address,
                 "anyone who can reach this port can read, write and delete all data: \
@@ -176,7 +176,12 @@ fn build_coordinator(
     }
 
     let cluster = ClusterCache::new(seeds, NodePool::new(dialer, args.in_process.clone()));
-    Ok(Arc::new(Coordinator::new(cluster, args.limits, access, shutdown)))
+    Ok(Arc::new(Coordinator::new(
+        cluster,
+        args.limits,
+        authenticator,
+        shutdown,
+    )))
 }
 
 /// Returns the routes of the gRPC port: health, reflection and all RPCs of the public API.

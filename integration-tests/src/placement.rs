@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{Group, Metadata};
 
-/// Returns the shard group that owns the slot of `id`.
+/// Returns the shard group that owns the hash slot of `id`.
 pub fn group_of<'m>(metadata: &'m Metadata, id: &str) -> Result<&'m Group> {
     let slot = u32::from(slot_of(id));
     let owns = |group: &&Group| group.slots.iter().any(|r| (r.first..=r.last).contains(&slot));

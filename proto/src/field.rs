@@ -7,6 +7,8 @@
 //! - `map` places images on a two-dimensional map, and assigns them to clusters.
 //! - `ocr` recognizes text.
 //! - `mislabeled` detects images whose label differs from the labels of their nearest neighbors.
+//!
+//! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
 use bytes::Bytes;
 

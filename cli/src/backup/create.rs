@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::manifest::{
     self, ClusterManifest, FORMAT_VERSION, GroupManifest, Manifest, RootManifest, collection_or_empty,
 };
-use super::part::{self, SetDigest};
+use super::part::{self, ImageSetDigest};
 use super::read::{GroupCopier, check_same_collection};
 use crate::exit::CliError;
 use crate::output::print_note;
@@ -121,7 +121,7 @@ pub(super) async fn back_up_collection(
     let groups: Vec<GroupManifest> = try_join_all(tasks).await?;
     bar.finish_and_clear();
 
-    let mut digest = SetDigest::default();
+    let mut digest = ImageSetDigest::default();
     for group in &groups {
         digest.merge(&group.digest);
     }

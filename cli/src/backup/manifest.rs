@@ -39,7 +39,7 @@ pub(crate) struct GroupManifest {
     pub(crate) applied_index: u64,
     /// The number of images.
     pub(crate) images: u64,
-    /// A hex-encoded, order-independent checksum of the group's images (see `SetDigest`).
+    /// A hex-encoded, order-independent checksum of the group's images (see `ImageSetDigest`).
     pub(crate) digest: String,
     pub(crate) parts: Vec<Part>,
 }

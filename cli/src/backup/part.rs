@@ -31,9 +31,9 @@ pub(crate) struct Part {
 
 /// An order-independent digest of a set of images: the wrapping sum of the first 128 bits of each image's hash.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct SetDigest(u128);
+pub(crate) struct ImageSetDigest(u128);
 
-impl SetDigest {
+impl ImageSetDigest {
     pub(crate) fn add(&mut self, encoded_image: &[u8]) {
         let hash = blake3::hash(encoded_image);
         let prefix = hash
@@ -235,7 +235,7 @@ mod tests {
     #[test]
     fn digest_is_independent_of_order_and_partitioning() {
         let digest = |images: &[u8]| {
-            let mut digest = SetDigest::default();
+            let mut digest = ImageSetDigest::default();
             for n in images {
                 digest.add(&image(*n).encode_to_vec());
             }

@@ -11,7 +11,7 @@ use omma_common::error::Reason;
 use prost::Message;
 
 use super::manifest::{self, FORMAT_VERSION, GroupManifest, collection_or_empty};
-use super::part::{self, PartWriter, SetDigest};
+use super::part::{self, ImageSetDigest, PartWriter};
 use crate::exit::CliError;
 use crate::output::print_note;
 use crate::store::{Store, layout};
@@ -126,7 +126,7 @@ impl GroupCopier<'_> {
             ..
         } = *snapshot;
         let mut copied_count = 0;
-        let mut digest = SetDigest::default();
+        let mut digest = ImageSetDigest::default();
         let mut parts = Vec::new();
         let mut page_token = String::new();
         loop {

@@ -13,7 +13,7 @@ use omma_common::schema::built_in;
 use prost::Message;
 
 use super::manifest::Manifest;
-use super::part::{self, Part, SetDigest};
+use super::part::{self, ImageSetDigest, Part};
 use crate::exit::CliError;
 use crate::progress;
 use crate::store::Store;
@@ -29,7 +29,7 @@ const CONCURRENT_REQUESTS: usize = 4;
 #[derive(Debug, Clone, Copy, Default)]
 struct Totals {
     /// An order-independent checksum of the images, which must match the manifest's digest at the end.
-    digest: SetDigest,
+    digest: ImageSetDigest,
     /// The number of images that have an expiration time.
     expiring_count: u64,
 }

@@ -1,4 +1,6 @@
 //! `omma model test`: runs a model locally as a server would, and reports its device, accuracy and throughput.
+//!
+//! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 use std::io::Cursor;
 use std::path::{Path, PathBuf};

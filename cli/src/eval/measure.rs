@@ -7,7 +7,7 @@ pub(crate) type Labels = HashMap<String, String>;
 
 /// Quality of one ranking, or the mean of several. All values are from 0 to 1.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub(super) struct Quality {
+pub(super) struct RankingMetrics {
     /// The fraction of the top k hits that have the query's class.
     pub(super) precision: f64,
     /// The fraction of the images in the query's class that are among the top k hits.
@@ -26,7 +26,7 @@ pub(super) fn score_ranking<'a>(
     labels: &Labels,
     relevant_count: usize,
     k: usize,
-) -> Option<Quality> {
+) -> Option<RankingMetrics> {
     if relevant_count == 0 {
         return None;
     }
@@ -44,7 +44,7 @@ pub(super) fn score_ranking<'a>(
         }
     }
 
-    Some(Quality {
+    Some(RankingMetrics {
         precision: correct_in_top_k as f64 / k as f64,
         recall: correct_in_top_k as f64 / relevant_count as f64,
         average_precision: precision_sum / relevant_count as f64,
@@ -53,42 +53,42 @@ pub(super) fn score_ranking<'a>(
 
 /// The metrics of all queries, grouped by class.
 #[derive(Debug, Default)]
-pub(super) struct Metrics(BTreeMap<String, Vec<Quality>>);
+pub(super) struct MetricsByClass(BTreeMap<String, Vec<RankingMetrics>>);
 
-impl Metrics {
-    pub(super) fn add(&mut self, class: &str, quality: Quality) {
+impl MetricsByClass {
+    pub(super) fn add(&mut self, class: &str, quality: RankingMetrics) {
         self.0.entry(class.to_owned()).or_default().push(quality);
     }
 
     /// Returns the number of queries and their mean quality.
-    pub(super) fn overall(&self) -> (usize, Quality) {
+    pub(super) fn overall(&self) -> (usize, RankingMetrics) {
         mean(self.0.values().flatten())
     }
 
     /// Returns the number of queries and their mean quality for each class.
-    pub(super) fn by_class(&self) -> impl Iterator<Item = (&str, (usize, Quality))> {
+    pub(super) fn by_class(&self) -> impl Iterator<Item = (&str, (usize, RankingMetrics))> {
         self.0
             .iter()
             .map(|(class, qualities)| (class.as_str(), mean(qualities)))
     }
 
     /// Returns the number of queries and their mean quality for one class.
-    pub(super) fn for_class(&self, class: &str) -> Option<(usize, Quality)> {
+    pub(super) fn for_class(&self, class: &str) -> Option<(usize, RankingMetrics)> {
         self.0.get(class).map(mean)
     }
 }
 
 /// Returns the number of `qualities` and their mean.
-fn mean<'a>(qualities: impl IntoIterator<Item = &'a Quality>) -> (usize, Quality) {
-    let qualities: Vec<&Quality> = qualities.into_iter().collect();
-    let mean_metric = |metric: fn(&Quality) -> f64| {
+fn mean<'a>(qualities: impl IntoIterator<Item = &'a RankingMetrics>) -> (usize, RankingMetrics) {
+    let qualities: Vec<&RankingMetrics> = qualities.into_iter().collect();
+    let mean_metric = |metric: fn(&RankingMetrics) -> f64| {
         qualities.iter().map(|quality| metric(quality)).sum::<f64>() / qualities.len().max(1) as f64
     };
     let precision = mean_metric(|quality| quality.precision);
     let recall = mean_metric(|quality| quality.recall);
     (
         qualities.len(),
-        Quality {
+        RankingMetrics {
             precision,
             recall,
             average_precision: mean_metric(|quality| quality.average_precision),
@@ -119,11 +119,11 @@ mod tests {
         );
         assert_eq!(score_ranking("dog", ranking.into_iter(), &labels, 0, 2), None);
 
-        let mut metrics = Metrics::default();
+        let mut metrics = MetricsByClass::default();
         metrics.add("cat", quality);
         metrics.add(
             "cat",
-            Quality {
+            RankingMetrics {
                 precision: 0.0,
                 recall: 0.0,
                 average_precision: 0.0,
@@ -131,7 +131,7 @@ mod tests {
         );
         metrics.add(
             "dog",
-            Quality {
+            RankingMetrics {
                 precision: 1.0,
                 recall: 1.0,
                 average_precision: 1.0,

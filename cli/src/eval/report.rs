@@ -6,7 +6,7 @@
 use omma_client::proto::WeightedField;
 use serde_json::{Map, Value, json};
 
-use super::measure::Quality;
+use super::measure::RankingMetrics;
 use super::run::{QueryResult, Variant, VariantResult};
 use crate::table::{Column, Table};
 
@@ -14,7 +14,7 @@ const TRAINING_SET_WARNING: &str = "This field was learned from labels, so its m
     images.\nEvaluate it on other images, or run `omma learn --dry-run`, which uses a held-out set.";
 
 pub(super) fn render_json(variant: &Variant, variant_result: &VariantResult) -> Value {
-    let quality_json = |(query_count, quality): (usize, Quality)| {
+    let quality_json = |(query_count, quality): (usize, RankingMetrics)| {
         json!({
             "queries": query_count,
             "precision": quality.precision,

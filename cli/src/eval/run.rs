@@ -8,7 +8,7 @@ use omma_client::{ClientError, Omma, ReadOptions, SearchOptions, query};
 use omma_common::error::Reason;
 use omma_common::limits::{MAX_IDS, MAX_K};
 
-use super::measure::{Labels, Metrics, Quality, score_ranking};
+use super::measure::{Labels, MetricsByClass, RankingMetrics, score_ranking};
 use super::models;
 use crate::exit::CliError;
 use crate::progress;
@@ -33,7 +33,7 @@ pub(super) struct Variant {
 pub(super) struct QueryResult {
     pub(super) id: String,
     pub(super) class: String,
-    pub(super) quality: Quality,
+    pub(super) quality: RankingMetrics,
     /// The IDs and scores of the top hits.
     pub(super) hits: Vec<(String, f32)>,
 }
@@ -41,7 +41,7 @@ pub(super) struct QueryResult {
 /// The results of evaluating one [`Variant`].
 #[derive(Debug, Default)]
 pub(super) struct VariantResult {
-    pub(super) metrics: Metrics,
+    pub(super) metrics: MetricsByClass,
     /// The queries with the lowest average precision, worst first.
     pub(super) worst_queries: Vec<QueryResult>,
     /// The number of labeled images that exist in the collection.

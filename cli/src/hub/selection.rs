@@ -15,7 +15,7 @@ const WEIGHTS_FILE: &str = "model.safetensors";
 const INDEX_FILE: &str = "model.safetensors.index.json";
 
 #[derive(Deserialize)]
-struct Index {
+struct WeightsIndex {
     /// Maps each tensor name to the file that contains it.
     weight_map: BTreeMap<String, String>,
 }
@@ -63,7 +63,7 @@ pub(super) fn select_model_files(
 
 /// Returns the names of the weight files in `index`. They are untrusted and are used as paths, so they are validated.
 fn weight_files(index: &str) -> Result<BTreeSet<String>, String> {
-    let Index { weight_map } =
+    let WeightsIndex { weight_map } =
         serde_json::from_str(index).map_err(|error| format!("its {INDEX_FILE} is not valid: {error}"))?;
     let weight_paths: BTreeSet<String> = weight_map.into_values().collect();
     match weight_paths

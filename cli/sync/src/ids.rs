@@ -63,7 +63,7 @@ pub(crate) fn archive_id(prefix: &str, relative: &Path) -> String {
 }
 
 /// Returns the ID of an archive member, such as `photos.zip#2024/cat.jpg`.
-pub(crate) fn member_id(archive: &str, member: &str) -> String {
+pub(crate) fn archive_member_id(archive: &str, member: &str) -> String {
     make_id(&format!("{archive}#"), member, Path::new(member), MAX_ID_BYTES)
 }
 
@@ -241,7 +241,7 @@ mod tests {
     fn members_and_pages_belong_to_their_files() {
         let archive = archive_id("p/", Path::new(&format!("{}.tar.GZ", "x".repeat(300))));
         for member in ["a/b.jpg", "b.zip#c.jpg", "a#page=2", &"y".repeat(300)] {
-            let id = member_id(&archive, member);
+            let id = archive_member_id(&archive, member);
             assert!(source_file_id(&id) == archive && check_image_id(&id).is_ok(), "{id}");
         }
         assert_eq!(

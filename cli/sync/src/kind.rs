@@ -137,14 +137,14 @@ pub(super) fn classify_reader<R: Read>(
             Ok(if name.ends_with("DICOMDIR") {
                 FileKind::Other
             } else {
-                classify(&extension, header)
+                classify_inconclusive_file(&extension, header)
             })
         }
     }
 }
 
-/// Classifies a file by its lowercase `extension` and its `header` of up to [`SNIFFED_BYTES`].
-fn classify(extension: &str, header: &[u8]) -> FileKind {
+/// Classifies a file whose lowercase `extension` is inconclusive, by its `header` of up to [`SNIFFED_BYTES`].
+fn classify_inconclusive_file(extension: &str, header: &[u8]) -> FileKind {
     // A .ts file is either an MPEG transport stream or TypeScript. A stream starts with the sync byte 0x47 ("G"), and
     // its third byte is a small packet ID, which would be a control character in text.
     if extension == "ts" && header.first() == Some(&0x47) && header.get(2).is_some_and(|byte| *byte < 0x20) {
@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sniffed_header_overrides_extension_once_it_has_been_read() {
+    fn inconclusive_files_are_classified_by_their_header() {
         let jpeg = b"\xFF\xD8\xFF\xE1\0\0Exif";
         for (extension, header, kind) in [
             ("", jpeg.as_slice(), FileKind::Image),
@@ -189,7 +189,11 @@ mod tests {
             ("txt", b"text", FileKind::Other),
             ("", b"", FileKind::Other),
         ] {
-            assert_eq!(classify(extension, header), kind, "{extension:?} {header:?}");
+            assert_eq!(
+                classify_inconclusive_file(extension, header),
+                kind,
+                "{extension:?} {header:?}"
+            );
         }
         assert_eq!(
             classify_extension("json"),

@@ -45,12 +45,12 @@ use omma_client::Builder;
 use omma_common::shutdown::Shutdown;
 
 pub use attributes::{Attributes, AttributesById, read_column};
-pub use changes::missing_images::Prune;
+pub use changes::missing_images::PruneMode;
 pub use error::{SyncError, is_unavailable};
 use job::IndexJob;
 pub use observer::{Event, Observer};
 pub use options::Options;
-pub use pass_results::{ContainerOutcome, KeepReason, MissingImages, PassResults};
+pub use pass_results::{ContainerOutcome, MissingImages, NotPrunedReason, PassResults};
 pub use send::store_image_files;
 pub use sources::container::ContainerKind;
 pub use sources::failure::{Failure, UnsupportedFile};

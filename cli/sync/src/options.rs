@@ -8,7 +8,7 @@ use glob::Pattern;
 use omma_cli_common::flags::{CollectionArg, parse_timeout};
 
 use crate::attributes;
-use crate::changes::missing_images::Prune;
+use crate::changes::missing_images::PruneMode;
 use crate::ids::parse_prefix;
 use crate::sources::skipped::{SYSTEM_FOLDERS, parse_pattern};
 
@@ -62,7 +62,7 @@ pub struct Options {
     /// --prune=all also deletes images from other folders. A folder or subfolder that has become empty is never pruned,
     /// because it may be the mount point of an unmounted disk.
     #[arg(long, value_name = "SCOPE", num_args = 0..=1, require_equals = true, default_missing_value = "few")]
-    pub prune: Option<Prune>,
+    pub prune: Option<PruneMode>,
     /// Keep running until Ctrl-C, and index files as they are added or changed. With --prune, also delete the images of
     /// deleted files. INTERVAL is the time between scans (default: 2s). If the collection is an alias and its target
     /// changes, the next scan indexes the folder into the new collection.

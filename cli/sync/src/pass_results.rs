@@ -33,7 +33,7 @@ pub struct ContainerOutcome {
 
 /// The reason why an image is kept although its file is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum KeepReason {
+pub enum NotPrunedReason {
     /// The file's folder exists but contains no images, so its disk may be unmounted.
     EmptyFolder,
     /// The file may have been renamed, and the new file is not stored yet. The old image is needed until the new one
@@ -55,7 +55,7 @@ pub struct MissingImages {
     /// The etags of all images whose files are missing, by ID.
     pub(crate) etags: HashMap<String, String>,
     /// The IDs of the images that must be kept, by reason.
-    pub kept: BTreeMap<KeepReason, Vec<String>>,
+    pub kept: BTreeMap<NotPrunedReason, Vec<String>>,
     /// The number of missing files in `ids` whose content does not exist under any other name in the folder.
     pub(crate) lost_file_count: usize,
     /// The IDs of missing files whose images have expired. Since the files may reappear, they stay in the sync state

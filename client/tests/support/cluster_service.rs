@@ -1,4 +1,6 @@
 //! A fake `ClusterService` with three nodes.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use omma_common::error::{ApiError, Reason};
 use omma_proto::v1::cluster_service_server::ClusterService;

@@ -1,4 +1,6 @@
 //! An in-process fake of the public API. It keeps images in memory, searches them exactly, and can inject faults.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 // Each test binary uses only part of this module.
 #![allow(dead_code, unused_imports, unreachable_pub, clippy::unwrap_used, clippy::expect_used)]

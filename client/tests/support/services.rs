@@ -28,7 +28,7 @@ fn maybe_unavailable(state: &mut State) -> Result<(), ApiError> {
 
 fn token(state: &State) -> Option<SessionToken> {
     let mut session = Session::default();
-    session.require(1, state.store.applied);
+    session.record_write(1, state.store.applied);
     Some(session.to_token())
 }
 

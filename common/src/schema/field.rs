@@ -3,6 +3,8 @@
 //! A field is a value that a collection stores for each image. Its *kind* is the data type, and its *source* says what
 //! generates the values. A derived field is computed from the embeddings of another field, its *input*. A *regions
 //! field* holds embeddings of parts of each image, such as the objects in it.
+//!
+//! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
 use std::ops::Deref;
 

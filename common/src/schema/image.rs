@@ -13,7 +13,7 @@ use prost_types::Timestamp;
 
 use super::built_in::{ATTRIBUTES, FILE_ATTRIBUTES, THUMBNAIL};
 use super::file_value::StoredFileAttributes;
-use super::inheritance::{Transition, is_inherited};
+use super::inheritance::{ImageChange, is_inherited};
 use super::values::{self, Values};
 use super::{FieldView, Schema};
 use crate::file_attributes::Attributes;
@@ -115,7 +115,7 @@ fn encode_rename_token(collection: &Collection, image: &GroupImage) -> Vec<u8> {
 /// Whether the field's value is copied into `Image.rename_token` unchanged. This is false for the user's attributes,
 /// which the client sends again anyway, and for the file attributes, of which the token only includes some.
 pub fn is_in_rename_token(field: FieldView) -> bool {
-    field.id != ATTRIBUTES && is_inherited(field.origin(), Transition::Renamed)
+    field.id != ATTRIBUTES && is_inherited(field.origin(), ImageChange::Renamed)
 }
 
 /// Returns the contents of `Image.fields`: the value of each scalar field, and the named values (attributes) of fields

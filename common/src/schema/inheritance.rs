@@ -1,7 +1,7 @@
 //! Decides which field values an image keeps when it is overwritten or renamed.
 //!
 //! A field stores one value for each image, such as an embedding or the thumbnail. The rule, [`is_inherited`], depends
-//! on the kind of write ([`Transition`]) and on where a field's values come from ([`Origin`]):
+//! on the kind of write ([`ImageChange`]) and on where a field's values come from ([`Origin`]):
 //!
 //! - `Client`: a client sent them.
 //! - `Content`: the cluster computed them from the image file, which is called the image's *content*.
@@ -22,7 +22,7 @@ use crate::ids::FieldId;
 
 /// How a write changes an existing image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Transition {
+pub enum ImageChange {
     /// The image's file stays the same. For an image without a file, its embeddings stay the same.
     SameContent,
     /// The same file is embedded again, with a different result.
@@ -39,13 +39,13 @@ pub enum Transition {
 
 /// Whether an image keeps its old value in a field with this `origin`, if the write has no value for that field.
 /// Derived fields follow a separate rule: their values are kept as long as the input field's value is unchanged.
-pub fn is_inherited(origin: Origin, transition: Transition) -> bool {
-    match transition {
-        Transition::SameContent => true,
-        Transition::Reencoded | Transition::Renamed => matches!(origin, Origin::Client | Origin::Annotation),
-        Transition::ContentAdded => origin == Origin::Client,
-        Transition::EmbeddingUpdated => origin != Origin::Annotation,
-        Transition::Replaced => false,
+pub fn is_inherited(origin: Origin, change: ImageChange) -> bool {
+    match change {
+        ImageChange::SameContent => true,
+        ImageChange::Reencoded | ImageChange::Renamed => matches!(origin, Origin::Client | Origin::Annotation),
+        ImageChange::ContentAdded => origin == Origin::Client,
+        ImageChange::EmbeddingUpdated => origin != Origin::Annotation,
+        ImageChange::Replaced => false,
     }
 }
 
@@ -107,8 +107,8 @@ pub fn image_after_write(
         });
     }
 
-    let transition = classify_write(schema, old, write);
-    let is_unchanged = transition == Transition::SameContent && changes_only_computed_values(schema, old, write);
+    let change = classify_write(schema, old, write);
+    let is_unchanged = change == ImageChange::SameContent && changes_only_computed_values(schema, old, write);
     let mut values = Values::new();
     for (id, field) in &schema.fields {
         let old_value = old.values.get(id);
@@ -128,7 +128,7 @@ pub fn image_after_write(
             old_value.or(written_value(id))
         } else if write.values.contains_key(id) {
             written_value(id)
-        } else if is_inherited(field.origin(), transition) {
+        } else if is_inherited(field.origin(), change) {
             old_value
         } else {
             None
@@ -139,7 +139,7 @@ pub fn image_after_write(
     }
     Some(ImageAfterWrite {
         values,
-        is_same_document: transition == Transition::SameContent,
+        is_same_document: change == ImageChange::SameContent,
         effect: effect(is_unchanged),
     })
 }
@@ -166,7 +166,7 @@ fn effect(is_unchanged: bool) -> WriteEffect {
     }
 }
 
-fn classify_write(schema: &StoredSchema, old: ImageBeforeWrite, write: &UpsertRecord) -> Transition {
+fn classify_write(schema: &StoredSchema, old: ImageBeforeWrite, write: &UpsertRecord) -> ImageChange {
     let had_content = !old.record.content_digest.is_empty();
     let has_content = !write.content_digest.is_empty();
     let is_update = write.mode() == UpsertMode::Update;
@@ -184,21 +184,21 @@ fn classify_write(schema: &StoredSchema, old: ImageBeforeWrite, write: &UpsertRe
             fields().filter(|(_, field)| has_embeddings(field) && is_client_supplied(field, &write.content_digest));
         let embeddings_change = client_supplied_fields.any(|(id, _)| changes_field(id) || drops_field(id));
         return if !embeddings_change {
-            Transition::SameContent
+            ImageChange::SameContent
         } else if is_update {
-            Transition::EmbeddingUpdated
+            ImageChange::EmbeddingUpdated
         } else {
-            Transition::Replaced
+            ImageChange::Replaced
         };
     }
 
     let mut computed_fields = fields().filter(|(_, field)| field.origin() == Origin::Content);
     match write.mode() {
-        UpsertMode::Update => Transition::SameContent,
-        _ if !had_content => Transition::ContentAdded,
-        _ if write.content_digest != old.record.content_digest => Transition::Replaced,
-        UpsertMode::Reencode if computed_fields.any(|(id, _)| changes_field(id)) => Transition::Reencoded,
-        _ => Transition::SameContent,
+        UpsertMode::Update => ImageChange::SameContent,
+        _ if !had_content => ImageChange::ContentAdded,
+        _ if write.content_digest != old.record.content_digest => ImageChange::Replaced,
+        UpsertMode::Reencode if computed_fields.any(|(id, _)| changes_field(id)) => ImageChange::Reencoded,
+        _ => ImageChange::SameContent,
     }
 }
 

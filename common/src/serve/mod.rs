@@ -6,12 +6,12 @@
 
 mod connection;
 mod connection_table;
-mod held_body;
+mod guarded_body;
 mod limits;
 mod listener;
 
 pub use connection::{ConnectInfo, Connection};
 pub use connection_table::{RunningRequest, client_network};
-pub use held_body::hold_until_sent;
+pub use guarded_body::hold_until_sent;
 pub use limits::ConnectionLimits;
 pub use listener::{Security, listen};

@@ -46,14 +46,14 @@ impl FromStr for Role {
 
 /// The collections that a caller may use.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Collections {
+pub(crate) enum AllowedCollections {
     /// All collections, including future ones.
     All,
     /// Only the collections with these names.
     Named(BTreeSet<String>),
 }
 
-impl Collections {
+impl AllowedCollections {
     /// Parses a list of collection names, or a single `*` for all collections.
     pub(crate) fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Result<Self, String> {
         let names: BTreeSet<String> = names.map(str::to_owned).collect();
@@ -84,7 +84,7 @@ pub(crate) struct Caller {
     /// The name for the audit log and for limits: `key:ID` or `jwt:SUBJECT`. `None` if authentication is disabled.
     pub(crate) name: Option<String>,
     pub(crate) roles: BTreeSet<Role>,
-    pub(crate) collections: Collections,
+    pub(crate) collections: AllowedCollections,
     /// The tenant that the credentials belong to. Per-client limits treat all callers of a tenant as a single client.
     pub(crate) tenant: Option<String>,
 }
@@ -96,7 +96,7 @@ impl Caller {
         Self {
             name: None,
             roles,
-            collections: Collections::All,
+            collections: AllowedCollections::All,
             tenant: None,
         }
     }
@@ -106,7 +106,7 @@ impl Caller {
         Self {
             name: None,
             roles: BTreeSet::new(),
-            collections: Collections::Named(BTreeSet::new()),
+            collections: AllowedCollections::Named(BTreeSet::new()),
             tenant: None,
         }
     }
@@ -126,7 +126,7 @@ impl Caller {
 
     /// Whether the caller's roles apply to the whole cluster.
     pub(crate) fn has_all_collections(&self) -> bool {
-        self.collections == Collections::All
+        self.collections == AllowedCollections::All
     }
 
     /// Returns whether the caller is an admin of all collections.
@@ -141,8 +141,8 @@ impl Caller {
     /// Returns the collections that the credentials list. Empty if they cover all collections.
     pub(crate) fn named_collections(&self) -> Vec<String> {
         match &self.collections {
-            Collections::All => Vec::new(),
-            Collections::Named(names) => names.iter().cloned().collect(),
+            AllowedCollections::All => Vec::new(),
+            AllowedCollections::Named(names) => names.iter().cloned().collect(),
         }
     }
 
@@ -153,9 +153,9 @@ impl Caller {
     pub(crate) fn default_tenant_for<'a>(&'a self, collection: &'a str) -> &'a str {
         match (&self.tenant, &self.collections) {
             (Some(tenant), _) => tenant,
-            (None, Collections::Named(names)) => names.first().map_or(collection, String::as_str),
-            (None, Collections::All) if self.name.is_some() => collection,
-            (None, Collections::All) => "",
+            (None, AllowedCollections::Named(names)) => names.first().map_or(collection, String::as_str),
+            (None, AllowedCollections::All) if self.name.is_some() => collection,
+            (None, AllowedCollections::All) => "",
         }
     }
 
@@ -173,8 +173,8 @@ impl Caller {
     /// Returns whether the caller has access to `collection`. A caller without access must not learn that it exists.
     pub(crate) fn can_access(&self, collection: &str) -> bool {
         match &self.collections {
-            Collections::All => true,
-            Collections::Named(names) => names.contains(collection),
+            AllowedCollections::All => true,
+            AllowedCollections::Named(names) => names.contains(collection),
         }
     }
 
@@ -273,7 +273,7 @@ mod tests {
     }
 
     fn caller(collections: &[&str]) -> Caller {
-        let collections = Collections::parse(collections.iter().copied()).unwrap();
+        let collections = AllowedCollections::parse(collections.iter().copied()).unwrap();
         Caller {
             name: Some("key:a".into()),
             roles: [Role::Read].into(),
@@ -327,7 +327,7 @@ mod tests {
                 && caller.check_role(Role::Write).is_err()
         );
         assert!("writer".parse::<Role>().is_err());
-        assert!(Collections::parse(["*", "a"].into_iter()).is_err());
-        assert!(Collections::parse(["A b"].into_iter()).is_err());
+        assert!(AllowedCollections::parse(["*", "a"].into_iter()).is_err());
+        assert!(AllowedCollections::parse(["A b"].into_iter()).is_err());
     }
 }

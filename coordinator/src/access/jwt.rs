@@ -10,7 +10,7 @@ use quick_cache::sync::Cache;
 use serde::Deserialize;
 
 use super::AccessError;
-use super::caller::{Caller, Collections, parse_tenant};
+use super::caller::{AllowedCollections, Caller, parse_tenant};
 use crate::config::JwtConfig;
 
 mod signatures;
@@ -197,7 +197,7 @@ impl TokenValidator {
 
         // Unknown roles are ignored, because they may belong to other services.
         let roles: BTreeSet<_> = claims.omma_roles.iter().filter_map(|role| role.parse().ok()).collect();
-        let collections = Collections::parse(claims.omma_collections.iter().map(String::as_str))?;
+        let collections = AllowedCollections::parse(claims.omma_collections.iter().map(String::as_str))?;
         let tenant = claims.omma_tenant.as_deref().map(parse_tenant).transpose()?;
         let caller = Caller {
             name: Some(format!("jwt:{}", claims.sub)),

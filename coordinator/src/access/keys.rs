@@ -22,7 +22,7 @@ use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
 use super::AccessError;
-use super::caller::{Caller, Collections, Role, parse_tenant};
+use super::caller::{AllowedCollections, Caller, Role, parse_tenant};
 
 const KEY_PREFIX: &str = "omma.";
 const HASH_PREFIX: &str = "sha256:";
@@ -88,7 +88,7 @@ fn hash(key: &str) -> String {
 }
 
 /// Returns whether a credential is an API key rather than a JSON Web Token.
-pub(super) fn is_key(credential: &str) -> bool {
+pub(super) fn is_api_key(credential: &str) -> bool {
     credential.starts_with(KEY_PREFIX)
 }
 
@@ -166,7 +166,7 @@ fn parse_entry(columns: &[&str]) -> Result<Entry, String> {
     }
 
     let roles = roles.split(',').map(str::parse).collect::<Result<_, _>>()?;
-    let collections = Collections::parse(collections.split(','))?;
+    let collections = AllowedCollections::parse(collections.split(','))?;
     let expires = match expires {
         "never" => None,
         time => Some(humantime::parse_rfc3339(time).map_err(|error| format!("{time:?} is not a valid time: {error}"))?),

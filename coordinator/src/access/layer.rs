@@ -11,7 +11,7 @@ use tonic::codegen::http::{HeaderValue, Request, Response};
 use tower::ServiceExt;
 use tower::util::{BoxCloneSyncService, service_fn};
 
-use super::Access;
+use super::Authenticator;
 use super::audit::audit_rejection;
 use super::caller::{Caller, ClientId, Role};
 use super::limiters::{Limiters, RequestMemory};
@@ -42,7 +42,7 @@ pub(crate) struct AdmittedRequest {
 /// A tower layer that performs authentication and admission control.
 #[derive(Debug, Clone)]
 pub(crate) struct AdmissionLayer {
-    pub(crate) access: Access,
+    pub(crate) authenticator: Authenticator,
     pub(crate) limiters: Arc<Limiters>,
     /// Returns the roles for the RPC at a path, or `None` for an unknown RPC. The caller needs any one of them.
     pub(crate) roles_for_path: fn(&str) -> Option<&'static [Role]>,
@@ -51,8 +51,8 @@ pub(crate) struct AdmissionLayer {
 impl AdmissionLayer {
     /// Authenticates the caller, and checks that it has a role for the RPC.
     fn authenticate(&self, request: &Request<Body>) -> Result<Arc<Caller>, ApiError> {
-        if !self.access.requires_credentials() {
-            return self.access.authenticate(request.headers());
+        if !self.authenticator.requires_credentials() {
+            return self.authenticator.authenticate(request.headers());
         }
         let path = request.uri().path();
         if path == HEALTH_CHECK_PATH {
@@ -68,7 +68,7 @@ impl AdmissionLayer {
             ));
         }
 
-        let caller = self.access.authenticate(request.headers());
+        let caller = self.authenticator.authenticate(request.headers());
         let caller = caller.inspect_err(|error| audit_rejection(request, Some("unknown"), error))?;
         // Any of the roles is sufficient. If the caller has none, the error names the first role.
         if let Some([primary_role, other_roles @ ..]) = roles

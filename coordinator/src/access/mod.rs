@@ -50,14 +50,14 @@ pub struct AccessError {
 
 /// Checks credentials. All clones share the API keys and the JWT key set, which are reloaded when their files change.
 #[derive(Debug, Clone)]
-pub(crate) struct Access {
+pub(crate) struct Authenticator {
     keys: Option<Reloadable<Keys>>,
     token_validator: Option<Reloadable<TokenValidator>>,
     /// The caller of all requests if authentication is disabled.
     unrestricted: Arc<Caller>,
 }
 
-impl Access {
+impl Authenticator {
     pub(crate) fn new(args: &AccessArgs) -> Result<Self, AccessError> {
         let keys = args.api_keys.as_ref().map(|file| Keys::watch(file)).transpose()?;
         let token_validator = args.jwt_config().as_ref().map(JwtConfig::watch).transpose()?;
@@ -80,7 +80,7 @@ impl Access {
         }
 
         let credential = bearer_credential(headers).ok_or_else(|| unauthenticated("it has no credentials"))?;
-        let caller = if keys::is_key(credential) {
+        let caller = if keys::is_api_key(credential) {
             self.keys.as_ref().and_then(|keys| keys.get().authenticate(credential))
         } else if let Some(token_validator) = &self.token_validator {
             token_validator

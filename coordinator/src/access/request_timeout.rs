@@ -98,7 +98,7 @@ mod tests {
 
     #[test]
     fn errors_mention_the_server_limit_that_shortened_the_deadline() {
-        let original_message = "late";
+        let original_message = "the deadline was exceeded";
         // The request started 20 s ago. `seconds` is the time left for the request, and for a new stream message.
         for (client_timeout, seconds, expected_suffix) in [
             // The client's own timeout applies, so nothing is appended to the message.

@@ -5,20 +5,19 @@ use std::time::{Duration, SystemTime};
 
 use omma_common::duplicates::state::read_matches;
 use omma_common::error::{ApiError, Reason};
-use omma_common::ids::METADATA_GROUP;
 use omma_common::schema::built_in::DUPLICATE_MATCHES;
 use omma_common::session::Session;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{
-    GroupImage, JobEntry, JobPart, ListGroupRequest, MetadataRejection, RequestIdentity, SetJobState, SkippedBy,
+    GroupImage, IdempotencyKey, JobEntry, JobProgress, ListGroupRequest, MetadataRejection, SetJobState, SkippedBy,
 };
 use omma_proto::v1::{self as pb, JobKind, JobState, SkipReason};
 
 use super::rpc::propose::propose;
 use super::rpc::rejections::generic_rejection_error;
 use crate::access::{Role, Scope};
-use crate::api::rpc::request_id::request_identity;
+use crate::api::rpc::request_id::build_idempotency_key;
 use crate::context::Context;
 use crate::reads::{self, pages};
 use crate::router::GroupReader;
@@ -147,23 +146,23 @@ pub(super) async fn list_skipped(
 }
 
 pub(super) async fn pause(context: Context, request: pb::PauseJobRequest) -> Result<pb::PauseJobResponse, ApiError> {
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     Ok(pb::PauseJobResponse {
-        job: Some(set_state(&context, &identity, request.job_id, JobState::Paused).await?),
+        job: Some(set_state(&context, &idempotency_key, request.job_id, JobState::Paused).await?),
     })
 }
 
 pub(super) async fn resume(context: Context, request: pb::ResumeJobRequest) -> Result<pb::ResumeJobResponse, ApiError> {
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     Ok(pb::ResumeJobResponse {
-        job: Some(set_state(&context, &identity, request.job_id, JobState::Running).await?),
+        job: Some(set_state(&context, &idempotency_key, request.job_id, JobState::Running).await?),
     })
 }
 
 pub(super) async fn cancel(context: Context, request: pb::CancelJobRequest) -> Result<pb::CancelJobResponse, ApiError> {
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     Ok(pb::CancelJobResponse {
-        job: Some(set_state(&context, &identity, request.job_id, JobState::Cancelled).await?),
+        job: Some(set_state(&context, &idempotency_key, request.job_id, JobState::Cancelled).await?),
     })
 }
 
@@ -189,7 +188,7 @@ fn not_found(id: u64) -> ApiError {
 
 async fn set_state(
     context: &Context,
-    identity: &RequestIdentity,
+    idempotency_key: &IdempotencyKey,
     job_id: u64,
     state: JobState,
 ) -> Result<pb::Job, ApiError> {
@@ -203,7 +202,7 @@ async fn set_state(
         state: state.into(),
         time: Some(SystemTime::now().into()),
     };
-    match propose(context, Some(identity), Command::SetJobState(command)).await? {
+    match propose(context, Some(idempotency_key), Command::SetJobState(command)).await? {
         Ok(_) => read(context, job_id).await,
         Err(MetadataRejection::JobNotFound) => Err(not_found(job_id)),
         Err(MetadataRejection::JobEnded) => Err(ApiError::new(Reason::JobEnded, format!("job {job_id} has ended"))),
@@ -216,12 +215,12 @@ async fn set_state(
 fn to_public(job: &JobEntry, all_jobs: &[JobEntry], epoch: u64) -> pb::Job {
     // A read that passes this session token sees all changes that the job has reported so far.
     let mut session = Session::default();
-    session.require(METADATA_GROUP, epoch);
+    session.record_cluster_map_epoch(epoch);
     for part in job.parts.iter().filter(|part| part.group_id != UNREPORTED_GROUP) {
-        session.require(part.group_id, part.applied_index);
+        session.record_write(part.group_id, part.applied_index);
     }
 
-    let sum = |count: fn(&JobPart) -> u64| job.parts.iter().map(count).fold(0, u64::saturating_add);
+    let sum = |count: fn(&JobProgress) -> u64| job.parts.iter().map(count).fold(0, u64::saturating_add);
     let is_running = job.state() == JobState::Running;
     let active_parts = job.parts.iter().filter(|part| is_running && !part.finished);
     let remaining_count = sum(|part| part.remaining_count);
@@ -291,12 +290,12 @@ mod tests {
 
     #[test]
     fn the_time_estimate_only_uses_active_groups() {
-        let part = |group_id, remaining_count, images_per_second| JobPart {
+        let part = |group_id, remaining_count, images_per_second| JobProgress {
             group_id,
             remaining_count,
             images_per_second,
             finished: remaining_count == 0,
-            ..JobPart::default()
+            ..JobProgress::default()
         };
         let time_left = |state: JobState, parts| {
             to_public(

@@ -25,49 +25,49 @@ impl Collection {
         Schema::from(&self.entry)
     }
 
-    /// Looks up a field that is not built in. `path` is the location of `name` in the request, for error messages.
-    pub(crate) fn field(&self, path: &str, name: &str) -> Result<FieldView<'_>, ApiError> {
+    /// Looks up a field that is not built in. `parameter_path` locates `name` in the request, for error messages.
+    pub(crate) fn field(&self, parameter_path: &str, name: &str) -> Result<FieldView<'_>, ApiError> {
         self.schema().field_by_name(name).ok_or_else(|| {
             let problem = format!(
                 "refers to the unknown field {name:.64?}; the collection has {}",
                 self.field_names()
             );
-            ApiError::invalid_field_with_reason(Reason::FieldNotFound, path, problem)
+            ApiError::invalid_field_with_reason(Reason::FieldNotFound, parameter_path, problem)
         })
     }
 
     /// Looks up a field that stores one embedding per image.
-    pub(crate) fn vector_field(&self, path: &str, name: &str) -> Result<FieldView<'_>, ApiError> {
-        match self.field(path, name)? {
+    pub(crate) fn vector_field(&self, parameter_path: &str, name: &str) -> Result<FieldView<'_>, ApiError> {
+        match self.field(parameter_path, name)? {
             field if field.is_vector() => Ok(field),
             field if field.is_regions() => Err(ApiError::invalid_field(
-                path,
+                parameter_path,
                 format!(
                     "refers to {name:?}, which only has the regions of {:?}: use that field instead",
                     field.input
                 ),
             )),
             _ => Err(ApiError::invalid_field(
-                path,
+                parameter_path,
                 format!("refers to {name:?}, which has no embeddings: use it in a filter"),
             )),
         }
     }
 
-    /// Returns the vector field to use if the request does not specify one at `path`.
-    pub(crate) fn default_field(&self, path: &str) -> Result<FieldView<'_>, ApiError> {
-        self.vector_field(path, &self.entry.default_field)
+    /// Returns the vector field to use if the request does not specify one at `parameter_path`.
+    pub(crate) fn default_field(&self, parameter_path: &str) -> Result<FieldView<'_>, ApiError> {
+        self.vector_field(parameter_path, &self.entry.default_field)
     }
 
     /// Returns the field to use for a client-supplied embedding that names no field. This is the collection's first
     /// field.
-    pub(crate) fn default_embedding_field(&self, path: &str) -> Result<FieldView<'_>, ApiError> {
+    pub(crate) fn default_embedding_field(&self, parameter_path: &str) -> Result<FieldView<'_>, ApiError> {
         self.schema().embedding_field().ok_or_else(|| {
             let problem = format!(
                 "must specify its field, because the collection's first field was dropped; the collection has {}",
                 self.field_names()
             );
-            ApiError::invalid_field_with_reason(Reason::InvalidEmbedding, path, problem)
+            ApiError::invalid_field_with_reason(Reason::InvalidEmbedding, parameter_path, problem)
         })
     }
 

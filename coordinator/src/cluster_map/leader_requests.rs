@@ -18,7 +18,7 @@ use crate::node_client::{NodeClient, NodeRequest, RequestKind};
 
 /// The state that a request keeps between attempts.
 #[derive(Debug, Default)]
-struct Attempts {
+struct RetryState {
     /// The nodes to skip in this round.
     failed_nodes: Vec<NodeId>,
     /// Whether a leader hint has been followed in this round.
@@ -30,7 +30,7 @@ struct Attempts {
 
 /// How to proceed after a failed attempt.
 #[derive(Debug, PartialEq, Eq)]
-enum Step {
+enum RetryStep {
     /// Retry immediately at the node that a leader hint points to.
     RetryNow,
     /// Refresh the cluster map, back off, and retry.
@@ -39,7 +39,7 @@ enum Step {
     Fail,
 }
 
-impl Attempts {
+impl RetryState {
     /// Records a failed attempt at `node`, updates the cached leader, and returns the next step.
     fn record_failure(
         &mut self,
@@ -47,22 +47,22 @@ impl Attempts {
         error: NodeRequestError,
         cluster: &ClusterCache,
         group: GroupId,
-    ) -> Step {
+    ) -> RetryStep {
         let step = match &error.retry {
-            RetryAction::Stop | RetryAction::RefreshMap => Step::Fail,
+            RetryAction::Stop | RetryAction::RefreshMap => RetryStep::Fail,
             RetryAction::Leader(Some(leader)) if leader.node_id != node && !self.followed_hint => {
                 self.followed_hint = true;
                 self.failed_nodes.retain(|id| *id != leader.node_id);
                 cluster
                     .leaders
                     .send_modify(|leaders| leaders.set_leader_hint(group, leader));
-                Step::RetryNow
+                RetryStep::RetryNow
             }
             RetryAction::Leader(_) | RetryAction::OtherReplica | RetryAction::OutcomeUnknown => {
                 cluster
                     .leaders
                     .send_modify(|leaders| leaders.invalidate_leader(group, node));
-                Step::RetryLater
+                RetryStep::RetryLater
             }
         };
 
@@ -128,19 +128,19 @@ pub(crate) async fn send_to_leader<R: NodeRequest>(
     deadline: Deadline,
     request: R,
 ) -> Result<R::Response, ApiError> {
-    let mut attempts = Attempts::default();
+    let mut retry_state = RetryState::default();
     let mut backoff = Backoff::for_internal_rpcs();
     loop {
         let map = cluster.map().await?;
         let replicas = map.replicas(group);
         if replicas.is_empty() {
-            attempts.last_error = Some(group_removed_error(group).into());
-            return Err(attempts.into_error(group, R::KIND));
+            retry_state.last_error = Some(group_removed_error(group).into());
+            return Err(retry_state.into_error(group, R::KIND));
         }
 
         let leader = cluster.leaders.borrow().get(group);
-        let mut step = Step::RetryLater;
-        if let Some(node) = next_node(leader.node_id, replicas, &attempts.failed_nodes) {
+        let mut step = RetryStep::RetryLater;
+        if let Some(node) = next_node(leader.node_id, replicas, &retry_state.failed_nodes) {
             let result = match client_for_node(cluster, &map, node, &leader) {
                 // An unresponsive leader delays the request only until a new one is elected.
                 Ok(client) => tokio::select! {
@@ -152,15 +152,15 @@ pub(crate) async fn send_to_leader<R: NodeRequest>(
             };
             match result {
                 Ok(response) => return Ok(response),
-                Err(error) => step = attempts.record_failure(node, error, cluster, group),
+                Err(error) => step = retry_state.record_failure(node, error, cluster, group),
             }
         }
 
         // `wait_for_new_map` returns false if there is no time left to retry.
-        if step == Step::RetryLater && cluster.wait_for_new_map(&mut backoff, deadline).await {
-            attempts.begin_round(replicas);
-        } else if step != Step::RetryNow {
-            return Err(attempts.into_error(group, R::KIND));
+        if step == RetryStep::RetryLater && cluster.wait_for_new_map(&mut backoff, deadline).await {
+            retry_state.begin_round(replicas);
+        } else if step != RetryStep::RetryNow {
+            return Err(retry_state.into_error(group, R::KIND));
         }
     }
 }

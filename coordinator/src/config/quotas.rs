@@ -4,6 +4,8 @@
 //! A field holds one value for each image. Tags, map and projection fields compute their values from an embedding with
 //! a matrix of weights: automatic tags, a position on a 2D map, or a learned embedding. A subscription is a saved query
 //! that new images are matched against.
+//!
+//! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
 use omma_common::limits::{
     MAX_ALIASES, MAX_BACKGROUND_FIELDS, MAX_CLUSTER_SUBSCRIPTIONS, MAX_COLLECTIONS, MAX_FILTER_JOBS, MAX_JOBS,

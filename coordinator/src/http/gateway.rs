@@ -27,7 +27,7 @@ use super::form::{self, Form};
 use super::originals::OriginalRenderer;
 use super::request::RestRequest;
 use super::response::{RestResult, json_response};
-use crate::access::{Access, Caller, ClientId, Limiters, WorkKind, gzip, out_of_memory};
+use crate::access::{Authenticator, Caller, ClientId, Limiters, WorkKind, gzip, out_of_memory};
 use crate::router::to_outcome_unknown;
 
 /// The gRPC services, wrapped in the same middleware as on the gRPC port.
@@ -49,7 +49,7 @@ const RESPONSE_BUDGET_DIVISOR: usize = 4;
 pub(crate) struct Gateway {
     services: Services,
     pub(super) limiters: Arc<Limiters>,
-    access: Access,
+    authenticator: Authenticator,
     /// The maximum size of a request body, or of one line of an NDJSON body.
     pub(super) max_body_bytes: usize,
     /// Renders images from their original files on disk. Set only by `omma serve --originals`.
@@ -58,7 +58,12 @@ pub(crate) struct Gateway {
 
 impl Gateway {
     /// Creates a gateway. `max_message_bytes` is the maximum size of a gRPC message.
-    pub(crate) fn new<S>(services: S, max_message_bytes: usize, limiters: Arc<Limiters>, access: Access) -> Self
+    pub(crate) fn new<S>(
+        services: S,
+        max_message_bytes: usize,
+        limiters: Arc<Limiters>,
+        authenticator: Authenticator,
+    ) -> Self
     where
         S: tower::Service<http::Request<GrpcBody>, Response = http::Response<GrpcBody>, Error = Infallible>,
         S: Clone + Send + Sync + 'static,
@@ -69,7 +74,7 @@ impl Gateway {
         Self {
             services: BoxCloneSyncService::new(services),
             limiters,
-            access,
+            authenticator,
             max_body_bytes,
             original_renderer: None,
         }
@@ -87,7 +92,7 @@ impl Gateway {
     /// Identifies the client whose limits apply. The address alone is not enough, since tenants may share a proxy.
     pub(super) fn client_id(&self, headers: &HeaderMap, connection: Option<&ConnectInfo>) -> ClientId {
         let caller = self
-            .access
+            .authenticator
             .authenticate(headers)
             .unwrap_or_else(|_| Arc::new(Caller::anonymous()));
         ClientId::new(&caller, connection.map(|connection| connection.address))

@@ -24,7 +24,7 @@ use super::gateway::Gateway;
 use super::router::router;
 use super::web_ui::WebUiConfig;
 use crate::access::keys::{NewKey, new_key};
-use crate::access::{Access, AdmissionLayer, Limiters, Role};
+use crate::access::{AdmissionLayer, Authenticator, Limiters, Role};
 use crate::api::RPC_TABLE;
 use crate::config::AccessArgs;
 
@@ -39,7 +39,7 @@ fn test_router(keys: &[&NewKey]) -> (Router, RequestLog) {
         keys.iter().map(|key| format!("{}\n", key.line)).collect::<String>(),
     )
     .unwrap();
-    let access = Access::new(&AccessArgs {
+    let authenticator = Authenticator::new(&AccessArgs {
         api_keys: Some(file.clone()),
         ..Default::default()
     })
@@ -60,7 +60,7 @@ fn test_router(keys: &[&NewKey]) -> (Router, RequestLog) {
 
     let limits = Limiters::new(&Default::default());
     let services = AdmissionLayer {
-        access: access.clone(),
+        authenticator: authenticator.clone(),
         limiters: limits.clone(),
         roles_for_path: |path| RPC_TABLE.roles(path),
     }
@@ -72,7 +72,7 @@ fn test_router(keys: &[&NewKey]) -> (Router, RequestLog) {
     (
         router(
             &RPC_TABLE.routes,
-            &Gateway::new(services, 1 << 20, limits, access),
+            &Gateway::new(services, 1 << 20, limits, authenticator),
             web_ui_config,
         ),
         request_log,

@@ -109,7 +109,7 @@ pub(crate) async fn read_page(
 
     let (images, last_key) = merge_pages(group_pages, page_size);
     let next_page_token = last_key
-        .map(|last_key| token_after(request, &collection, &last_key))
+        .map(|last_key| page_token_after(request, &collection, &last_key))
         .unwrap_or_default();
     let found_nothing = images.is_empty() && next_page_token.is_empty();
     let unmatched_filter = if found_nothing {
@@ -151,7 +151,7 @@ fn validate_order(order: &pb::ImageOrder) -> Result<(), ApiError> {
 }
 
 /// Returns the token of the page that starts after the sort key `key`. In the default order, that key is an image ID.
-pub(crate) fn token_after(request: &pb::ListImagesRequest, collection: &Collection, key: &[u8]) -> String {
+pub(crate) fn page_token_after(request: &pb::ListImagesRequest, collection: &Collection, key: &[u8]) -> String {
     pages::encode_token(&[&request_hash(request), &collection.entry.uid.to_be_bytes()[..], key].concat())
 }
 

@@ -1,5 +1,7 @@
 //! Searches all shard groups of a node with one request. This is only an optimization: if it fails, each group is
 //! queried separately, with the usual retries.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -51,7 +51,7 @@ mod tests {
     #[test]
     fn only_session_reads_wait_for_an_index() {
         let mut session = Session::default();
-        session.require(2, 40);
+        session.record_write(2, 40);
         for (consistency, needs_leader, index) in [
             (Consistency::Unspecified, true, 0),
             (Consistency::Linearizable, true, 0),

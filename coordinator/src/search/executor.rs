@@ -13,7 +13,7 @@ use omma_common::ids::FieldId;
 use omma_common::schema::image::ImageSelection;
 use omma_proto::internal::v1::{GroupHits, GroupQuery, SearchGroupRequest};
 
-use super::merge::Merge;
+use super::merge::HitMerger;
 use super::page::PlanResult;
 use super::plan::{Ranking, Retrieval, StageContext, StageOutcome};
 use super::report::FanOutReport;
@@ -25,7 +25,7 @@ use crate::router::GroupReader;
 const MAX_CONCURRENT_PLANS: usize = 4;
 /// The maximum number of retrievals for one plan: the first one, and those that its stages request.
 const MAX_RETRIEVALS: usize = 3;
-/// In a search with `group_by`, each hit carries fingerprints (hashes) of its values of that attribute. If their total
+/// When hits are collapsed by an attribute, each hit carries fingerprints (hashes) of its values. If their total
 /// size exceeds this limit, the merge takes milliseconds, and therefore runs on a blocking thread.
 const MAX_INLINE_MERGE_BYTES: usize = 64 << 10;
 
@@ -106,7 +106,7 @@ async fn run_stages(context: &mut StageContext<'_>, ranking: &mut Ranking) -> Re
     Ok(StageOutcome::Done)
 }
 
-/// Queries all shard groups until the hits of every retrieval are known. Only queries with `group_by` can need more
+/// Queries all shard groups until the hits of every retrieval are known. Only collapsed queries can need more
 /// than one round, to replace the hits that exceed the limit per attribute value.
 async fn retrieve(
     reader: GroupReader<'_>,
@@ -118,20 +118,20 @@ async fn retrieve(
     if options.include_attributes {
         field_ids.extend(ImageSelection::default().field_ids(reader.collection.schema()));
     }
-    let mut merges = Vec::new();
+    let mut mergers = Vec::new();
     for (plan, retrieval) in retrievals {
         field_ids.extend(plan.stages.iter().flat_map(|stage| stage.field_ids()));
-        merges.push(Merge::new(GroupQuery {
+        mergers.push(HitMerger::new(GroupQuery {
             limit: retrieval.limit as u32,
             excluded: retrieval.excluded,
             ..plan.query.clone()
         }));
     }
 
-    while !merges.iter().all(Merge::is_complete) {
-        let incomplete_merges = merges.iter().filter(|merge| !merge.is_complete());
+    while !mergers.iter().all(HitMerger::is_complete) {
+        let incomplete_mergers = mergers.iter().filter(|merger| !merger.is_complete());
         let request = SearchGroupRequest {
-            queries: incomplete_merges.map(Merge::next_query).collect(),
+            queries: incomplete_mergers.map(HitMerger::next_query).collect(),
             field_ids: field_ids.iter().copied().collect(),
             ..Default::default()
         };
@@ -147,28 +147,28 @@ async fn retrieve(
 
         let started = Instant::now();
         let hits_by_group = report.record_hits(results, request.queries.len())?;
-        merges = merge_round(reader.context, merges, hits_by_group).await?;
+        mergers = merge_round(reader.context, mergers, hits_by_group).await?;
         report.merge_time += started.elapsed();
     }
-    Ok(merges.into_iter().map(Merge::into_ranking).collect())
+    Ok(mergers.into_iter().map(HitMerger::into_ranking).collect())
 }
 
 /// Adds the hits of one round to the incomplete merges. For each shard group, `hits_by_group` has one entry per
 /// incomplete merge, in the same order.
 async fn merge_round(
     context: &Context,
-    mut merges: Vec<Merge>,
+    mut mergers: Vec<HitMerger>,
     hits_by_group: Vec<Vec<GroupHits>>,
-) -> Result<Vec<Merge>, ApiError> {
+) -> Result<Vec<HitMerger>, ApiError> {
     let all_hits = hits_by_group.iter().flatten().flat_map(|result| &result.hits);
     let fingerprint_bytes: usize = all_hits.map(|hit| hit.collapse_fingerprints.len()).sum();
 
     let add_hits = move || {
         let mut groups: Vec<_> = hits_by_group.into_iter().map(Vec::into_iter).collect();
-        for merge in merges.iter_mut().filter(|merge| !merge.is_complete()) {
-            merge.add_round(groups.iter_mut().filter_map(Iterator::next).collect());
+        for merger in mergers.iter_mut().filter(|merger| !merger.is_complete()) {
+            merger.add_round(groups.iter_mut().filter_map(Iterator::next).collect());
         }
-        merges
+        mergers
     };
     if fingerprint_bytes <= MAX_INLINE_MERGE_BYTES {
         Ok(add_hits())

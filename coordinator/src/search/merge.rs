@@ -1,6 +1,6 @@
 //! Merges the hits of all shard groups for one query.
 //!
-//! A round is one request to every shard group, and most queries need only one. A collapsed query (`group_by`) allows
+//! A round is one request to every shard group, and most queries need only one. A collapsed query allows
 //! only a few hits per attribute value. Its merge discards the hits over that limit, and may need more rounds to
 //! replace them.
 //!
@@ -13,16 +13,16 @@ use omma_proto::internal::v1::{GroupHit, GroupHits, GroupQuery};
 use super::plan::Ranking;
 
 /// The state of a merge, with the hits whose rank is final.
-pub(super) struct Merge {
+pub(super) struct HitMerger {
     /// The query for the next round. It excludes the hits that have been accepted.
     query: GroupQuery,
     ranking: Ranking,
-    /// Counts the accepted hits for each `group_by` value, and enforces the limit per value.
+    /// Counts the accepted hits for each value of the collapse attribute, and enforces the limit per value.
     collapser: Collapser,
     is_complete: bool,
 }
 
-impl Merge {
+impl HitMerger {
     pub(super) fn new(query: GroupQuery) -> Self {
         let max_hits_per_value = query
             .collapse
@@ -45,7 +45,7 @@ impl Merge {
     pub(super) fn next_query(&self) -> GroupQuery {
         let mut query = self.query.clone();
         if !self.ranking.hits.is_empty() {
-            // The shard groups must know which `group_by` values already have hits. Pagination has the same need, so
+            // The shard groups must know which attribute values already have hits. Pagination has the same need, so
             // the hashes of the accepted hits' values are sent as if these hits were on an earlier page.
             let previous_pages = query.previous_pages.get_or_insert_default();
             let accepted_values = self.ranking.hits.iter().flat_map(|hit| &hit.collapse_fingerprints);
@@ -54,12 +54,12 @@ impl Merge {
         query
     }
 
-    /// Merges the hits that all shard groups have returned for [`Merge::next_query`].
+    /// Merges the hits that all shard groups have returned for [`HitMerger::next_query`].
     pub(super) fn add_round(&mut self, groups: Vec<GroupHits>) {
         let limit = self.query.limit as usize;
         let previous_count = self.ranking.hits.len();
         // A shard group that has returned `limit` hits may have more. The cutoff is the best-ranked last hit of any
-        // such group. Without `group_by`, no hits are discarded, so no cutoff is needed.
+        // such group. Without collapsing, no hits are discarded, so no cutoff is needed.
         let truncated_groups = groups
             .iter()
             .filter(|group| self.query.collapse.is_some() && group.hits.len() >= limit);
@@ -93,7 +93,7 @@ impl Merge {
         self.is_complete = cutoff.is_none() || hit_count == limit || hit_count == previous_count;
     }
 
-    /// Accepts `hit`, unless the ranking is full or one of the hit's `group_by` values already has enough hits.
+    /// Accepts `hit`, unless the ranking is full or one of the hit's attribute values already has enough hits.
     fn try_accept(&mut self, hit: GroupHit) {
         if self.ranking.hits.len() < self.query.limit as usize && self.collapser.try_admit(&hit.collapse_fingerprints) {
             // Exclude the hit by ID, because its attribute may change before the next round.

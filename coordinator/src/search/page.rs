@@ -17,7 +17,7 @@ use crate::router::GroupReader;
 #[derive(Debug, Clone)]
 pub(super) struct PageHit {
     pub(super) hit: pb::Hit,
-    /// In a search with `group_by`, a hash of each value that the hit has for the grouping attribute, concatenated. The
+    /// When hits are collapsed by an attribute, the concatenated hashes of this hit's values of that attribute. The
     /// page token lists these hashes, so that the limit on hits per value applies across pages.
     pub(super) collapse_fingerprints: Bytes,
     /// The encoded attributes and fields, which are only decoded if the hit fits on the page.

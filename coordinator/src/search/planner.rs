@@ -86,7 +86,7 @@ async fn build_plan(
     let min_relevance = validate::min_relevance(&field_path("min_relevance"), query.min_relevance)?;
     let accuracy = validate::accuracy(&field_path("accuracy"), query.accuracy)?;
     let diversity = validate::diversity(&field_path("diversity"), query.diversity)?;
-    let collapse = validate_grouping(reader, path, query)?;
+    let collapse = resolve_collapse(reader, path, query)?;
 
     let drop_hidden = DropHidden::new(query.include_hidden, filter.as_ref()).map(boxed);
     let filter = [filter, date_filter.clone()]
@@ -239,7 +239,9 @@ fn hybrid_plan<'a>(
     Ok((plan, encodings))
 }
 
-fn validate_grouping(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Option<Collapse>, ApiError> {
+/// Returns how to collapse the hits, that is, limit their number per attribute value. A request asks for this with
+/// either `group_by` or `collapse_duplicates`.
+fn resolve_collapse(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Option<Collapse>, ApiError> {
     let group_by = validate::group_by(
         &format!("{path}.group_by"),
         query.group_by.clone(),
@@ -255,7 +257,7 @@ fn validate_grouping(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> 
     }
 }
 
-/// Returns the grouping that keeps one hit of each duplicate group. See `Query.collapse_duplicates`.
+/// Returns the collapse rule that keeps one hit of each duplicate group. See `Query.collapse_duplicates`.
 pub(super) fn collapse_by_duplicate_group() -> Collapse {
     Collapse {
         attribute: duplicates::state::GROUP_ATTRIBUTE.to_owned(),

@@ -60,14 +60,14 @@ pub(super) fn build(
     }
 }
 
-/// Returns every field on which the hits depend: through a retriever, the filter or the grouping.
+/// Returns every field on which the hits depend: through a retriever, the filter or the collapse attribute.
 fn fields_used<'a>(
     schema: Schema<'a>,
     plan: &Plan,
     vector_fields: &BTreeMap<u32, FieldView<'a>>,
 ) -> Vec<FieldView<'a>> {
-    let grouped_by = plan.query.collapse.as_ref().map(|collapse| &collapse.attribute);
-    let mut fields = missing::fields_used_by(schema, plan.query.filter.as_ref(), grouped_by);
+    let collapse_attribute = plan.query.collapse.as_ref().map(|collapse| &collapse.attribute);
+    let mut fields = missing::fields_used_by(schema, plan.query.filter.as_ref(), collapse_attribute);
     fields.extend(vector_fields.values());
     if keywords::from_plan(plan).is_some() {
         fields.extend(schema.user_fields().filter(|field| field.is_ocr_text()));

@@ -22,9 +22,9 @@ use crate::validate;
 /// The maximum pagination depth, as a multiple of `--max-k`. Deep pages are expensive: page n costs as much as one
 /// search for the hits of all n pages.
 const MAX_PAGES: usize = 10;
-/// The maximum number of `group_by` values in a token. A search with `group_by` records the values of its hits, so that
-/// the limit of hits per value applies across pages.
-const MAX_GROUP_VALUES: usize = 20_000;
+/// The maximum number of attribute values in a token. A search that collapses its hits by an attribute records their
+/// values, so that the limit of hits per value applies across pages.
+const MAX_COLLAPSE_VALUES: usize = 20_000;
 const MAX_TOKEN_BYTES: usize = 256 << 10;
 /// Only this prefix of a query image is hashed, which is enough to detect that a different one was sent by mistake.
 const HASHED_IMAGE_BYTES: usize = 64 << 10;
@@ -38,7 +38,7 @@ pub(crate) struct PageToken {
     /// A fingerprint of the request fields that must be the same for all pages.
     #[prost(bytes, tag = 2)]
     request_hash: Vec<u8>,
-    /// The hits of earlier pages. `None` for the first page, or if [`MAX_GROUP_VALUES`] was exceeded.
+    /// The hits of earlier pages. `None` for the first page, or if [`MAX_COLLAPSE_VALUES`] was exceeded.
     #[prost(message, optional, tag = 3)]
     pub(crate) previous_pages: Option<PreviousPages>,
 }
@@ -102,7 +102,7 @@ impl PageToken {
             )
         })?;
 
-        // A token without `previous_pages` means that `next_token` found more than `MAX_GROUP_VALUES` values.
+        // A token without `previous_pages` means that `next_token` found more than `MAX_COLLAPSE_VALUES` values.
         let max_hits = MAX_PAGES * limits.max_k;
         if token
             .previous_pages
@@ -110,7 +110,7 @@ impl PageToken {
             .is_none_or(|previous_pages| split_fingerprints(&previous_pages.ids).len() >= max_hits)
         {
             let problem = format!(
-                "leads beyond the first {max_hits} hits, or {MAX_GROUP_VALUES} values of grouped hits: \
+                "leads beyond the first {max_hits} hits, or {MAX_COLLAPSE_VALUES} values of grouped hits: \
                  narrow the search with a filter, or list the images"
             );
             return Err(ApiError::invalid_field("page_token", problem).with_limit("hits of all pages", max_hits));
@@ -122,7 +122,7 @@ impl PageToken {
     /// rejected, because an empty one would wrongly signal the end of the results.
     pub(super) fn next_token(self, hits: &[PageHit]) -> String {
         // Both buffers hold concatenated fingerprints: `ids` those of the hits' IDs, and `values` those of the hits'
-        // `group_by` values, which each hit provides in `collapse_fingerprints`.
+        // values of the collapse attribute, which each hit provides in `collapse_fingerprints`.
         let PreviousPages { ids, values } = self.previous_pages.unwrap_or_default();
         let mut ids = Vec::from(ids);
         let mut values = Vec::from(values);
@@ -136,7 +136,7 @@ impl PageToken {
             values.extend(collapse_fingerprints);
         }
 
-        let previous_pages = (split_fingerprints(&values).len() <= MAX_GROUP_VALUES).then(|| PreviousPages {
+        let previous_pages = (split_fingerprints(&values).len() <= MAX_COLLAPSE_VALUES).then(|| PreviousPages {
             ids: ids.into(),
             values: values.into(),
         });

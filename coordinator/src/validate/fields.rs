@@ -7,6 +7,8 @@
 //! cropped as the model's authors specify, and in its uncropped space, the whole image is embedded.
 //!
 //! In all functions, `path` is the prefix for field paths in errors: empty, or ending with a dot.
+//!
+//! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;

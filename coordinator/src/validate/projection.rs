@@ -10,6 +10,8 @@
 //!
 //! In all functions, `path` is the location of the field's definition in the request, for error messages. It is either
 //! empty or ends with a dot.
+//!
+//! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_PROJECTION_INPUT_DIMENSION;

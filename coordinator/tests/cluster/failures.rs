@@ -1,4 +1,6 @@
 //! Tests slow, dead and replaced nodes.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -166,7 +166,8 @@ impl Cluster {
         state.leaders.insert(group, (id, term));
     }
 
-    /// Moves slots so that group 2 starts at slot `first`. The nodes then reject requests that use the old cluster map.
+    /// Moves hash slots so that group 2 starts at slot `first`. The nodes then reject requests that use the old cluster
+    /// map.
     pub fn move_slots(&self, first: u32) {
         let mut state = self.state.lock();
         let metadata = &mut state.metadata;

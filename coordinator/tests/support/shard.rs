@@ -1,4 +1,6 @@
 //! The `ShardService` of a fake node, backed by in-memory records.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;

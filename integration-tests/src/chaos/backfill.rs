@@ -1,6 +1,6 @@
 //! A chaos test for jobs. A regions field and one model's field are computed in the background, another model's field
-//! is repeatedly added and dropped, a job deletes by filter, and slots move. Meanwhile, clients overwrite and delete
-//! images, and an encoder node fails repeatedly.
+//! is repeatedly added and dropped, a job deletes by filter, and hash slots move. Meanwhile, clients overwrite and
+//! delete images, and an encoder node fails repeatedly.
 //!
 //! At the end, every image must have the embeddings of its current file. The expected embeddings come from a reference
 //! collection that has had all fields from the start.

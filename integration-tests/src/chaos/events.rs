@@ -4,6 +4,8 @@
 //! Every acknowledged write that matches a subscription must produce exactly one event. A write with an unknown outcome
 //! may produce at most one. This holds both for readers that stream throughout the test and for readers that start
 //! afterwards.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

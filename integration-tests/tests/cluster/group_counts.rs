@@ -1,5 +1,5 @@
-//! Checks that results depend neither on the number of shard groups, nor on slots moving between two pages. The images
-//! have few distinct embeddings, prices and tags, so that ties are common.
+//! Checks that results depend neither on the number of shard groups, nor on hash slots moving between two pages. The
+//! images have few distinct embeddings, prices and tags, so that ties are common.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;

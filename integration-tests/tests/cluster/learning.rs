@@ -1,4 +1,6 @@
 //! Tests learned projections and recommendations, from the command line and in a cluster.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,6 @@
 //! Tests that a large index gets the built-in prompts as its query sample, and that a node embeds them only once.
+//!
+//! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
 use std::time::Duration;
 

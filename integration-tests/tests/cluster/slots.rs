@@ -1,5 +1,5 @@
 //! Adds and removes shard groups and nodes while clients write, read and search. No image may be lost or duplicated, no
-//! write may take effect twice, and no read may fail.
+//! write may take effect twice, and no read may fail, while hash slots move between the groups.
 //!
 //! ```text
 //! cargo build --workspace --bins

@@ -131,7 +131,7 @@ async fn wait_until_idle(cluster: &Cluster) -> Result<f64> {
 
 async fn graph_metrics(cluster: &Cluster) -> Result<Vec<f64>> {
     let names = [
-        "omma_index_graph_images",
+        "omma_index_indexed_images",
         "omma_index_tombstones",
         "omma_index_rebuilds_total",
     ];

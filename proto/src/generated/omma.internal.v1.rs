@@ -582,7 +582,7 @@ pub struct JobEntry {
     pub state: i32,
     /// The job's progress. Each slot belongs to exactly one part.
     #[prost(message, repeated, tag = "8")]
-    pub parts: ::prost::alloc::vec::Vec<JobPart>,
+    pub parts: ::prost::alloc::vec::Vec<JobProgress>,
     #[prost(uint64, tag = "9")]
     pub done_count: u64,
     #[prost(message, optional, tag = "10")]
@@ -630,7 +630,7 @@ impl ::prost::Name for JobEntry {
 }
 /// A job's latest progress report for a set of slots.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct JobPart {
+pub struct JobProgress {
     #[prost(message, repeated, tag = "1")]
     pub slots: ::prost::alloc::vec::Vec<SlotRange>,
     /// The group that reported, or 0 before the first report. Only in this group are cursor and applied_index valid.
@@ -669,19 +669,19 @@ pub struct JobPart {
     #[prost(double, tag = "13")]
     pub stalled_seconds: f64,
 }
-impl ::prost::Name for JobPart {
-    const NAME: &'static str = "JobPart";
+impl ::prost::Name for JobProgress {
+    const NAME: &'static str = "JobProgress";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.JobPart".into()
+        "omma.internal.v1.JobProgress".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.JobPart".into()
+        "/omma.internal.v1.JobProgress".into()
     }
 }
 /// Identifies the request of a client, so that a retry is recognized.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RequestIdentity {
+pub struct IdempotencyKey {
     /// Hash of the caller's name. Each caller has its own request IDs.
     #[prost(fixed64, tag = "1")]
     pub caller: u64,
@@ -691,14 +691,14 @@ pub struct RequestIdentity {
     #[prost(bytes = "bytes", tag = "3")]
     pub fingerprint: ::prost::bytes::Bytes,
 }
-impl ::prost::Name for RequestIdentity {
-    const NAME: &'static str = "RequestIdentity";
+impl ::prost::Name for IdempotencyKey {
+    const NAME: &'static str = "IdempotencyKey";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.RequestIdentity".into()
+        "omma.internal.v1.IdempotencyKey".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.RequestIdentity".into()
+        "/omma.internal.v1.IdempotencyKey".into()
     }
 }
 /// The data that is needed to give a retry the original response.
@@ -725,7 +725,7 @@ impl ::prost::Name for RememberedRequest {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SavedResponse {
     #[prost(message, optional, tag = "1")]
-    pub request: ::core::option::Option<RequestIdentity>,
+    pub request: ::core::option::Option<IdempotencyKey>,
     /// The encoded response.
     #[prost(bytes = "bytes", tag = "2")]
     pub response: ::prost::bytes::Bytes,
@@ -895,7 +895,7 @@ impl ::prost::Name for CollectionEntry {
 pub struct MetadataCommand {
     /// Set if the command is a client's request.
     #[prost(message, optional, tag = "100")]
-    pub request: ::core::option::Option<RequestIdentity>,
+    pub request: ::core::option::Option<IdempotencyKey>,
     #[prost(
         oneof = "metadata_command::Command",
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 40, 23, 24, 25, 26, 27, 35, 28, 29, 41, 30, 31, 32, 33, 34"
@@ -1343,7 +1343,7 @@ pub struct ReportJob {
     pub job_id: u64,
     /// If absent, the command only checks whether a step may begin, and is rejected with JOB_ENDED if not.
     #[prost(message, optional, tag = "2")]
-    pub part: ::core::option::Option<JobPart>,
+    pub part: ::core::option::Option<JobProgress>,
     /// The number of images that the step processed.
     #[prost(uint64, tag = "3")]
     pub done_count: u64,
@@ -3392,7 +3392,7 @@ pub struct GetMetadataRequest {
     pub backup_collection_uid: u64,
     /// Identifies a client request that may be a retry. If the response to an earlier attempt was saved, it is returned.
     #[prost(message, optional, tag = "5")]
-    pub saved_response_for: ::core::option::Option<RequestIdentity>,
+    pub saved_response_for: ::core::option::Option<IdempotencyKey>,
 }
 impl ::prost::Name for GetMetadataRequest {
     const NAME: &'static str = "GetMetadataRequest";
@@ -8177,7 +8177,7 @@ pub struct SkippedBy {
     /// The field that the job computes.
     #[prost(uint32, tag = "1")]
     pub field_id: u32,
-    /// Its JobPart.cursor, by shard group.
+    /// Its JobProgress.cursor, by shard group.
     #[prost(btree_map = "uint32, uint64", tag = "2")]
     pub cursors: ::prost::alloc::collections::BTreeMap<u32, u64>,
 }

@@ -1,5 +1,7 @@
 //! Benchmarks the encoder with one image at a time and with several in flight. Fetches the inference library as the
 //! tests do.
+//!
+//! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 // Benches fail by panicking, as tests do.
 #![allow(clippy::expect_used)]

@@ -5,6 +5,8 @@
 //! reason. Prints the number of images per second: the rate of the encoder alone.
 //!
 //! With `--texts FILE` it embeds the lines of that file instead.
+//!
+//! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 use std::fs;
 use std::io::{self, BufWriter, Write};

@@ -3,6 +3,8 @@
 //!
 //! `model_cost FOLDER PRECISION` reads `{"images": [PATH…], "texts": […]}` from standard input. It prints JSON with the
 //! embeddings, the startup time, the resident memory, and the median CPU time and latency of each kind of query.
+//!
+//! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 use std::slice::from_ref;
 use std::time::{Duration, Instant};

@@ -2,6 +2,8 @@
 //!
 //! Requests and background jobs each have their own pipeline (queues and threads), and the model has worker threads in
 //! both. In this file, a transformer is a model whose ONNX graph Omma builds from safetensors files.
+//!
+//! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 use std::sync::Arc;
 

@@ -1,4 +1,6 @@
 //! Tests the whole encoder, with the real runtime and the built-in model.
+//!
+//! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 pub(crate) mod malformed;
 mod several_models;

@@ -1,4 +1,6 @@
 //! Embeds text with a model's text encoder, or with the built-in model's word table.
+//!
+//! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 mod encoder;
 pub(crate) mod words;

@@ -28,7 +28,7 @@ const REPORT_LIFETIME: Duration = Duration::from_secs(15);
 pub(crate) type QuotaViolations = BTreeMap<String, QuotaViolation>;
 
 /// A node's list of the tenants that have reached a storage limit.
-struct Report {
+struct StorageLimitReport {
     received_at: Instant,
     violations: QuotaViolations,
 }
@@ -37,7 +37,7 @@ struct Report {
 pub(crate) struct TenantAccounts {
     metadata: MetadataStateMachine,
     /// The latest report of this node and of each peer. Empty reports are not kept.
-    reports: Mutex<BTreeMap<NodeId, Report>>,
+    reports: Mutex<BTreeMap<NodeId, StorageLimitReport>>,
 }
 
 impl TenantAccounts {
@@ -70,7 +70,7 @@ impl TenantAccounts {
         let received_at = Instant::now();
         reports.insert(
             node,
-            Report {
+            StorageLimitReport {
                 received_at,
                 violations,
             },

@@ -18,7 +18,7 @@ use tracing::Instrument;
 use self::peer_pressure::PeerPressure;
 use crate::accounts::TenantAccounts;
 use crate::cluster::Cluster;
-use crate::group::GroupState;
+use crate::group::RaftStatus;
 use crate::limiters::NodeLimiters;
 use crate::metrics::REJECTED;
 use crate::replicas::LocalReplica;
@@ -51,32 +51,32 @@ impl Admission {
     /// Runs [`Self::check_capacity`], and also checks the storage limits of the collection's tenant.
     pub(crate) async fn check_can_store(
         &self,
-        shard: &LocalReplica,
+        replica: &LocalReplica,
         uid: u64,
         deadline: Deadline,
     ) -> Result<(), ApiError> {
-        self.check_capacity(shard, uid, deadline).await?;
-        shard.check_tenant_limits(uid)
+        self.check_capacity(replica, uid, deadline).await?;
+        replica.check_tenant_limits(uid)
     }
 
     /// Runs [`Self::check_disk_and_memory`], and also checks the indexing backlog. If the backlog is too long, waits
     /// briefly before it rejects the write.
     pub(crate) async fn check_capacity(
         &self,
-        shard: &LocalReplica,
+        replica: &LocalReplica,
         uid: u64,
         deadline: Deadline,
     ) -> Result<(), ApiError> {
-        self.check_disk_and_memory(shard)?;
+        self.check_disk_and_memory(replica)?;
         let max_unindexed = self.cluster.config.flags.max_unindexed;
-        wait_for_index(|| shard.state.indexing_backlog(uid), max_unindexed, deadline).await
+        wait_for_index(|| replica.state.indexing_backlog(uid), max_unindexed, deadline).await
     }
 
     /// Checks that this node leads the group, and that the group's members have enough disk space and memory.
-    pub(crate) fn check_disk_and_memory(&self, shard: &LocalReplica) -> Result<(), ApiError> {
+    pub(crate) fn check_disk_and_memory(&self, replica: &LocalReplica) -> Result<(), ApiError> {
         // Check leadership early. Otherwise a follower would compute the images' embeddings, and only then fail to
         // propose the write.
-        let state = shard.replica.check_leader()?;
+        let state = replica.raft.check_leader()?;
         self.check_disk_space(&state)?;
         self.check_memory(&state)
     }
@@ -98,7 +98,7 @@ impl Admission {
     }
 
     /// Rejects new images if any member of the group is low on memory, because every member must index them.
-    fn check_memory(&self, state: &GroupState) -> Result<(), ApiError> {
+    fn check_memory(&self, state: &RaftStatus) -> Result<(), ApiError> {
         let mut members = state.voters.iter().chain(&state.learners);
         let (node_id, details) = if let Err(error) = self.cluster.config.images.memory.check_room_for_images() {
             (self.cluster.node_id, format!(" ({error})"))
@@ -121,7 +121,7 @@ impl Admission {
     }
 
     /// Rejects new images if this node's disk is nearly full, or if no majority of voters has enough disk space.
-    fn check_disk_space(&self, state: &GroupState) -> Result<(), ApiError> {
+    fn check_disk_space(&self, state: &RaftStatus) -> Result<(), ApiError> {
         let peers_with_full_disks = self.peer_pressure.peers_with_full_disks(&state.voters);
         let message = match self.cluster.config.disk_space.check_room_for_images() {
             Err(error) => error.to_string(),

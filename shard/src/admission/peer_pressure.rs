@@ -13,10 +13,10 @@ const MEMORY_REPORT_LIFETIME: Duration = Duration::from_secs(15);
 /// The latest resource report of each peer.
 #[derive(Default)]
 pub(crate) struct PeerPressure {
-    reports: Mutex<BTreeMap<NodeId, Report>>,
+    reports: Mutex<BTreeMap<NodeId, PressureReport>>,
 }
 
-struct Report {
+struct PressureReport {
     received_at: Instant,
     disk_nearly_full: bool,
     memory_nearly_full: bool,
@@ -26,7 +26,7 @@ impl PeerPressure {
     /// Records a peer's disk and memory state. Nodes periodically request each other's replica checksums (digests) to
     /// detect divergence, and each `response` also reports this state.
     pub(crate) fn record(&self, peer: NodeId, response: &GetDigestsResponse) {
-        let report = Report {
+        let report = PressureReport {
             received_at: Instant::now(),
             disk_nearly_full: response.disk_nearly_full,
             memory_nearly_full: response.memory_nearly_full,

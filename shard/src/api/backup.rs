@@ -81,17 +81,17 @@ impl ShardApi {
         request: ImportRecordsRequest,
         deadline: Deadline,
     ) -> ApiResult<ImportRecordsResponse> {
-        let (shard, header) = self.local_replica(request.header)?;
+        let (replica, header) = self.local_replica(request.header)?;
         // Both checks cover disk space, memory and the indexing backlog. `check_can_store` adds the tenant's limits.
         if request.ignore_tenant_limits {
             self.node
                 .admission
-                .check_capacity(&shard, header.collection_uid, deadline)
+                .check_capacity(&replica, header.collection_uid, deadline)
                 .await?;
         } else {
             self.node
                 .admission
-                .check_can_store(&shard, header.collection_uid, deadline)
+                .check_can_store(&replica, header.collection_uid, deadline)
                 .await?;
         }
         if request.records.len() > MAX_RECORDS_PER_COMMAND {
@@ -112,7 +112,7 @@ impl ShardApi {
         // are marked as partial, which tells the state machine that more records of the same request follow.
         let mut applied_index = 0;
         let costs = split::record_costs(&template, &remaining_records);
-        for record_count in shard.plan_command_sizes(header.collection_uid, costs).await? {
+        for record_count in replica.plan_command_sizes(header.collection_uid, costs).await? {
             let upsert = UpsertRecords {
                 records: remaining_records.drain(..record_count).collect(),
                 is_partial: !remaining_records.is_empty(),
@@ -120,9 +120,9 @@ impl ShardApi {
             };
             let command = build_command(&header, &request.request_id, Command::Upsert(upsert));
             (_, applied_index) = if request.ignore_tenant_limits {
-                shard.propose_ignoring_tenant_limits(command, deadline).await?
+                replica.propose_ignoring_tenant_limits(command, deadline).await?
             } else {
-                shard.propose_command(command, deadline).await?
+                replica.propose_command(command, deadline).await?
             };
         }
         Ok(ImportRecordsResponse { applied_index })

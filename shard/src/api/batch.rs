@@ -16,13 +16,13 @@ const MAX_CHUNK_IMAGES: usize = 16;
 
 /// The prepared images of an upsert. Both vectors have one entry for each image.
 #[derive(Default)]
-pub(super) struct Batch {
+pub(super) struct PreparedImages {
     pub(super) records: Vec<ApiResult<UpsertRecord>>,
     /// Duplicates are searched before the write, so two images of the same batch never report each other.
     pub(super) duplicates: Vec<DuplicatesOfImage>,
 }
 
-impl Batch {
+impl PreparedImages {
     /// Prepares a record for each image. An image gets its own error if it is invalid, or if it hits a transient error:
     /// a timeout, an overloaded encoder or a killed decoder.
     ///

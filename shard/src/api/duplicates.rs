@@ -3,6 +3,8 @@
 //! Candidates for duplicates are found by embedding similarity. Geometric verification then aligns two thumbnails and
 //! compares their pixels. `client` identifies the tenant, API key or network address behind a request, so that the node
 //! can share its resources fairly.
+//!
+//! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
@@ -106,8 +108,8 @@ impl ShardApi {
         request: ChangeDuplicatesRequest,
         deadline: Deadline,
     ) -> ApiResult<ChangeDuplicatesResponse> {
-        let (shard, header) = self.local_replica(request.header)?;
-        shard.replica.check_leader()?;
+        let (replica, header) = self.local_replica(request.header)?;
+        replica.raft.check_leader()?;
         self.node
             .config
             .disk_space
@@ -116,7 +118,7 @@ impl ShardApi {
 
         let applied_index = changes::apply_changes(
             &self.node,
-            &shard,
+            &replica,
             &header,
             &request.request_id,
             request.changes,

@@ -14,7 +14,7 @@ impl From<StateError> for ApiError {
             StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. }) => Reason::DataLoss,
             StateError::Index(_) => Reason::Internal,
             StateError::BackupExpired => Reason::BackupExpired,
-            StateError::TooManyBackups(_) | StateError::GroupingTimeout(_) => Reason::Overloaded,
+            StateError::TooManyBackups(_) | StateError::CollapseTimeout(_) => Reason::Overloaded,
             StateError::CollectionDropped => Reason::CollectionNotFound,
             StateError::FieldDropped => Reason::FieldNotFound,
             StateError::SlotsMoved => Reason::SlotsMoved,

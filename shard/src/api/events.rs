@@ -22,7 +22,7 @@ impl ShardApi {
         request: AnnounceSchemaRequest,
         deadline: Deadline,
     ) -> ApiResult<AnnounceSchemaResponse> {
-        let (shard, header) = self.local_replica(request.header)?;
+        let (replica, header) = self.local_replica(request.header)?;
         let uid = header.collection_uid;
 
         // Wait until this node's metadata contains the subscription. Otherwise the node could not check images against
@@ -38,7 +38,7 @@ impl ShardApi {
             last_subscription_id: Some(subscriptions.last_id),
             ..build_upsert(&header, Vec::new())
         };
-        shard.propose_internal(uid, Command::Upsert(upsert), deadline).await?;
+        replica.propose_internal(uid, Command::Upsert(upsert), deadline).await?;
         Ok(AnnounceSchemaResponse {})
     }
 
@@ -49,9 +49,9 @@ impl ShardApi {
         request: PollEventsRequest,
         deadline: Deadline,
     ) -> ApiResult<PollEventsResponse> {
-        let (shard, _) = self.local_replica(request.header)?;
-        shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
-        Ok(shard.state.poll_events(request.after_index))
+        let (replica, _) = self.local_replica(request.header)?;
+        replica.raft.read_barrier(Barrier::Linearizable, deadline).await?;
+        Ok(replica.state.poll_events(request.after_index))
     }
 
     /// Returns up to `request.count` events that follow the position `request.after`.

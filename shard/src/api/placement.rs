@@ -57,14 +57,14 @@ impl PlacementService for Node {
     async fn advance_slot_move(&self, request: Request<AdvanceSlotMoveRequest>) -> RpcResult<AdvanceSlotMoveResponse> {
         let deadline = Deadline::from_metadata(request.metadata());
         let AdvanceSlotMoveRequest { group_id, step } = request.into_inner();
-        let shard = local_replica(self, group_id)?;
+        let replica = local_replica(self, group_id)?;
         let step = step.unwrap_or_default();
 
         // A step without an action only reads the state of the move.
         if step.action() == SlotAction::Unspecified {
-            shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
+            replica.raft.read_barrier(Barrier::Linearizable, deadline).await?;
         } else {
-            match shard
+            match replica
                 .propose_internal(NO_COLLECTION, Command::AdvanceSlotMove(step), deadline)
                 .await
             {
@@ -77,7 +77,7 @@ impl PlacementService for Node {
             }
         }
 
-        let (slot_move, last_move_id) = shard.state.slot_move();
+        let (slot_move, last_move_id) = replica.state.slot_move();
         Ok(Response::new(AdvanceSlotMoveResponse {
             r#move: slot_move,
             last_move_id,
@@ -91,9 +91,9 @@ impl PlacementService for Node {
             move_id,
             cursor,
         } = request.into_inner();
-        let shard = local_replica(self, group_id)?;
-        shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
-        let export = blocking(move || shard.state.export_slots(move_id, cursor.unwrap_or_default())).await;
+        let replica = local_replica(self, group_id)?;
+        replica.raft.read_barrier(Barrier::Linearizable, deadline).await?;
+        let export = blocking(move || replica.state.export_slots(move_id, cursor.unwrap_or_default())).await;
         Ok(Response::new(export.map_err(ApiError::from)?))
     }
 
@@ -104,14 +104,16 @@ impl PlacementService for Node {
             collection_uid,
             batch,
         } = request.into_inner();
-        let shard = local_replica(self, group_id)?;
+        let replica = local_replica(self, group_id)?;
         let batch = batch.ok_or_else(|| errors::missing_field("batch"))?;
 
-        self.admission.check_capacity(&shard, collection_uid, deadline).await?;
-        shard
+        self.admission
+            .check_capacity(&replica, collection_uid, deadline)
+            .await?;
+        replica
             .propose_internal(collection_uid, Command::Import(batch), deadline)
             .await?;
-        let (slot_move, _) = shard.state.slot_move();
+        let (slot_move, _) = replica.state.slot_move();
         let cursor = slot_move.and_then(|slot_move| slot_move.cursor);
         Ok(Response::new(ImportSlotsResponse { cursor }))
     }
@@ -126,10 +128,10 @@ impl PlacementService for Node {
             collection_uid,
             key,
         } = request.into_inner();
-        let shard = local_replica(self, group_id)?;
-        shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
+        let replica = local_replica(self, group_id)?;
+        replica.raft.read_barrier(Barrier::Linearizable, deadline).await?;
 
-        let state = shard.state.clone();
+        let state = replica.state.clone();
         let purge = blocking(move || state.next_purge_batch(move_id, collection_uid, key)).await;
         let Some(purge) = purge.map_err(ApiError::from)? else {
             return Ok(Response::new(PurgeSlotsResponse {
@@ -139,7 +141,7 @@ impl PlacementService for Node {
         };
 
         if !purge.ids.is_empty() {
-            shard
+            replica
                 .propose_internal(purge.uid, Command::Purge(PurgeRecords { ids: purge.ids }), deadline)
                 .await?;
         }
@@ -160,9 +162,9 @@ impl PlacementService for Node {
             collection_uid,
             after,
         } = request.into_inner();
-        let shard = local_replica(self, group_id)?;
-        shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
-        let export = blocking(move || shard.state.export_events((collection_uid, after.unwrap_or_default()))).await;
+        let replica = local_replica(self, group_id)?;
+        replica.raft.read_barrier(Barrier::Linearizable, deadline).await?;
+        let export = blocking(move || replica.state.export_events((collection_uid, after.unwrap_or_default()))).await;
         let (collection_uid, batch) = export.map_err(ApiError::from)?.unzip();
         Ok(Response::new(ExportEventsResponse {
             collection_uid: collection_uid.unwrap_or(NO_COLLECTION),

@@ -74,7 +74,7 @@ impl ShardApi {
         barrier: Option<Barrier>,
         deadline: Deadline,
     ) -> ApiResult<ReadyReplica> {
-        let (LocalReplica { replica, state, .. }, header) = self.local_replica(header)?;
+        let (LocalReplica { raft, state, .. }, header) = self.local_replica(header)?;
 
         let mut applied_index = 0;
         if let Some(mut barrier) = barrier {
@@ -84,7 +84,7 @@ impl ShardApi {
             }
             let span =
                 telemetry::child_span_if_traced(|| tracing::debug_span!("read barrier", group = header.group_id));
-            applied_index = replica.read_barrier(barrier, deadline).instrument(span).await?;
+            applied_index = raft.read_barrier(barrier, deadline).instrument(span).await?;
             if applied_index < header.slot_assignment_log_index {
                 return Err(StateError::SlotsMoved.into());
             }

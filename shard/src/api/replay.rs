@@ -89,10 +89,10 @@ impl ShardApi {
             return Ok(ReplayUpsertResponse::default());
         }
 
-        let (shard, header) = self.local_replica(request.header.clone())?;
-        shard.replica.check_leader()?;
+        let (replica, header) = self.local_replica(request.header.clone())?;
+        replica.raft.check_leader()?;
         // Nearly all requests are new. This fast path saves them the switch to a blocking thread.
-        if !shard
+        if !replica
             .state
             .has_seen_request(header.request_scope, header.collection_uid, &request.request_id)?
         {
@@ -109,7 +109,7 @@ impl ShardApi {
         Ok(self
             .node
             .run_blocking_for_client(request.client, move || {
-                read_stored_results(&shard.state, &header, &request_id, &records)
+                read_stored_results(&replica.state, &header, &request_id, &records)
             })
             .await?)
     }

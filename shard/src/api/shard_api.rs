@@ -32,7 +32,7 @@ impl ShardApi {
         let header = header.ok_or_else(|| errors::missing_field("header"))?;
         check_cluster(&header.cluster_id, &self.node.cluster.metadata.current().cluster_id)?;
 
-        let shard = self
+        let replica = self
             .node
             .replicas
             .get(header.group_id)
@@ -41,7 +41,7 @@ impl ShardApi {
             let reason = "this replica is damaged and about to be rebuilt";
             return Err(GroupError::unavailable(header.group_id, reason).into());
         }
-        Ok((shard, header))
+        Ok((replica, header))
     }
 }
 

@@ -57,8 +57,8 @@ impl ShardApi {
         records: Vec<UpsertRecord>,
         deadline: Deadline,
     ) -> ApiResult<UpsertImagesResponse> {
-        let (shard, header) = self.local_replica(request.header)?;
-        self.node.admission.check_disk_and_memory(&shard)?;
+        let (replica, header) = self.local_replica(request.header)?;
+        self.node.admission.check_disk_and_memory(&replica)?;
 
         let retry_keys: Vec<_> = records.iter().map(retry_key).collect();
         let command = UpsertRecords {
@@ -71,7 +71,7 @@ impl ShardApi {
             command,
             condition: None,
         };
-        let (outcome, applied_index) = self.node.upserter.propose(&shard, upsert, deadline).await?;
+        let (outcome, applied_index) = self.node.upserter.propose(&replica, upsert, deadline).await?;
 
         // `outcome.effects` says what happened to each proposed record. If the request reached the limit on
         // subscription events, its last records were not proposed. They have no entry, and get an error.

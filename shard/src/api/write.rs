@@ -13,7 +13,7 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::new_image::Data;
 
-use super::batch::Batch;
+use super::batch::PreparedImages;
 use super::shard_api::{ApiResult, ShardApi};
 use super::{group_commit, write_result};
 use crate::features::on_write::RecordBuilder;
@@ -30,10 +30,10 @@ impl ShardApi {
         request: UpsertImagesRequest,
         deadline: Deadline,
     ) -> ApiResult<UpsertImagesResponse> {
-        let (shard, header) = self.local_replica(request.header)?;
+        let (replica, header) = self.local_replica(request.header)?;
         self.node
             .admission
-            .check_can_store(&shard, header.collection_uid, deadline)
+            .check_can_store(&replica, header.collection_uid, deadline)
             .await?;
         if request.images.len() > MAX_RECORDS_PER_COMMAND {
             return Err(ApiError::invalid_field(
@@ -44,12 +44,12 @@ impl ShardApi {
 
         let ids: Vec<String> = request.images.iter().map(|image| image.id.clone()).collect();
         // Fail early if resharding is moving, or has moved, the hash slot of one of these IDs to another shard group.
-        if !shard.state.are_ids_writable(&ids) {
+        if !replica.state.are_ids_writable(&ids) {
             return Err(StateError::SlotsMoved.into());
         }
         // Field IDs only increase. If this replica knows a higher one than the coordinator sent, the coordinator's
         // schema is stale. The state machine would reject the write too, but only after the images were embedded.
-        if shard
+        if replica
             .state
             .collection(header.collection_uid)
             .is_some_and(|collection| schema_of(&collection).last_field_id > header.last_field_id)
@@ -69,15 +69,15 @@ impl ShardApi {
             .any(|image| matches!(image.data, Some(Data::Content(_))));
         let builder = RecordBuilder {
             node: &self.node,
-            state: &shard.state,
+            state: &replica.state,
             header: &header,
             flow,
             deadline: deadline.for_batch_items(),
         };
-        let batch = Batch::prepare(&builder, request.images).await?;
+        let batch = PreparedImages::prepare(&builder, request.images).await?;
         // Images with a transient error may follow in a retry, so the command then holds only a part of the request.
         let is_partial = batch.first_transient_error().is_some();
-        let Batch {
+        let PreparedImages {
             records: prepared_records,
             duplicates,
         } = batch;
@@ -106,7 +106,7 @@ impl ShardApi {
         }
 
         let (outcome, applied_index) = if records.is_empty() {
-            (ImageOutcome::default(), shard.replica.status().applied_index)
+            (ImageOutcome::default(), replica.raft.status().applied_index)
         } else {
             let command = UpsertRecords {
                 is_partial,
@@ -118,7 +118,7 @@ impl ShardApi {
                 command,
                 condition: None,
             };
-            self.node.upserter.propose(&shard, upsert, deadline).await?
+            self.node.upserter.propose(&replica, upsert, deadline).await?
         };
 
         // `outcome.effects` says what happened to each proposed record. Each match with a subscription (a stored query)
@@ -143,7 +143,7 @@ impl ShardApi {
         request: DeleteImagesRequest,
         deadline: Deadline,
     ) -> ApiResult<DeleteImagesResponse> {
-        let (shard, header) = self.local_replica(request.header)?;
+        let (replica, header) = self.local_replica(request.header)?;
         self.node
             .config
             .disk_space
@@ -155,7 +155,7 @@ impl ShardApi {
             expected_etags: request.if_match,
             ..Default::default()
         });
-        let (outcome, applied_index) = shard
+        let (outcome, applied_index) = replica
             .propose_command(build_command(&header, &request.request_id, command), deadline)
             .await?;
         let ImageOutcome {
@@ -175,8 +175,8 @@ impl ShardApi {
         request: DropCollectionRequest,
         deadline: Deadline,
     ) -> ApiResult<DropCollectionResponse> {
-        let (shard, header) = self.local_replica(request.header)?;
-        shard
+        let (replica, header) = self.local_replica(request.header)?;
+        replica
             .propose_internal(header.collection_uid, Command::Drop(DropRecords {}), deadline)
             .await?;
         Ok(DropCollectionResponse {})

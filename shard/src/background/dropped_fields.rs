@@ -21,14 +21,14 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let metadata = metadata.current();
-        for shard in replicas.leader_replicas() {
+        for replica in replicas.leader_replicas() {
             for entry in &metadata.collections {
                 let Some(collection) = &entry.collection else { continue };
                 // Field IDs are assigned in increasing order. A field above `last_field_id` is missing from the schema
                 // because it is newer than this node's metadata, and not because it was dropped.
                 let is_dropped =
                     |id: &FieldId| *id <= entry.last_field_id && Schema::from(collection).get(*id).is_none();
-                let has_dropped_field = shard
+                let has_dropped_field = replica
                     .state
                     .collection(collection.uid)
                     .is_some_and(|group_state| schema_of(&group_state).fields.keys().any(is_dropped));
@@ -37,8 +37,8 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas) {
                 }
 
                 let header = schema::group_request_header(collection, entry.last_field_id);
-                if let Err(reason) = shard.replicate_schema(&header).await {
-                    tracing::debug!(group = shard.replica.group(), %reason, "cannot remove a dropped field yet");
+                if let Err(reason) = replica.replicate_schema(&header).await {
+                    tracing::debug!(group = replica.raft.group(), %reason, "cannot remove a dropped field yet");
                 }
             }
         }

@@ -40,11 +40,9 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, su
             .filter_map(|entry| Some(entry.collection.as_ref()?.uid))
             .collect();
         for uid in collection_uids {
-            // Each `leader` is this node's copy of a shard group that it leads. It consists of a Raft instance
-            // (`replica`) and a state machine (`state`).
             for leader in replicas.leader_replicas() {
                 if let Err(reason) = remove_old_events(&leader, uid, &metadata).await {
-                    let group = leader.replica.group();
+                    let group = leader.raft.group();
                     tracing::debug!(group, collection_uid = uid, %reason, "cannot remove old events yet");
                 }
             }

@@ -68,15 +68,15 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, ad
 /// and the name of its expiry attribute.
 async fn sweep(replicas: &Replicas, collections: Vec<(u64, String)>, permits: &Semaphore) {
     let _permit = permits.acquire().await;
-    for shard in replicas.leader_replicas() {
+    for replica in replicas.leader_replicas() {
         for (uid, attribute) in &collections {
             let cutoff = Timestamp::from(SystemTime::now() - CLOCK_TOLERANCE);
-            let group = shard.replica.group();
+            let group = replica.raft.group();
             let expiry = Expiry {
                 attribute: attribute.clone(),
                 cutoff,
             };
-            match delete_in_group(&shard, *uid, &expiry).await {
+            match delete_in_group(&replica, *uid, &expiry).await {
                 Ok(0) => {}
                 Ok(images) => tracing::info!(group, collection_uid = uid, images, "deleted expired images"),
                 Err(reason) => tracing::debug!(group, collection_uid = uid, %reason, "cannot delete expired images"),
@@ -98,10 +98,10 @@ fn expiring_collections(metadata: &Metadata) -> Vec<(u64, String)> {
 }
 
 /// Deletes the expired images of one collection in one group, and returns their number.
-async fn delete_in_group(shard: &LocalReplica, uid: u64, expiry: &Expiry) -> Result<u64, ApiError> {
+async fn delete_in_group(replica: &LocalReplica, uid: u64, expiry: &Expiry) -> Result<u64, ApiError> {
     let mut deleted_count = 0;
     for _ in 0..MAX_COMMANDS_PER_SWEEP {
-        let state = shard.state.clone();
+        let state = replica.state.clone();
         let expiry = expiry.clone();
         let find_expired = move || {
             if state.has_expired_images(uid, &expiry) {
@@ -120,7 +120,7 @@ async fn delete_in_group(shard: &LocalReplica, uid: u64, expiry: &Expiry) -> Res
 
         // The command skips any image that has changed since it was found, because its expiry time may have changed
         // too.
-        let (outcome, _) = shard
+        let (outcome, _) = replica
             .propose_internal(uid, Command::Delete(deletion), Deadline::after(PROPOSAL_TIMEOUT))
             .await?;
         deleted_count += u64::from(outcome.deleted_count);

@@ -5,7 +5,7 @@ pub(crate) mod digest_comparison;
 pub(crate) mod dropped_fields;
 pub(crate) mod event_retention;
 pub(crate) mod expiry;
+pub(crate) mod outcome_retention;
 pub(crate) mod query_samples;
 pub(crate) mod recall_sampler;
-pub(crate) mod retry_window;
 pub(crate) mod tenant_usage;

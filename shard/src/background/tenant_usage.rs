@@ -21,18 +21,18 @@ const MAX_INTERVAL: Duration = Duration::from_secs(5);
 /// Within these bounds, the interval is this multiple of the time that a measurement takes.
 const SLEEP_RATIO: u32 = 50;
 
-/// Returns the total size of each tenant's collections in `shards`. `collection_bytes` measures one collection, given
+/// Returns the total size of each tenant's collections in `replicas`. `collection_bytes` measures one collection, given
 /// its UID.
 pub(crate) fn bytes_by_tenant<'a>(
     metadata: &'a Metadata,
-    shards: &[LocalReplica],
+    replicas: &[LocalReplica],
     collection_bytes: fn(&ImageState, u64) -> u64,
 ) -> BTreeMap<&'a str, u64> {
     let mut sums = BTreeMap::new();
     for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
-        *sums.entry(&*collection.tenant).or_default() += shards
+        *sums.entry(&*collection.tenant).or_default() += replicas
             .iter()
-            .map(|shard| collection_bytes(&shard.state, collection.uid))
+            .map(|replica| collection_bytes(&replica.state, collection.uid))
             .sum::<u64>();
     }
     sums
@@ -45,16 +45,16 @@ pub(crate) fn bytes_by_tenant<'a>(
 ///
 /// Pinned bytes are not checked against the tenant's disk quota (`--max-tenant-disk-mib`), because a snapshot also pins
 /// the files of other tenants.
-fn abort_oversized_backups(disk: ResourceUsage, metadata: &Metadata, shards: &[LocalReplica]) {
+fn abort_oversized_backups(disk: ResourceUsage, metadata: &Metadata, replicas: &[LocalReplica]) {
     let violations = ResourceUsage {
         quota_mib: None,
         ..disk
     }
-    .violations(|| bytes_by_tenant(metadata, shards, ImageState::backup_disk_bytes));
+    .violations(|| bytes_by_tenant(metadata, replicas, ImageState::backup_disk_bytes));
     for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
         if violations.contains_key(&collection.tenant) {
-            for shard in shards {
-                shard.state.abort_backups(collection.uid);
+            for replica in replicas {
+                replica.state.abort_backups(collection.uid);
             }
         }
     }
@@ -74,20 +74,20 @@ pub(crate) async fn run(cluster: &Cluster, accounts: &TenantAccounts) {
 
     while changes.wait_for(has_tenants).await.is_ok() {
         let metadata = cluster.metadata.current();
-        let shards = cluster.replicas.shards();
+        let replicas = cluster.replicas.shard_replicas();
         let memory = cluster.config.images.memory.clone();
         let disk = cluster.config.disk_space.clone();
         let measurement = blocking(move || {
             let started_at = Instant::now();
             let reserve_percent = limits.tenant_reserve_percent;
             for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
-                for shard in &shards {
+                for replica in &replicas {
                     // Also tell the indexes which tenant owns them, so that indexing time is shared fairly.
-                    shard.state.set_tenant(collection.uid, tenant::id(&collection.tenant));
+                    replica.state.set_tenant(collection.uid, tenant::id(&collection.tenant));
                 }
             }
 
-            let disk_usage = bytes_by_tenant(&metadata, &shards, ImageState::collection_disk_bytes);
+            let disk_usage = bytes_by_tenant(&metadata, &replicas, ImageState::collection_disk_bytes);
             let used = disk_usage.values().sum();
             // If the free disk space is unknown, treat it as unlimited.
             let free = disk.free_bytes().unwrap_or(u64::MAX).saturating_sub(disk.reserve_bytes);
@@ -98,7 +98,7 @@ pub(crate) async fn run(cluster: &Cluster, accounts: &TenantAccounts) {
                 quota_mib: limits.max_tenant_disk_mib,
                 reserve_percent,
             };
-            abort_oversized_backups(disk, &metadata, &shards);
+            abort_oversized_backups(disk, &metadata, &replicas);
 
             // If the memory usage is unknown, treat the free memory as unlimited.
             let (used, free) = memory.used_and_free().unwrap_or((0, u64::MAX));
@@ -110,7 +110,7 @@ pub(crate) async fn run(cluster: &Cluster, accounts: &TenantAccounts) {
                 reserve_percent,
             };
             let mut violations =
-                memory.violations(|| bytes_by_tenant(&metadata, &shards, ImageState::collection_memory_bytes));
+                memory.violations(|| bytes_by_tenant(&metadata, &replicas, ImageState::collection_memory_bytes));
             violations.extend(disk.violations(|| disk_usage));
             (violations, started_at.elapsed())
         });

@@ -152,8 +152,8 @@ impl Cluster {
             }]);
         }
 
-        let shard = self.replicas.get(group)?;
-        Some(blocking(move || shard.state.digest_history()).await)
+        let replica = self.replicas.get(group)?;
+        Some(blocking(move || replica.state.digest_history()).await)
     }
 }
 

@@ -29,16 +29,16 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 impl Cluster {
     /// Returns the state of this node and its replicas, for the placement planner.
     pub(crate) async fn observe(&self) -> ObserveNodeResponse {
-        let shards = self.replicas.shards();
+        let shard_replicas = self.replicas.shard_replicas();
         let reports = std::iter::once(&self.replicas.metadata)
-            .chain(shards.iter().map(|shard| &shard.replica))
+            .chain(shard_replicas.iter().map(|replica| &replica.raft))
             .map(observe_replica);
         let mut replicas = join_all(reports).await;
 
         // A leader rejects new images when its indexing backlog reaches `--max-unindexed`. Only a replica that is well
         // below that limit should become the leader.
         let max_unindexed = self.config.flags.max_unindexed as u64 / 2;
-        let states: Vec<_> = shards.iter().map(|shard| shard.state.clone()).collect();
+        let states: Vec<_> = shard_replicas.iter().map(|replica| replica.state.clone()).collect();
         let stats = blocking(move || states.iter().map(|state| state.stats()).collect::<Vec<_>>()).await;
 
         // A leader computes the embeddings of new images, so it must run the same default model as the cluster.

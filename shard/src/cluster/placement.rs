@@ -39,7 +39,7 @@ const MAX_CONCURRENT_CHANGES: usize = 8;
 /// Runs the placement controller whenever this node leads the metadata group. Never returns.
 pub(crate) async fn run(cluster: &Cluster) {
     loop {
-        let mut controller = Controller::new();
+        let mut controller = PlacementController::new();
         while cluster.is_metadata_leader().await {
             let wait = controller.run_round(cluster).await;
             tokio::time::sleep(wait).await;
@@ -49,7 +49,7 @@ pub(crate) async fn run(cluster: &Cluster) {
 }
 
 /// The state of the placement controller during one period of leadership.
-struct Controller {
+struct PlacementController {
     started_at: Instant,
     /// The time when the nodes were last observed.
     observed_at: Instant,
@@ -61,7 +61,7 @@ struct Controller {
     last_transfer_at: Instant,
 }
 
-impl Controller {
+impl PlacementController {
     fn new() -> Self {
         let now = Instant::now();
         Self {
@@ -269,7 +269,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_paused_leader_does_not_count_nodes_as_offline() {
-        let mut controller = Controller::new();
+        let mut controller = PlacementController::new();
         let received_at = controller.started_at;
         controller
             .last_reports

@@ -83,13 +83,13 @@ async fn start_and_initialize(
     group: &Group,
     first_seen_at: Instant,
 ) -> Result<(), NodeError> {
-    let shard = cluster.replicas.start(group.group_id).await?;
+    let replica = cluster.replicas.start(group.group_id).await?;
 
     // A group whose replicas have moved is already initialized. New members receive its state from the leader.
     let is_founding_member = group.finished_moves == 0 && group.replicas.contains(&cluster.node_id);
     let may_initialize =
         group.replicas.first() == Some(&cluster.node_id) || first_seen_at.elapsed() > FALLBACK_INIT_DELAY;
-    if is_founding_member && may_initialize && !shard.replica.is_initialized().await? {
+    if is_founding_member && may_initialize && !replica.raft.is_initialized().await? {
         // All nodes that initialize a group must use the same member list, so it depends only on the initial placement.
         let address = |id: &NodeId| {
             metadata
@@ -99,7 +99,7 @@ async fn start_and_initialize(
                 .map(|node| node.address.clone())
         };
         let members = group.replicas.iter().map(|id| (*id, address(id).unwrap_or_default()));
-        shard.replica.initialize(&members.collect::<Vec<_>>()).await?;
+        replica.raft.initialize(&members.collect::<Vec<_>>()).await?;
     }
     Ok(())
 }
@@ -115,10 +115,10 @@ async fn discard_damaged_replicas(cluster: &Cluster, metadata: &Metadata) {
 
     // A replica is only discarded while another node leads its group, so a damaged leader must step down first.
     for group in damaged_groups.keys() {
-        if let Some(shard) = cluster.replicas.get(*group)
-            && shard.replica.status().role == Role::Leader
+        if let Some(replica) = cluster.replicas.get(*group)
+            && replica.raft.status().role == Role::Leader
         {
-            shard.replica.hand_over_leadership().await;
+            replica.raft.hand_over_leadership().await;
         }
     }
 

@@ -341,7 +341,7 @@ impl<'a> RemoteCollection<'a> {
             .cluster
             .replicas
             .get(group.group_id)
-            .and_then(|shard| shard.replica.status().leader);
+            .and_then(|replica| replica.raft.status().leader);
         let replicas = leader
             .into_iter()
             .chain(group.replicas.iter().copied().filter(|id| Some(*id) != leader));

@@ -1,4 +1,6 @@
 //! Runs every corpus file through its fuzz target, and creates the seed files of the corpora.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use std::io::Cursor;
 use std::path::{Path, PathBuf};

@@ -14,7 +14,7 @@ use openraft::{Instant as _, LinearizerOption, LogIdOptionExt, RaftMetrics};
 
 use super::error::GroupError;
 use super::replica::Replica;
-use super::status::{GroupState, Role};
+use super::status::{RaftStatus, Role};
 use super::types::{Instant, LeaderId, TypeConfig};
 use crate::broken;
 
@@ -86,7 +86,7 @@ impl Replica {
         let group = self.group();
         let timeout = deadline.capped_at(self.inner.max_election_time).remaining();
         let is_known = move |metrics: &RaftMetrics<TypeConfig>| {
-            GroupState::from_metrics(group, metrics).last_known_index() >= index
+            RaftStatus::from_metrics(group, metrics).last_known_index() >= index
         };
 
         if self.wait_for(timeout, is_known).await? {

@@ -215,8 +215,8 @@ impl RaftHost {
     /// Returns the length and the capacity of the write-ahead log's queue, in operations.
     pub fn log_queue_usage(&self) -> (usize, usize) {
         let queue = &self.shared_log.writer_queue;
-        let free_slots = queue.capacity();
-        (queue.max_capacity() - free_slots, queue.max_capacity())
+        let free_capacity = queue.capacity();
+        (queue.max_capacity() - free_capacity, queue.max_capacity())
     }
 
     /// Stops the replica of `group`, if it is running, and flushes its state machine. Its log and vote are kept, so it

@@ -47,7 +47,7 @@ pub(crate) use inbound::RaftApi;
 pub use peers::AddressBook;
 pub use proposals::{AppliedProposal, QueueUsage};
 pub use replica::{MAX_CAUGHT_UP_LAG, Replica};
-pub use status::{GroupState, Role};
+pub use status::{RaftStatus, Role};
 pub use timings::RaftTimings;
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ use super::lease::Lease;
 use super::peers::Peers;
 use super::proposals::ProposalQueue;
 use super::state_machine::StateMachine;
-use super::status::{GroupState, Role};
+use super::status::{RaftStatus, Role};
 use super::storage::log_store::LogStore;
 use super::types::{Raft, TypeConfig};
 use crate::runtime::blocking;
@@ -130,8 +130,8 @@ impl Replica {
     }
 
     /// Returns the replica's current view of its group.
-    pub fn status(&self) -> GroupState {
-        GroupState::from_metrics(self.group(), &self.inner.raft.metrics().borrow_watched())
+    pub fn status(&self) -> RaftStatus {
+        RaftStatus::from_metrics(self.group(), &self.inner.raft.metrics().borrow_watched())
     }
 
     /// Returns the replica's current view of its group, if it considers itself the leader. This is a local check that
@@ -139,7 +139,7 @@ impl Replica {
     ///
     /// # Errors
     /// Fails with [`Reason::NotLeader`] otherwise.
-    pub fn check_leader(&self) -> Result<GroupState, GroupError> {
+    pub fn check_leader(&self) -> Result<RaftStatus, GroupError> {
         let state = self.status();
         if state.role == Role::Leader {
             Ok(state)

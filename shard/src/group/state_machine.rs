@@ -47,7 +47,7 @@ pub enum StateError {
     ResponseTooLarge,
     /// Grouping the hits of a search exceeded its time limit.
     #[error("grouping the hits takes more than {0:?}: request fewer hits, lower the accuracy, or add a filter")]
-    GroupingTimeout(std::time::Duration),
+    CollapseTimeout(std::time::Duration),
     /// The snapshot of a backup has expired.
     #[error(
         "the backup's snapshot has expired, because it was not read for two minutes, or because its node restarted or \

@@ -14,7 +14,7 @@ const MAX_UNKNOWN_LAG: u64 = 1_000_000;
 
 /// One replica's view of its group. On a follower or a deposed leader, it can be out of date.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GroupState {
+pub struct RaftStatus {
     /// The ID of the group.
     pub group: GroupId,
     /// The role of this replica.
@@ -41,7 +41,7 @@ pub struct GroupState {
     pub is_joint_consensus: bool,
 }
 
-impl GroupState {
+impl RaftStatus {
     pub(super) fn from_metrics(group: GroupId, metrics: &RaftMetrics<TypeConfig>) -> Self {
         let role = match metrics.state {
             ServerState::Leader => Role::Leader,
@@ -119,8 +119,8 @@ impl Replica {
 mod tests {
     use super::*;
 
-    fn follower_state(leader: Option<NodeId>, last_log_index: u64, commit_index: u64) -> GroupState {
-        GroupState {
+    fn follower_state(leader: Option<NodeId>, last_log_index: u64, commit_index: u64) -> RaftStatus {
+        RaftStatus {
             group: 2,
             role: Role::Follower,
             term: 1,

@@ -1,4 +1,6 @@
 //! Fuzz targets for snapshots from peers and for stored records.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use std::sync::atomic::AtomicU64;
 

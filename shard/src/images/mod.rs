@@ -34,7 +34,7 @@ pub use read::list::ListOptions;
 pub(crate) use read::neighbors::{KnnQuery, SearchScope, best_embedding_score};
 pub use read::recall;
 pub(crate) use read::scan::{BackfillScan, ScanResult};
-pub(crate) use read::snapshot::{FilterEvaluator, Snapshot};
+pub(crate) use read::snapshot::{FilterEvaluator, ReadSnapshot};
 pub use replica::digest_history;
 pub(crate) use replica::preload::CheckpointPreloader;
 pub use state::{ImageState, StateStats};

@@ -2,6 +2,8 @@
 //!
 //! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group. A
 //! *checkpoint* is a copy of a collection's indexes on disk. A *digest* is a checksum by which replicas are compared.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use std::any::Any;
 use std::collections::HashMap;
@@ -46,7 +48,7 @@ pub struct StateStats {
     /// The slot move in which the group takes part, if any.
     pub slot_move: Option<StoredSlotMove>,
     /// Number of images in vector indexes, including tombstones.
-    pub graph_image_count: u64,
+    pub indexed_image_count: u64,
     /// Number of images not yet in a vector index.
     pub unindexed_count: u64,
     /// Number of removed images that are still in vector indexes.
@@ -142,7 +144,7 @@ impl ImageState {
             .unwrap_or(0);
         for collection in all_indexes {
             let index_stats = collection.stats();
-            stats.graph_image_count += index_stats.indexed as u64;
+            stats.indexed_image_count += index_stats.indexed as u64;
             stats.unindexed_count += index_stats.unindexed as u64;
             stats.tombstone_count += index_stats.removed as u64;
             stats.images_since_checkpoint += index_stats

@@ -1,4 +1,6 @@
 //! Implements the Raft [`StateMachine`] trait for [`ImageState`], the images of one replica of a shard group.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use bytes::Bytes;
 

@@ -2,18 +2,20 @@
 //!
 //! The tests in this file apply random commands and restarts, and compare the result with a plain map. Each test prints
 //! its seed; set `OMMA_SEED` to repeat a run.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
-mod codes;
-mod comparing;
-mod eight_bits;
+mod digests_and_recall;
 mod fields;
 mod filters;
 mod graphs;
+mod int8;
+mod ivf;
 mod lists;
-mod moments;
 mod retries;
 mod simulation;
 mod slots_simulation;
+mod snapshot_isolation;
 mod snapshots;
 pub(crate) mod support;
 mod updates;

@@ -6,7 +6,7 @@
 //! pass then continues with newly written images.
 //!
 //! The position of a pass is a document ID. Document IDs number the stored images in the order of their writes. All
-//! kinds of jobs share one progress record (`JobPart`), whose fields a backfill uses as follows:
+//! kinds of jobs share one progress record (`JobProgress`), whose fields a backfill uses as follows:
 //!
 //! - `last_doc` is the position of the backward pass while that pass runs. It is `NOT_STARTED` before the pass, and
 //!   `BACKWARD_PASS_DONE` after it.
@@ -31,7 +31,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 
-use super::{Step, TARGET_STEP_DURATION};
+use super::{JobStep, TARGET_STEP_DURATION};
 use crate::features::deriver::ImageContext;
 use crate::features::find_deriver;
 use crate::group::state_machine::StateError;
@@ -48,14 +48,14 @@ const MAX_IN_FLIGHT: usize = 160;
 const MAX_IMAGES_PER_COMMAND: usize = 512;
 /// The maximum number of floats in the embeddings of one Raft command: half of the maximum RPC message size.
 const MAX_FLOATS_PER_COMMAND: usize = MAX_MESSAGE_BYTES / 2 / size_of::<f32>();
-/// The value of `JobPart.last_doc` before the first step.
+/// The value of `JobProgress.last_doc` before the first step.
 const NOT_STARTED: DocId = 0;
-/// The value of `JobPart.last_doc` after the backward pass has ended.
+/// The value of `JobProgress.last_doc` after the backward pass has ended.
 const BACKWARD_PASS_DONE: DocId = 1;
 /// The timeout for computing the values of one step. On a busy node, jobs get only a share of the CPU.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
-impl Step<'_> {
+impl JobStep<'_> {
     /// Computes and stores the field's values for the next batch of images, and updates the job's progress.
     pub(super) async fn backfill(&mut self, id: FieldId) -> Result<(), ApiError> {
         let uid = self.uid;
@@ -63,16 +63,16 @@ impl Step<'_> {
         let field = Schema::from(&header).get(id).ok_or(StateError::FieldDropped)?;
         // If the shard group's copy of the schema does not have the field yet, replicate the current schema first.
         if self
-            .shard
+            .replica
             .state
             .collection(uid)
             .is_none_or(|stored| schema_of(&stored).last_field_id < id)
         {
-            self.shard.replicate_schema(&header).await?;
+            self.replica.replicate_schema(&header).await?;
         }
 
         self.wait_for_read_barrier().await?;
-        let state = self.shard.state.clone();
+        let state = self.replica.state.clone();
         let scan = self.next_scan(field);
         let is_backward_pass = self.progress.last_doc != BACKWARD_PASS_DONE;
         let (batch, missing_count) = blocking(move || {
@@ -103,7 +103,7 @@ impl Step<'_> {
             self.progress.remaining_count = missing_count.saturating_sub(self.progress.skipped_count);
             self.node
                 .admission
-                .check_can_store(self.shard, uid, Deadline::after(Duration::ZERO))
+                .check_can_store(self.replica, uid, Deadline::after(Duration::ZERO))
                 .await?;
             invalid_count = self.compute_and_store(&header, field, documents).await?;
         }

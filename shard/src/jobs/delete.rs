@@ -10,15 +10,15 @@ use omma_common::error::ApiError;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::v1::Filter;
 
-use super::{PROPOSAL_TIMEOUT, Step, TARGET_STEP_DURATION};
+use super::{JobStep, PROPOSAL_TIMEOUT, TARGET_STEP_DURATION};
 use crate::cluster::remote_collection::{RemoteCollection, Requester};
 use crate::images::MAX_DELETES_PER_COMMAND;
 use crate::runtime::blocking;
 
-/// The timeout for the request to all shard groups in [`Step::protect_last_copies`].
+/// The timeout for the request to all shard groups in [`JobStep::protect_last_copies`].
 const FIND_ORPHANS_TIMEOUT: Duration = Duration::from_secs(60);
 
-impl Step<'_> {
+impl JobStep<'_> {
     /// Deletes batches of matching images until none is left, or until the time for one job step is used up.
     pub(super) async fn delete(&mut self, filter: &Filter) -> Result<(), ApiError> {
         let uid = self.uid;
@@ -27,7 +27,7 @@ impl Step<'_> {
         while step_start.elapsed() < TARGET_STEP_DURATION {
             let batch_start = Instant::now();
             self.wait_for_read_barrier().await?;
-            let state = self.shard.state.clone();
+            let state = self.replica.state.clone();
             let filter = filter.clone();
             let slots = self.slots.clone();
             let deletion = blocking(move || state.prepare_delete_by_filter(uid, &filter, &slots)).await?;
@@ -37,7 +37,7 @@ impl Step<'_> {
             if matched_count > 0 {
                 let deadline = Deadline::after(PROPOSAL_TIMEOUT);
                 let (outcome, index) = self
-                    .shard
+                    .replica
                     .propose_internal(uid, Command::Delete(deletion), deadline)
                     .await?;
                 deleted_count = outcome.deleted_count as usize;
@@ -56,7 +56,7 @@ impl Step<'_> {
             tokio::time::sleep(batch_start.elapsed().min(TARGET_STEP_DURATION)).await;
         }
 
-        let state = self.shard.state.clone();
+        let state = self.replica.state.clone();
         let filter = filter.clone();
         let slots = self.slots.clone();
         let remaining = blocking(move || state.count(uid, Some(&filter), &[], Some(&slots))).await?;

@@ -6,6 +6,8 @@
 //! Matching visits images in the order of their document IDs, which increase with each write. In the job's progress,
 //! `cursor` is the last document that was processed, `retry_cursor` is the position among the images that earlier jobs
 //! skipped, and `last_doc` is the document at which the job ends, or 0 before the first step.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,7 +22,7 @@ use omma_proto::internal::v1::{ComputedValue, JobEntry, Matches};
 use omma_proto::v1::{JobState, SkipReason};
 
 use super::stall::{Severity, StepError};
-use super::{Step, TARGET_STEP_DURATION, progress, report};
+use super::{JobStep, TARGET_STEP_DURATION, progress, report};
 use crate::cluster::remote_collection::Requester;
 use crate::features::duplicates::{DedupImage, DuplicateFinder, Regrouping};
 use crate::images::command::MAX_RECORDS_PER_COMMAND;
@@ -39,7 +41,7 @@ pub(super) struct Grouping {
     _guard: Arc<()>,
 }
 
-impl<'a> Step<'a> {
+impl<'a> JobStep<'a> {
     /// Creates a finder that uses the collection's current schema.
     fn finder(&self) -> Result<DuplicateFinder<'a>, ApiError> {
         DuplicateFinder::new(
@@ -60,7 +62,7 @@ impl<'a> Step<'a> {
             return Ok(());
         }
 
-        let state = self.shard.state.clone();
+        let state = self.replica.state.clone();
         let last_doc = scan.max_doc;
         let retry_scan = BackfillScan {
             cursor: self.progress.retry_cursor,
@@ -117,7 +119,7 @@ impl<'a> Step<'a> {
         self.set_values(DUPLICATE_MATCHES, &finder.collection.header, values)
             .await?;
 
-        let state = self.shard.state.clone();
+        let state = self.replica.state.clone();
         let slots = self.slots.clone();
         let is_end = is_end && unprocessed.is_empty();
         self.progress.skipped_count =
@@ -177,7 +179,7 @@ impl<'a> Step<'a> {
     async fn must_wait_for_backfill(&self, field: FieldId, job_scan: &BackfillScan) -> Result<bool, ApiError> {
         let uid = self.uid;
         let metadata = self.node.cluster.metadata.current();
-        let state = self.shard.state.clone();
+        let state = self.replica.state.clone();
         let job = metadata
             .jobs
             .iter()
@@ -228,7 +230,7 @@ impl<'a> Step<'a> {
             if started_at.elapsed() >= TARGET_STEP_DURATION {
                 return Ok(());
             }
-            self.shard.replica.check_leader()?;
+            self.replica.raft.check_leader()?;
             // Treat a lack of memory as a permanent error, which fails the job soon. As long as the job retries, it
             // holds on to the memory of its grouping state.
             work.check_memory(&finder)

@@ -35,7 +35,7 @@ use omma_common::schema::stored;
 use omma_common::slot::SlotSet;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{ComputedValue, GroupRequestHeader, JobEntry, JobPart, MatchingUpdate, SetFields};
+use omma_proto::internal::v1::{ComputedValue, GroupRequestHeader, JobEntry, JobProgress, MatchingUpdate, SetFields};
 use omma_proto::v1::{JobState, WriteEffect};
 use prost::Message;
 use tokio::sync::OwnedSemaphorePermit;
@@ -63,10 +63,10 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 const IDLE_SLEEP_RATIO: u32 = 10;
 
 /// One step of a job in one shard group.
-struct Step<'a> {
+struct JobStep<'a> {
     node: &'a Node,
     permits: &'a StepPermits,
-    shard: &'a LocalReplica,
+    replica: &'a LocalReplica,
     /// The group's Raft term when the step began.
     term: u64,
     /// The UID of the job's collection.
@@ -74,7 +74,7 @@ struct Step<'a> {
     /// The hash slots that the group owns, which determine its images.
     slots: SlotSet,
     /// The job's progress in these slots, which the step updates.
-    progress: &'a mut JobPart,
+    progress: &'a mut JobProgress,
     /// The number of images that the step has processed, even if it fails afterward.
     done_count: u64,
     /// Whether the step has made progress that `done_count` does not show.
@@ -100,8 +100,13 @@ async fn start_workers(node: &Node) {
     let mut running_workers = HashSet::new();
     loop {
         let metadata = changes.borrow_and_update().clone();
-        for shard in node.replicas.shards().iter().filter(|shard| is_leader(shard)) {
-            let group = shard.replica.group();
+        for replica in node
+            .replicas
+            .shard_replicas()
+            .iter()
+            .filter(|replica| is_leader(replica))
+        {
+            let group = replica.raft.group();
             for job in &metadata.jobs {
                 let job_id = job.id;
                 if progress::has_work(&metadata, job, group) && running_workers.insert((job_id, group)) {
@@ -122,15 +127,15 @@ async fn start_workers(node: &Node) {
     }
 }
 
-fn is_leader(shard: &LocalReplica) -> bool {
-    shard.replica.status().role == Role::Leader
+fn is_leader(replica: &LocalReplica) -> bool {
+    replica.raft.status().role == Role::Leader
 }
 
 /// Runs steps for as long as this node leads the group, and the job has work in the group.
 async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPermits) {
     let progress_deadline = Duration::from_secs(node.config.flags.job_progress_deadline);
     let mut reporter = Reporter::new(node, job_id);
-    let mut progress = JobPart::default();
+    let mut progress = JobProgress::default();
     let mut stall = StallTracker::default();
     let mut attempt = None;
     let mut grouping = None;
@@ -145,7 +150,7 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
         let Some(job) = job_with_work(node, job_id, group) else {
             break;
         };
-        let Some(shard) = node.replicas.get(group).filter(is_leader) else {
+        let Some(replica) = node.replicas.get(group).filter(is_leader) else {
             break;
         };
         let slots = progress::group_slots(&node.cluster.metadata.current(), group).to_vec();
@@ -160,12 +165,12 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
         attempt = Some(job.attempt);
 
         let started_at = Instant::now();
-        let collection_before = shard.state.collection(uid);
-        let mut step = Step {
+        let collection_before = replica.state.collection(uid);
+        let mut step = JobStep {
             node,
             permits,
-            shard: &shard,
-            term: shard.replica.status().term,
+            replica: &replica,
+            term: replica.raft.status().term,
             uid,
             slots: slot_set(&slots),
             progress: &mut progress,
@@ -180,7 +185,7 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
         let done_count = step.done_count;
         let made_progress = step.made_progress || done_count > 0;
         drop(step);
-        drop(shard);
+        drop(replica);
         progress::update_throughput(&mut progress, done_count, requested_at.elapsed());
 
         // An error does not count toward failing the job if the step made progress anyway, or if the cluster was
@@ -209,7 +214,7 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
             && node
                 .replicas
                 .get(group)
-                .is_some_and(|shard| shard.state.collection(uid) == collection_before)
+                .is_some_and(|replica| replica.state.collection(uid) == collection_before)
         {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -231,7 +236,7 @@ fn job_with_work(node: &Node, job_id: u64, group: GroupId) -> Option<JobEntry> {
 }
 
 /// How long a worker waits after a successful step that took `step_time`.
-fn delay_after_step(job: &JobEntry, progress: &JobPart, made_progress: bool, step_time: Duration) -> Duration {
+fn delay_after_step(job: &JobEntry, progress: &JobProgress, made_progress: bool, step_time: Duration) -> Duration {
     match job.work {
         // Duplicate detection is advancing, and has more images to match or to cluster.
         Some(Work::FindDuplicates(_)) if made_progress && (!progress.finished || job.work == GROUPING_STAGE) => {
@@ -247,7 +252,7 @@ fn delay_after_step(job: &JobEntry, progress: &JobPart, made_progress: bool, ste
     }
 }
 
-impl Step<'_> {
+impl JobStep<'_> {
     async fn run(&mut self, job: &JobEntry) -> Result<(), StepError> {
         let unreadable_filter_error = || ApiError::new(Reason::Internal, "the filter of the job is unreadable");
         match &job.work {
@@ -276,7 +281,7 @@ impl Step<'_> {
     async fn begin_filter_step(&self, job: &JobEntry) -> Result<Option<OwnedSemaphorePermit>, ApiError> {
         let lock = self
             .permits
-            .lock_filter_steps(self.uid, self.shard.replica.group())
+            .lock_filter_steps(self.uid, self.replica.raft.group())
             .await;
         report::confirm_still_running(self.node, job.id).await?;
         Ok(lock)
@@ -288,12 +293,12 @@ impl Step<'_> {
     /// meanwhile.
     async fn wait_for_read_barrier(&mut self) -> Result<(), ApiError> {
         let barrier = self
-            .shard
             .replica
+            .raft
             .read_barrier(Barrier::Linearizable, Deadline::after(PROPOSAL_TIMEOUT));
         self.progress.applied_index = barrier.await?;
 
-        if self.shard.replica.status().term != self.term {
+        if self.replica.raft.status().term != self.term {
             return Err(ApiError::new(
                 Reason::NotLeader,
                 "the shard group had an election during the step",
@@ -318,7 +323,7 @@ impl Step<'_> {
             values,
         });
         let (outcome, index) = self
-            .shard
+            .replica
             .propose_internal(self.uid, command, Deadline::after(PROPOSAL_TIMEOUT))
             .await?;
         self.progress.applied_index = index;

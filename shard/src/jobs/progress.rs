@@ -1,14 +1,14 @@
 //! Derives a job's progress in one shard group from the reports in the metadata.
 //!
-//! Every image ID hashes to a *slot*, and each shard group owns a set of slots. A *part* ([`JobPart`]) is a job's
-//! progress in a set of slots. Progress is tracked by slot instead of by shard group, because resharding can move slots
-//! to another group while the job runs.
+//! Every image ID maps to a *hash slot*, and each shard group owns a set of slots. `JobEntry::parts` holds the latest
+//! report ([`JobProgress`]) for each set of slots. Progress is tracked by slot instead of by shard group, because
+//! resharding can move slots to another group while the job runs.
 
 use std::time::Duration;
 
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{JobEntry, JobPart, Metadata, SlotRange};
+use omma_proto::internal::v1::{JobEntry, JobProgress, Metadata, SlotRange};
 
 use crate::metadata::jobs::{GROUPING_STAGE, is_runnable};
 
@@ -24,14 +24,16 @@ pub(super) fn group_slots(metadata: &Metadata, group: GroupId) -> &[SlotRange] {
         .map_or(&[], |group| &group.slots)
 }
 
-fn parts_overlapping<'a>(job: &'a JobEntry, slots: &'a [SlotRange]) -> impl Iterator<Item = &'a JobPart> + Clone {
+fn reports_overlapping<'a>(job: &'a JobEntry, slots: &'a [SlotRange]) -> impl Iterator<Item = &'a JobProgress> + Clone {
     let overlaps = |a: &SlotRange| slots.iter().any(|b| a.first <= b.last && b.first <= a.last);
-    job.parts.iter().filter(move |part| part.slots.iter().any(overlaps))
+    job.parts
+        .iter()
+        .filter(move |progress| progress.slots.iter().any(overlaps))
 }
 
 /// Returns whether the group's leader should run steps of the job.
 ///
-/// Normally, a group has work until all its parts are finished. A backfill continues until the whole job ends, because
+/// Normally, a group has work until all its slots are finished. A backfill continues until the whole job ends, because
 /// new images may lack the field. The last stage of duplicate detection ([`GROUPING_STAGE`]) clusters the images of the
 /// whole collection, so only one shard group runs it: the owner of slot 0.
 pub(super) fn has_work(metadata: &Metadata, job: &JobEntry, group: GroupId) -> bool {
@@ -39,57 +41,58 @@ pub(super) fn has_work(metadata: &Metadata, job: &JobEntry, group: GroupId) -> b
         return is_runnable(job) && group_slots(metadata, group).iter().any(|range| range.first == 0);
     }
     let is_backfill = matches!(job.work, Some(Work::Backfill(_)));
-    is_runnable(job) && parts_overlapping(job, group_slots(metadata, group)).any(|part| is_backfill || !part.finished)
+    is_runnable(job)
+        && reports_overlapping(job, group_slots(metadata, group)).any(|progress| is_backfill || !progress.finished)
 }
 
-/// Returns the progress from which a new leader resumes. A part's cursor is a document ID, which is only meaningful
+/// Returns the progress from which a new leader resumes. The cursor is a document ID, which is only meaningful
 /// within one shard group. If some of the slots were moved here from another group, the job therefore restarts from the
 /// beginning.
-pub(super) fn resume_point(job: &JobEntry, group: GroupId, slots: &[SlotRange]) -> JobPart {
-    let parts = parts_overlapping(job, slots);
-    let are_cursors_valid = parts.clone().all(|part| part.group_id == group);
-    let least_advanced_part = if are_cursors_valid {
-        parts.clone().min_by_key(|part| part.cursor)
+pub(super) fn resume_point(job: &JobEntry, group: GroupId, slots: &[SlotRange]) -> JobProgress {
+    let reports = reports_overlapping(job, slots);
+    let are_cursors_valid = reports.clone().all(|progress| progress.group_id == group);
+    let least_advanced_report = if are_cursors_valid {
+        reports.clone().min_by_key(|progress| progress.cursor)
     } else {
         None
     };
-    let remaining_count = parts.clone().map(|part| part.remaining_count).sum();
-    let part = JobPart {
+    let remaining_count = reports.clone().map(|progress| progress.remaining_count).sum();
+    let progress = JobProgress {
         slots: slots.to_vec(),
         group_id: group,
         remaining_count,
-        ..least_advanced_part.cloned().unwrap_or_default()
+        ..least_advanced_report.cloned().unwrap_or_default()
     };
-    JobPart {
-        // A job reaches the grouping stage only after all its parts have finished.
-        finished: part.finished || job.work == GROUPING_STAGE,
-        ..part
+    JobProgress {
+        // A job reaches the grouping stage only after all its slots have finished.
+        finished: progress.finished || job.work == GROUPING_STAGE,
+        ..progress
     }
 }
 
-/// Updates the moving average of the throughput in `part` after a step.
-pub(super) fn update_throughput(part: &mut JobPart, done_count: u64, elapsed: Duration) {
+/// Updates the moving average of the throughput in `progress` after a step.
+pub(super) fn update_throughput(progress: &mut JobProgress, done_count: u64, elapsed: Duration) {
     let rate = done_count as f64 / elapsed.as_secs_f64().max(1e-3);
-    let is_first_sample = part.images_per_second == 0.0;
-    part.images_per_second = if is_first_sample || part.finished {
+    let is_first_sample = progress.images_per_second == 0.0;
+    progress.images_per_second = if is_first_sample || progress.finished {
         rate
     } else {
-        (part.images_per_second + rate) / 2.0
+        (progress.images_per_second + rate) / 2.0
     };
 }
 
-/// Finds a report in the metadata that covers the same slots as `part`, and has essentially the same status. `None`
-/// means that the status has changed, so `part` must be reported immediately.
-pub(super) fn equivalent_report<'a>(job: &'a JobEntry, part: &JobPart) -> Option<&'a JobPart> {
-    let stalled_intervals = |part: &JobPart| (part.stalled_seconds / STALL_REPORT_SECONDS) as u64;
+/// Finds a report in the metadata that covers the same slots as `progress`, and has essentially the same status. `None`
+/// means that the status has changed, so `progress` must be reported immediately.
+pub(super) fn equivalent_report<'a>(job: &'a JobEntry, progress: &JobProgress) -> Option<&'a JobProgress> {
+    let stalled_intervals = |progress: &JobProgress| (progress.stalled_seconds / STALL_REPORT_SECONDS) as u64;
     job.parts.iter().find(|report| {
-        report.slots == part.slots
-            && report.group_id == part.group_id
-            && report.finished == part.finished
-            && (!part.finished || report.skipped_count == part.skipped_count)
-            && stalled_intervals(report) == stalled_intervals(part)
+        report.slots == progress.slots
+            && report.group_id == progress.group_id
+            && report.finished == progress.finished
+            && (!progress.finished || report.skipped_count == progress.skipped_count)
+            && stalled_intervals(report) == stalled_intervals(progress)
             // Compare only whether there is an error, because its text may change with each retry.
-            && report.last_error.is_empty() == part.last_error.is_empty()
+            && report.last_error.is_empty() == progress.last_error.is_empty()
     })
 }
 
@@ -97,25 +100,25 @@ pub(super) fn equivalent_report<'a>(job: &'a JobEntry, part: &JobPart) -> Option
 mod tests {
     use super::*;
 
-    fn part(first: u32, last: u32, group_id: GroupId, cursor: u64) -> JobPart {
-        JobPart {
+    fn progress(first: u32, last: u32, group_id: GroupId, cursor: u64) -> JobProgress {
+        JobProgress {
             slots: vec![SlotRange { first, last }],
             group_id,
             cursor,
             finished: true,
-            ..JobPart::default()
+            ..JobProgress::default()
         }
     }
 
     #[test]
     fn a_cursor_is_valid_only_in_the_group_that_reported_it() {
         let job = JobEntry {
-            parts: vec![part(0, 9, 1, 70), part(10, 19, 1, 50), part(20, 29, 2, 90)],
+            parts: vec![progress(0, 9, 1, 70), progress(10, 19, 1, 50), progress(20, 29, 2, 90)],
             ..Default::default()
         };
         let resumed = |first, last, group| {
-            let part = resume_point(&job, group, &[SlotRange { first, last }]);
-            (part.cursor, part.finished)
+            let progress = resume_point(&job, group, &[SlotRange { first, last }]);
+            (progress.cursor, progress.finished)
         };
         assert_eq!(resumed(0, 4, 1), (70, true));
         assert_eq!(resumed(0, 19, 1), (50, true));

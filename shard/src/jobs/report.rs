@@ -1,5 +1,5 @@
 //! Reports the progress of a job to the metadata group, the Raft group that replicates the cluster-wide state. A
-//! [`JobPart`] is the progress in one shard group, and its *cursor* is how far the job has got through the images.
+//! [`JobProgress`] is the progress in one shard group, and its *cursor* is how far the job has got through the images.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -9,7 +9,7 @@ use omma_common::retry::Backoff;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
 use omma_proto::internal::v1::{
-    CompleteDuplicates, FailJob, JobEntry, JobPart, MetadataCommand, ProposeMetadataRequest, ReportJob,
+    CompleteDuplicates, FailJob, JobEntry, JobProgress, MetadataCommand, ProposeMetadataRequest, ReportJob,
 };
 
 use super::{PROPOSAL_TIMEOUT, progress};
@@ -44,32 +44,34 @@ impl<'a> Reporter<'a> {
     }
 
     /// Records that a step has processed `done_count` images, and sends a report if one is due.
-    pub(super) async fn record_step(&mut self, job: &JobEntry, part: &mut JobPart, done_count: u64) {
+    pub(super) async fn record_step(&mut self, job: &JobEntry, progress: &mut JobProgress, done_count: u64) {
         self.done_count += done_count;
         let is_due = |interval| self.reported_at.is_none_or(|time| time.elapsed() >= interval);
-        // Look for an earlier report with the same status, which may differ from `part` in its counters and cursor.
-        let should_report = match progress::equivalent_report(job, part) {
-            Some(previous) if self.done_count > 0 || previous.remaining_count != part.remaining_count => {
+        // Look for an earlier report with the same status, which may differ from `progress` in its counters and cursor.
+        let should_report = match progress::equivalent_report(job, progress) {
+            Some(previous) if self.done_count > 0 || previous.remaining_count != progress.remaining_count => {
                 is_due(MIN_INTERVAL)
             }
-            Some(previous) => part.skipped_count > 0 && previous.cursor != part.cursor && is_due(CURSOR_INTERVAL),
+            Some(previous) => {
+                progress.skipped_count > 0 && previous.cursor != progress.cursor && is_due(CURSOR_INTERVAL)
+            }
             // The status has changed, for example to finished or stalled, which is reported immediately.
             None => true,
         };
         if should_report {
-            self.report(part).await;
+            self.report(progress).await;
         }
     }
 
     /// Reports any progress that has not been reported yet.
-    pub(super) async fn finish(mut self, part: &mut JobPart) {
+    pub(super) async fn finish(mut self, progress: &mut JobProgress) {
         if self.done_count > 0 {
-            self.report(part).await;
+            self.report(progress).await;
         }
     }
 
-    async fn report(&mut self, part: &mut JobPart) {
-        part.report_time = Some(SystemTime::now().into());
+    async fn report(&mut self, progress: &mut JobProgress) {
+        progress.report_time = Some(SystemTime::now().into());
         self.reported_at = Some(Instant::now());
         let done_count = std::mem::take(&mut self.done_count);
         // Ignore a failure. The next report contains the cursor and status again, so only this `done_count` is lost,
@@ -78,7 +80,7 @@ impl<'a> Reporter<'a> {
             self.node,
             Command::ReportJob(ReportJob {
                 job_id: self.job_id,
-                part: Some(part.clone()),
+                part: Some(progress.clone()),
                 done_count,
             }),
         )

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use omma_common::error::{ApiError, Reason};
-use omma_proto::internal::v1::JobPart;
+use omma_proto::internal::v1::JobProgress;
 use tonic::Code;
 
 /// The maximum length of an error message in the metadata, in bytes.
@@ -54,7 +54,7 @@ impl<E: Into<ApiError>> From<E> for StepError {
 }
 
 /// The failures of one job in one shard group since it last made progress. The duration of the stall is stored in the
-/// job's replicated progress ([`JobPart`]), so that it survives a failover.
+/// job's replicated progress ([`JobProgress`]), so that it survives a failover.
 #[derive(Debug, Default)]
 pub(super) struct StallTracker {
     /// Indexed by [`Severity`]: the number of failures with that or a higher severity.
@@ -62,7 +62,7 @@ pub(super) struct StallTracker {
 }
 
 impl StallTracker {
-    pub(super) fn reset(&mut self, progress: &mut JobPart) {
+    pub(super) fn reset(&mut self, progress: &mut JobProgress) {
         self.failure_counts = [0; 3];
         progress.stalled_seconds = 0.0;
         progress.last_error.clear();
@@ -72,7 +72,7 @@ impl StallTracker {
     /// should fail. `deadline` is the value of `--job-progress-deadline`.
     pub(super) fn record_failure(
         &mut self,
-        progress: &mut JobPart,
+        progress: &mut JobProgress,
         step_error: &StepError,
         elapsed: Duration,
         deadline: Duration,
@@ -116,7 +116,7 @@ mod tests {
     /// error was shown to users before that.
     fn run_until_failure(reasons: &[Reason]) -> (u32, bool) {
         let mut stall = StallTracker::default();
-        let mut progress = JobPart::default();
+        let mut progress = JobProgress::default();
         let step_errors = reasons
             .iter()
             .cycle()
@@ -150,9 +150,9 @@ mod tests {
 
     #[test]
     fn a_single_error_after_a_long_overload_does_not_fail_the_job() {
-        let mut progress = JobPart {
+        let mut progress = JobProgress {
             stalled_seconds: 1000.0,
-            ..JobPart::default()
+            ..JobProgress::default()
         };
         let election_error = ApiError::new(Reason::GroupUnavailable, "why").into();
         assert!(

@@ -1,5 +1,7 @@
 //! Updates attributes by filter. The filter is also the write condition of each update, so an image that has changed
 //! since the scan is updated only if it still matches.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,7 +13,7 @@ use omma_proto::v1::WriteEffect;
 use omma_proto::v1::attribute_value::Kind;
 use prost::Message;
 
-use super::{Step, TARGET_STEP_DURATION};
+use super::{JobStep, TARGET_STEP_DURATION};
 use crate::replicas::propose::build_upsert;
 use crate::runtime::blocking;
 use crate::upsert::Upsert;
@@ -27,7 +29,7 @@ const MAX_VALUES_PER_COMMAND: usize = 4096;
 /// count of updated images then misses these images.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
-impl Step<'_> {
+impl JobStep<'_> {
     /// Updates batches of matching images until none is left, or until the time for one job step is used up.
     pub(super) async fn update(&mut self, MatchingUpdate { update, limits }: MatchingUpdate) -> Result<(), ApiError> {
         let uid = self.uid;
@@ -39,7 +41,7 @@ impl Step<'_> {
                 .await?,
         );
 
-        let (mean_attribute_bytes, _) = self.shard.state.mean_attribute_and_image_bytes(uid);
+        let (mean_attribute_bytes, _) = self.replica.state.mean_attribute_and_image_bytes(uid);
         let bytes_per_image = update.encoded_len() + mean_attribute_bytes;
         let list_lengths = update.set.values().map(|value| match &value.kind {
             Some(Kind::StringListValue(list)) => list.values.len(),
@@ -54,7 +56,7 @@ impl Step<'_> {
         while step_start.elapsed() < TARGET_STEP_DURATION {
             let batch_start = Instant::now();
             self.wait_for_read_barrier().await?;
-            let state = self.shard.state.clone();
+            let state = self.replica.state.clone();
             let scan_filter = filter.clone();
             let slots = self.slots.clone();
             let cursor = self.progress.cursor;
@@ -66,9 +68,9 @@ impl Step<'_> {
                 break;
             }
 
-            self.node.admission.check_disk_and_memory(self.shard)?;
+            self.node.admission.check_disk_and_memory(self.replica)?;
             let header = &GroupRequestHeader {
-                group_id: self.shard.replica.group(),
+                group_id: self.replica.raft.group(),
                 ..self.node.cluster.collection_header(uid)?
             };
             let record = |(_, id): &(_, String)| UpsertRecord {
@@ -116,7 +118,7 @@ impl Step<'_> {
         let (outcome, index) = self
             .node
             .upserter
-            .propose(self.shard, upsert, Deadline::after(COMMAND_TIMEOUT))
+            .propose(self.replica, upsert, Deadline::after(COMMAND_TIMEOUT))
             .await?;
         // Count the rejected updates as skipped, except for images that no longer match the filter.
         let skipped_records = outcome

@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 use crate::log::{Change, Writer};
 use crate::metrics::{FSYNC_ENTRIES, FSYNC_SECONDS};
 
-/// Maximum number of queued requests. A full queue applies backpressure: senders wait for a free slot.
+/// Maximum number of queued requests. A full queue applies backpressure: senders wait until it has room.
 pub(crate) const QUEUE_CAPACITY: usize = 4096;
 /// Maximum number of operations in a batch.
 const MAX_BATCH_OPERATIONS: usize = 4096;

@@ -4,6 +4,8 @@
 //! A *field* holds one value for each image. Clients supply the value, or it is computed from the image file or from
 //! another field, its *input*. A *derived attribute* field, such as tags, computes attributes from the embeddings of
 //! its input. A *backfill* is a job that computes a new field for the existing images.
+//!
+//! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
 use omma_common::ids::{FieldId, check_collection_name};
 use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_PER_COLLECTION, MAX_VECTOR_FIELDS};

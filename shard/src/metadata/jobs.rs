@@ -1,5 +1,5 @@
-//! The state machine of jobs. A job's progress consists of *parts* ([`JobPart`]). Each part covers a set of hash slots,
-//! and holds the latest report of the shard group that processes them.
+//! The state machine of jobs. A job is divided into *parts*, each of which covers a set of hash slots. For each part,
+//! the job stores the latest report ([`JobProgress`]) of the shard group that processes it.
 //!
 //! A *slot* is a partition of the image IDs. Shard groups run a job in short *steps*, and report their progress between
 //! steps. A `Queued` job waits for an earlier job. A `Waiting` job is a backfill (it computes a field for existing
@@ -15,7 +15,7 @@ use omma_common::ids::FieldId;
 use omma_common::slot::{SLOT_COUNT, SlotSet};
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{
-    CompleteDuplicates, DuplicatesStage, FailJob, JobEntry, JobPart, Metadata, MetadataRejection, ReportJob,
+    CompleteDuplicates, DuplicatesStage, FailJob, JobEntry, JobProgress, Metadata, MetadataRejection, ReportJob,
     SetJobState, SlotRange, StartDeletion, StartDuplicates, StartUpdate,
 };
 use omma_proto::v1::{Collection, JobState};
@@ -173,12 +173,12 @@ pub(super) fn start_backfill(
 /// Adds a job, which runs at once unless it has to wait in a [`Queue`]. Returns its ID.
 fn add(metadata: &mut Metadata, collection: &Collection, work: Work, time: Option<Timestamp>) -> u64 {
     let field = collection.fields.iter().find(|field| work == Work::Backfill(field.id));
-    let all_slots = JobPart {
+    let all_slots = JobProgress {
         slots: vec![SlotRange {
             first: 0,
             last: u32::from(SLOT_COUNT) - 1,
         }],
-        ..JobPart::default()
+        ..JobProgress::default()
     };
 
     metadata.last_job_id += 1;
@@ -323,7 +323,7 @@ pub(super) fn report(metadata: &mut Metadata, report: ReportJob) -> ChangeResult
 }
 
 /// Removes slots from a part, and scales its estimate of the remaining images accordingly.
-fn remove_slots(part: &mut JobPart, removed: &SlotSet) {
+fn remove_slots(part: &mut JobProgress, removed: &SlotSet) {
     let old_slots = slot_set(&part.slots);
     let remaining_slots: SlotSet = old_slots.iter().filter(|slot| !removed.contains(*slot)).collect();
     part.remaining_count =

@@ -120,15 +120,16 @@ pub(crate) const RESOURCES: [Resource; 8] = [
         amount: |resources| resources.background_fields().count(),
         advice: "drop such a field",
     },
-    // The quota on weights. Besides query samples, it covers the matrices of the three kinds of fields that `advice`
-    // names: "tags" (zero-shot classification), "map" (a 2D layout of the images) and "learned" (a linear projection).
+    // The quota on weights. It covers the matrices of learned projections, zero-shot tagging and 2D embedding maps, and
+    // also query samples (the embeddings of typical queries, for which a vector index is optimized).
     Resource {
         name: "projection_bytes",
         flag: "max-projection-mib",
         unit: 1 << 20,
         quota: |quotas| quotas.projection_mib,
         amount: |resources| resources.weight_bytes(),
-        advice: "drop a tags, map or learned field, or use a smaller query sample",
+        advice: "drop a field that stores weights (a learned projection, zero-shot tagging or an embedding map), \
+                 or use a smaller query sample",
     },
     Resource {
         name: "subscriptions",

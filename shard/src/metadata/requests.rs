@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use omma_common::limits::MAX_REMEMBERED_REQUESTS;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{
-    Metadata, MetadataCommand, MetadataRejection, RememberedRequest, RequestIdentity, RestoreCollection,
+    IdempotencyKey, Metadata, MetadataCommand, MetadataRejection, RememberedRequest, RestoreCollection,
     SubscriptionEntry,
 };
 
 use super::effect::Effect;
 
-fn identity(remembered: &RememberedRequest) -> Option<&RequestIdentity> {
+fn idempotency_key(remembered: &RememberedRequest) -> Option<&IdempotencyKey> {
     remembered.command.as_ref()?.request.as_ref()
 }
 
@@ -28,16 +28,15 @@ pub(super) fn find_original(
     let Some(request) = &command.request else {
         return Ok(None);
     };
-    let has_same_id =
-        |other: &RequestIdentity| other.caller == request.caller && other.request_id == request.request_id;
+    let has_same_id = |other: &IdempotencyKey| other.caller == request.caller && other.request_id == request.request_id;
     let original = metadata
         .recent_requests
         .iter()
-        .find(|remembered| identity(remembered).is_some_and(has_same_id));
+        .find(|remembered| idempotency_key(remembered).is_some_and(has_same_id));
 
     match original {
         None => Ok(None),
-        Some(original) if identity(original) == Some(request) => Ok(Some(original.clone())),
+        Some(original) if idempotency_key(original) == Some(request) => Ok(Some(original.clone())),
         Some(_) => Err(MetadataRejection::RequestIdReused),
     }
 }
@@ -84,7 +83,7 @@ fn strip_large_fields(command: &mut MetadataCommand) {
 /// Evicts the oldest request of the caller with the most requests, so that a busy caller cannot displace the requests
 /// of other callers.
 fn evict_one(requests: &mut Vec<RememberedRequest>) {
-    let caller = |request: &RememberedRequest| identity(request).map(|identity| identity.caller);
+    let caller = |request: &RememberedRequest| idempotency_key(request).map(|idempotency_key| idempotency_key.caller);
     let mut counts: BTreeMap<Option<u64>, usize> = BTreeMap::new();
     for request in requests.iter() {
         *counts.entry(caller(request)).or_default() += 1;
@@ -118,7 +117,7 @@ mod tests {
             request: None,
         };
         let fingerprint = blake3::hash(&command.encode_to_vec()).as_bytes()[..16].to_vec().into();
-        let request = Some(RequestIdentity {
+        let request = Some(IdempotencyKey {
             caller,
             request_id: request_id.to_owned(),
             fingerprint,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use omma_common::limits::MAX_REMEMBERED_REQUESTS;
-use omma_proto::internal::v1::{Metadata, MetadataRejection, RequestIdentity, SavedResponse};
+use omma_proto::internal::v1::{IdempotencyKey, Metadata, MetadataRejection, SavedResponse};
 use prost::Message;
 
 use super::effect::ChangeResult;
@@ -18,7 +18,7 @@ const MAX_RESPONSE_BYTES: usize = MAX_TOTAL_BYTES / 4;
 const MIN_CHARGED_BYTES: usize = MAX_TOTAL_BYTES / MAX_REMEMBERED_REQUESTS;
 
 /// Returns the encoded response to `request`, if it is stored.
-pub(crate) fn find(metadata: &Metadata, request: &RequestIdentity) -> Option<Bytes> {
+pub(crate) fn find(metadata: &Metadata, request: &IdempotencyKey) -> Option<Bytes> {
     metadata
         .saved_responses
         .iter()
@@ -71,8 +71,8 @@ fn evict(responses: &mut Vec<SavedResponse>) {
 mod tests {
     use super::*;
 
-    fn request(caller: u64, id: usize) -> RequestIdentity {
-        RequestIdentity {
+    fn request(caller: u64, id: usize) -> IdempotencyKey {
+        IdempotencyKey {
             caller,
             request_id: id.to_string(),
             ..Default::default()

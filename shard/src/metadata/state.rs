@@ -1,4 +1,6 @@
 //! Applies metadata commands: deduplicates retries, and dispatches each new command to the module that handles it.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;

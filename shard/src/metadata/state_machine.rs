@@ -5,6 +5,8 @@
 //!
 //! The metadata includes the *feature level*, a cluster-wide version number that is raised after a rolling upgrade. The
 //! state machine fails if this binary does not support that level.
+//!
+//! A *table* is one keyspace of the key-value store, like a column family in RocksDB.
 
 use std::sync::Arc;
 

@@ -8,9 +8,13 @@ use crate::replicas::LocalReplica;
 /// Writes the metrics of each collection, summed over this node's replicas to keep the number of series low. Only
 /// leaders report stored data, so the sum over all nodes is the cluster total.
 ///
-/// `shards` are this node's replicas of the shard groups, the Raft groups that each store one partition of the images.
-pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, shards: &[LocalReplica]) {
-    let leaders: Vec<_> = shards.iter().filter(|shard| shard.replica.is_active_leader()).collect();
+/// `replicas` are this node's replicas of the shard groups, the Raft groups that each store one partition of the
+/// images.
+pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, replicas: &[LocalReplica]) {
+    let leaders: Vec<_> = replicas
+        .iter()
+        .filter(|replica| replica.raft.is_active_leader())
+        .collect();
     for collection in metadata
         .collections
         .iter()
@@ -22,7 +26,7 @@ pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, shards: &[LocalRepli
 
         let group_stats: Vec<_> = leaders
             .iter()
-            .filter_map(|shard| shard.state.collection(collection.uid))
+            .filter_map(|replica| replica.state.collection(collection.uid))
             .collect();
         let sum = |count: fn(&StoredCollection) -> u64| group_stats.iter().map(|stats| count(stats)).sum();
         gauge(
@@ -39,9 +43,9 @@ pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, shards: &[LocalRepli
         let help = "Size of the events of subscriptions in the groups that this node leads.";
         gauge("omma_collection_event_bytes", help, sum(|stats| stats.event_bytes));
 
-        let memory = shards
+        let memory = replicas
             .iter()
-            .map(|shard| shard.state.collection_memory_bytes(collection.uid))
+            .map(|replica| replica.state.collection_memory_bytes(collection.uid))
             .sum();
         gauge(
             "omma_collection_memory_bytes",
@@ -49,9 +53,9 @@ pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, shards: &[LocalRepli
             memory,
         );
 
-        let recalls: Vec<_> = shards
+        let recalls: Vec<_> = replicas
             .iter()
-            .flat_map(|shard| shard.state.measured_recalls(collection.uid))
+            .flat_map(|replica| replica.state.measured_recalls(collection.uid))
             .collect();
         for field in &collection.fields {
             let field_recalls: Vec<_> = recalls

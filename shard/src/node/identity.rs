@@ -21,7 +21,7 @@ struct IdentityFile {
 
 /// A node ID, and the lock on its data folder.
 #[derive(Debug)]
-pub(super) struct Identity {
+pub(super) struct NodeIdentity {
     /// A random number, chosen when the folder was created.
     pub(super) node_id: NodeId,
     _lock: File,
@@ -32,7 +32,7 @@ pub(super) fn io_error(path: &Path) -> impl Fn(std::io::Error) -> NodeError {
     move |error| NodeError::DataFolder(format!("cannot use {}: {error}", path.display()))
 }
 
-impl Identity {
+impl NodeIdentity {
     /// Locks the data folder and reads the node ID. Creates the folder and the ID if they are missing.
     pub(super) fn open(data_dir: &Path) -> Result<Self, NodeError> {
         std::fs::create_dir_all(data_dir).map_err(io_error(data_dir))?;
@@ -122,11 +122,16 @@ mod tests {
     #[test]
     fn a_data_folder_keeps_its_id_and_is_locked() {
         let dir = tempfile::tempdir().unwrap();
-        let first = Identity::open(dir.path()).unwrap();
-        assert!(Identity::open(dir.path()).unwrap_err().to_string().contains("in use"));
+        let first = NodeIdentity::open(dir.path()).unwrap();
+        assert!(
+            NodeIdentity::open(dir.path())
+                .unwrap_err()
+                .to_string()
+                .contains("in use")
+        );
         let id = first.node_id;
         drop(first);
-        assert_eq!(Identity::open(dir.path()).unwrap().node_id, id);
+        assert_eq!(NodeIdentity::open(dir.path()).unwrap().node_id, id);
     }
 
     #[test]
@@ -136,7 +141,7 @@ mod tests {
         for format in [2, FORMAT_VERSION - 1, FORMAT_VERSION + 1] {
             let contents = format!(r#"{{"format": {format}, "node_id": 7}}"#);
             std::fs::write(&file, &contents).unwrap();
-            let error = Identity::open(dir.path()).unwrap_err().to_string();
+            let error = NodeIdentity::open(dir.path()).unwrap_err().to_string();
             assert!(
                 error.contains(&format!("have format {format}")) && error.contains("an empty folder"),
                 "{error}"
@@ -149,7 +154,7 @@ mod tests {
     fn errors_describe_the_damage() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("node.json"), "{").unwrap();
-        let error = Identity::open(dir.path()).unwrap_err().to_string();
+        let error = NodeIdentity::open(dir.path()).unwrap_err().to_string();
         assert!(error.contains("node.json is damaged"), "{error}");
     }
 }

@@ -2,7 +2,7 @@
 
 use omma_common::metrics::Scrape;
 use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{JobEntry, JobPart};
+use omma_proto::internal::v1::{JobEntry, JobProgress};
 use omma_proto::v1::JobState;
 
 use crate::metadata::jobs::is_runnable;
@@ -44,7 +44,7 @@ pub(super) fn scrape(out: &mut Scrape, jobs: &[JobEntry]) {
 
         // A job has one progress report for each partition of the images.
         let reports = jobs.filter(|job| is_runnable(job)).flat_map(|job| &job.parts);
-        let sum = |count: fn(&JobPart) -> u64| reports.clone().fold(0.0, |sum, report| sum + count(report) as f64);
+        let sum = |count: fn(&JobProgress) -> u64| reports.clone().fold(0.0, |sum, report| sum + count(report) as f64);
         let mut gauge = |name, help, value| out.gauge(name, help, &[("kind", kind)], value);
         gauge(
             "omma_job_remaining_images",

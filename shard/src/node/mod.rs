@@ -1,4 +1,6 @@
 //! Assembles a shard node from its components, starts and stops it, and reports its health.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 mod collection_metrics;
 mod failure;
@@ -17,7 +19,7 @@ use omma_common::tls::Dialer;
 use omma_encoder::Encoder;
 use parking_lot::Mutex;
 
-use self::identity::Identity;
+use self::identity::NodeIdentity;
 use crate::accounts::TenantAccounts;
 use crate::admission::Admission;
 use crate::background::digest_comparison::Divergence;
@@ -51,7 +53,7 @@ pub(crate) struct Node {
     divergence: Divergence,
     started_at: Instant,
     /// Declared last, so that the data folder stays locked until the stores are closed.
-    _identity: Identity,
+    _identity: NodeIdentity,
 }
 
 impl Node {
@@ -63,7 +65,7 @@ impl Node {
         let data_dir = config.flags.data_dir.clone();
         let encoder_config = config.encoder.clone();
         config.probes.set_startup_step("locking the data folder");
-        let identity = blocking(move || Identity::open(&data_dir)).await?;
+        let identity = blocking(move || NodeIdentity::open(&data_dir)).await?;
 
         // Loading the model and opening the stores each keep a core busy, so they run at the same time.
         let encoder = async {
@@ -165,7 +167,7 @@ impl Node {
             background::event_retention::run(metadata, &self.replicas, &self.upserter.subscriptions),
             background::expiry::run(metadata, &self.replicas, &self.admission),
             background::query_samples::run(&self.config, &self.models),
-            background::retry_window::expire_request_outcomes(&self.replicas, retry_window),
+            background::outcome_retention::expire_request_outcomes(&self.replicas, retry_window),
             background::tenant_usage::run(&self.cluster, accounts),
         );
     }

@@ -79,10 +79,10 @@ impl HealthSource for Node {
         for replica in &replicas {
             scrape_raft(out, replica, self.cluster.node_id);
         }
-        for LocalReplica { replica, state, .. } in self.replicas.shards() {
-            scrape_images(out, &replica.group().to_string(), &state);
+        for LocalReplica { raft, state, .. } in self.replicas.shard_replicas() {
+            scrape_images(out, &raft.group().to_string(), &state);
         }
-        collection_metrics::scrape(out, &self.cluster.metadata.current(), &self.replicas.shards());
+        collection_metrics::scrape(out, &self.cluster.metadata.current(), &self.replicas.shard_replicas());
         job_metrics::scrape(out, &self.cluster.metadata.current().jobs);
 
         let mut proposal_count = 0;
@@ -256,9 +256,9 @@ fn scrape_images(out: &mut Scrape, group: &str, state: &ImageState) {
     let mut gauge = |name, help, value: f64| out.gauge(name, help, &[("group", group)], value);
     gauge("omma_images", "Images of this replica.", stats.image_count as f64);
     gauge(
-        "omma_index_graph_images",
+        "omma_index_indexed_images",
         "Images in vector indexes (HNSW or IVF), including tombstones.",
-        stats.graph_image_count as f64,
+        stats.indexed_image_count as f64,
     );
     let help = "Images that are not indexed yet, and are searched by a full scan.";
     gauge("omma_index_unindexed_images", help, stats.unindexed_count as f64);

@@ -11,7 +11,7 @@ use omma_common::tls::Dialer;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::identity::{Identity, io_error};
+use super::identity::{NodeIdentity, io_error};
 use crate::cluster::replica_safety;
 use crate::config::ShardConfig;
 use crate::error::NodeError;
@@ -54,9 +54,9 @@ pub(super) fn read_damage_marker(data_dir: &Path) -> Option<String> {
 pub(super) async fn reset_node(
     config: &ShardConfig,
     dialer: &Dialer,
-    identity: Identity,
+    identity: NodeIdentity,
     reason: String,
-) -> Result<Identity, NodeError> {
+) -> Result<NodeIdentity, NodeError> {
     let old_id = identity.node_id;
     tracing::error!(
         node_id = old_id,
@@ -98,7 +98,7 @@ pub(super) async fn reset_node(
 }
 
 /// Moves the data to a new quarantine folder, and returns its path. Removes earlier quarantine folders.
-fn quarantine(data_dir: &Path, identity: &Identity) -> Result<PathBuf, NodeError> {
+fn quarantine(data_dir: &Path, identity: &NodeIdentity) -> Result<PathBuf, NodeError> {
     let quarantine_dir = data_dir.join(format!("{QUARANTINE_PREFIX}{:x}", identity.node_id));
     let entries = std::fs::read_dir(data_dir)
         .map_err(io_error(data_dir))?
@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn old_data_is_quarantined_and_the_node_gets_a_new_id() {
         let dir = tempfile::tempdir().unwrap();
-        let mut identity = Identity::open(dir.path()).unwrap();
+        let mut identity = NodeIdentity::open(dir.path()).unwrap();
         for round in 0..2 {
             let old_id = identity.node_id;
             std::fs::create_dir(dir.path().join("raft")).unwrap();
@@ -155,7 +155,10 @@ mod tests {
             .filter(|entry| entry.as_ref().unwrap().path().is_dir());
         assert_eq!(folders.count(), 1, "only the newest is kept");
         assert!(
-            Identity::open(dir.path()).unwrap_err().to_string().contains("in use"),
+            NodeIdentity::open(dir.path())
+                .unwrap_err()
+                .to_string()
+                .contains("in use"),
             "the folder stays locked"
         );
     }

@@ -1,4 +1,6 @@
 //! Builds the status reports that coordinators request from this node.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use omma_common::ids::METADATA_GROUP;
 use omma_common::schema::built_in::THUMBNAIL;
@@ -7,7 +9,7 @@ use omma_proto::v1::{NodeStatus, ReplicaStatus};
 
 use super::Node;
 use crate::cluster::metadata_digest;
-use crate::group::GroupState;
+use crate::group::RaftStatus;
 use crate::images::StateStats;
 
 /// The node ID that is reported for a group whose leader is unknown.
@@ -35,9 +37,9 @@ impl Node {
         let mut replicas = vec![self.replica_state(&self.replicas.metadata.status(), metadata_stats)];
         replicas.extend(
             self.replicas
-                .shards()
+                .shard_replicas()
                 .iter()
-                .map(|shard| self.replica_state(&shard.replica.status(), shard.state.stats())),
+                .map(|replica| self.replica_state(&replica.raft.status(), replica.state.stats())),
         );
 
         let encoder_nodes = self.inference.encoder_nodes.lock().values().cloned().collect();
@@ -53,8 +55,8 @@ impl Node {
     /// slower as the number of collections grows.
     pub(crate) fn collection_status(&self, uid: u64) -> GetNodeStatusResponse {
         let mut status = GetNodeStatusResponse::default();
-        for shard in self.replicas.shards() {
-            let state = shard.replica.status();
+        for replica in self.replicas.shard_replicas() {
+            let state = replica.raft.status();
             status.replicas.push(self.replica_state(
                 &state,
                 StateStats {
@@ -62,7 +64,7 @@ impl Node {
                     ..StateStats::default()
                 },
             ));
-            if let Some(stored_collection) = shard.state.collection(uid) {
+            if let Some(stored_collection) = replica.state.collection(uid) {
                 status.collections.push(ReplicaCollectionStats {
                     group_id: state.group,
                     collection_uid: uid,
@@ -77,8 +79,8 @@ impl Node {
                         .totals
                         .get(&THUMBNAIL)
                         .map_or(0, |totals| totals.bytes),
-                    memory_bytes: shard.state.collection_memory_bytes(uid),
-                    recalls: shard.state.measured_recalls(uid).into_iter().collect(),
+                    memory_bytes: replica.state.collection_memory_bytes(uid),
+                    recalls: replica.state.measured_recalls(uid).into_iter().collect(),
                 });
             }
         }
@@ -87,7 +89,7 @@ impl Node {
 
     /// Returns the last known leader of each group that has a replica on this node.
     pub(crate) fn leader_hints(&self) -> Vec<LeaderHint> {
-        let hint = |state: GroupState| LeaderHint {
+        let hint = |state: RaftStatus| LeaderHint {
             group_id: state.group,
             leader_node_id: state.leader.unwrap_or(UNKNOWN_LEADER),
             term: state.term,
@@ -99,7 +101,7 @@ impl Node {
             .collect()
     }
 
-    fn replica_state(&self, state: &GroupState, stats: StateStats) -> ReplicaState {
+    fn replica_state(&self, state: &RaftStatus, stats: StateStats) -> ReplicaState {
         // For a shard group, report the log index at which `stats` were read, so that it matches their counts and
         // digest. The stats of the metadata group have no log index, so use Raft's.
         let applied_index = if state.group == METADATA_GROUP {
@@ -116,7 +118,7 @@ impl Node {
             applied_index,
             image_count: stats.image_count,
             digest: stats.digest,
-            graph_count: stats.graph_image_count,
+            graph_count: stats.indexed_image_count,
             unindexed_count: stats.unindexed_count,
             tombstone_count: stats.tombstone_count,
             checkpoint_index: stats.checkpoint_log_index,

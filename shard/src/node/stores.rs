@@ -8,7 +8,7 @@ use omma_common::admin::HealthSource;
 use omma_common::ids::METADATA_GROUP;
 use omma_common::tls::Dialer;
 
-use super::identity::Identity;
+use super::identity::NodeIdentity;
 use super::{failure, rejoin};
 use crate::cluster::reconcile::max_concurrent_starts;
 use crate::config::ShardConfig;
@@ -38,8 +38,8 @@ pub(super) async fn open(
     config: &ShardConfig,
     addresses: &AddressBook,
     dialer: &Dialer,
-    mut identity: Identity,
-) -> Result<(Identity, Stores, Replica, CheckpointPreloader), NodeError> {
+    mut identity: NodeIdentity,
+) -> Result<(NodeIdentity, Stores, Replica, CheckpointPreloader), NodeError> {
     // On a full disk, the stores cannot be opened.
     while let Err(error) = config.disk_space.check_room_for_log() {
         let health: Arc<dyn HealthSource> = Arc::new(config.disk_space.clone());

@@ -10,7 +10,7 @@ use crate::metadata::quotas::{self, RESOURCES};
 
 pub(super) fn scrape(out: &mut Scrape, cluster: &Cluster, accounts: &TenantAccounts) {
     let metadata = cluster.metadata.current();
-    let shards = cluster.replicas.shards();
+    let shard_replicas = cluster.replicas.shard_replicas();
     // The tenants that have reached a storage limit on this node.
     let violations = accounts.violations_on(cluster.node_id);
 
@@ -35,8 +35,8 @@ pub(super) fn scrape(out: &mut Scrape, cluster: &Cluster, accounts: &TenantAccou
         );
     }
 
-    let memory = bytes_by_tenant(&metadata, &shards, ImageState::collection_memory_bytes);
-    let disk = bytes_by_tenant(&metadata, &shards, ImageState::collection_disk_bytes);
+    let memory = bytes_by_tenant(&metadata, &shard_replicas, ImageState::collection_memory_bytes);
+    let disk = bytes_by_tenant(&metadata, &shard_replicas, ImageState::collection_disk_bytes);
     for (space, usage) in [("memory", memory), ("disk", disk)] {
         for (tenant, bytes) in usage {
             let labels = [("tenant", tenant), ("space", space)];

@@ -9,7 +9,7 @@ use crate::format::{damaged, read_payload, with_checksum};
 use crate::group::state_machine::StateError;
 use crate::store::{Store, Table};
 
-/// The name of the table that lists the groups held by this node.
+/// The name of the key-value table that lists the groups held by this node.
 const TABLE: &str = "held";
 
 /// The state of a replica on disk. The discriminant is the stored byte.

@@ -34,7 +34,7 @@ const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// This node's replica of a shard group: its Raft instance and its state machine.
 #[derive(Clone)]
 pub(crate) struct LocalReplica {
-    pub(crate) replica: Replica,
+    pub(crate) raft: Replica,
     pub(crate) state: ImageState,
     /// The resource usage of each tenant, against which writes are checked.
     accounts: Arc<TenantAccounts>,
@@ -60,7 +60,7 @@ pub(crate) struct Replicas {
     config: ImagesConfig,
     accounts: Arc<TenantAccounts>,
     /// The running replicas of shard groups.
-    shards: RwLock<HashMap<GroupId, LocalReplica>>,
+    shard_replicas: RwLock<HashMap<GroupId, LocalReplica>>,
     /// The state machines of stopped replicas, which searches or maintenance threads may still be using.
     stopped_states: Mutex<BTreeMap<GroupId, Weak<dyn Any + Send + Sync>>>,
 }
@@ -79,34 +79,34 @@ impl Replicas {
             checkpoint_preloader,
             config,
             accounts,
-            shards: RwLock::default(),
+            shard_replicas: RwLock::default(),
             stopped_states: Mutex::default(),
         }
     }
 
     /// Returns the replica of a shard group, if it is running on this node.
     pub(crate) fn get(&self, group: GroupId) -> Option<LocalReplica> {
-        self.shards.read().get(&group).cloned()
+        self.shard_replicas.read().get(&group).cloned()
     }
 
     /// Returns the running replicas of all shard groups, ordered by group ID.
-    pub(crate) fn shards(&self) -> Vec<LocalReplica> {
-        let mut shards: Vec<LocalReplica> = self.shards.read().values().cloned().collect();
-        shards.sort_by_key(|shard| shard.replica.group());
-        shards
+    pub(crate) fn shard_replicas(&self) -> Vec<LocalReplica> {
+        let mut shard_replicas: Vec<LocalReplica> = self.shard_replicas.read().values().cloned().collect();
+        shard_replicas.sort_by_key(|replica| replica.raft.group());
+        shard_replicas
     }
 
     /// Returns the replicas of the shard groups that this node leads.
     pub(crate) fn leader_replicas(&self) -> impl Iterator<Item = LocalReplica> + Send {
-        self.shards()
+        self.shard_replicas()
             .into_iter()
-            .filter(|shard| shard.replica.status().role == Role::Leader)
+            .filter(|replica| replica.raft.status().role == Role::Leader)
     }
 
     /// Returns the Raft instances of all groups, starting with the metadata group.
     pub(crate) fn raft_replicas(&self) -> Vec<Replica> {
-        let shards = self.shards().into_iter().map(|shard| shard.replica);
-        std::iter::once(self.metadata.clone()).chain(shards).collect()
+        let shard_replicas = self.shard_replicas().into_iter().map(|replica| replica.raft);
+        std::iter::once(self.metadata.clone()).chain(shard_replicas).collect()
     }
 
     /// Transfers the leadership of each group that this node leads to another replica, if there is one.
@@ -116,8 +116,8 @@ impl Replicas {
 
     /// Starts the replica of a shard group, unless it is running. First completes a pending removal of its old data.
     pub(crate) async fn start(&self, group: GroupId) -> Result<LocalReplica, NodeError> {
-        if let Some(shard) = self.get(group) {
-            return Ok(shard);
+        if let Some(replica) = self.get(group) {
+            return Ok(replica);
         }
 
         let is_released = if self.storage.inventory.is_being_removed(group) {
@@ -134,16 +134,16 @@ impl Replicas {
         let config = self.config.clone();
         let preload = self.checkpoint_preloader.take(group).await;
         let state = blocking(move || ImageState::open_preloaded(store, group, &config, preload)).await?;
-        let replica = self.storage.host.start(group, Arc::new(state.clone())).await?;
+        let raft = self.storage.host.start(group, Arc::new(state.clone())).await?;
 
-        let shard = LocalReplica {
-            replica,
+        let replica = LocalReplica {
+            raft,
             state,
             accounts: self.accounts.clone(),
             limiters: Arc::new(WriteLimiters::new(write_cost::BUDGET)),
         };
-        self.shards.write().insert(group, shard.clone());
-        Ok(shard)
+        self.shard_replicas.write().insert(group, replica.clone());
+        Ok(replica)
     }
 
     /// Stops a replica and marks its data for removal, so that its next start begins with an empty state.
@@ -155,12 +155,12 @@ impl Replicas {
 
     /// Stops a replica, and keeps its data.
     pub(crate) async fn stop(&self, group: GroupId) {
-        let shard = self.shards.write().remove(&group);
+        let replica = self.shard_replicas.write().remove(&group);
         self.storage.host.stop(group).await;
-        if let Some(shard) = shard {
-            self.stopped_states.lock().insert(group, shard.state.downgrade());
+        if let Some(replica) = replica {
+            self.stopped_states.lock().insert(group, replica.state.downgrade());
             // Dropping the state joins its maintenance thread, which may be busy building a vector index.
-            tokio::task::spawn_blocking(move || drop(shard));
+            tokio::task::spawn_blocking(move || drop(replica));
         }
     }
 
@@ -181,11 +181,11 @@ impl Replicas {
 
     /// Closes the states of all shard groups, and flushes the store. The Raft instances must have been shut down.
     pub(crate) async fn close(&self) {
-        let shards = std::mem::take(&mut *self.shards.write());
+        let shard_replicas = std::mem::take(&mut *self.shard_replicas.write());
         let store = self.storage.store.clone();
         let flush = blocking(move || {
             // Dropping the states joins their maintenance threads.
-            drop(shards);
+            drop(shard_replicas);
             store.flush()
         });
         if let Err(error) = flush.await {

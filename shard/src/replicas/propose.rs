@@ -2,6 +2,8 @@
 //!
 //! The *write budget* limits the total estimated cost of the commands that one tenant has in flight in a group. A group
 //! applies commands sequentially, so without this limit one tenant could delay all other tenants.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -75,7 +77,7 @@ impl LocalReplica {
     /// Checks that the tenant of a collection is within its storage limits on every node that is a member of the group.
     pub(crate) fn check_tenant_limits(&self, uid: u64) -> Result<(), ApiError> {
         self.accounts.check_storage_limits(uid, |node| {
-            let state = self.replica.status();
+            let state = self.raft.status();
             state.voters.contains(&node) || state.learners.contains(&node)
         })
     }
@@ -215,7 +217,7 @@ impl LocalReplica {
         }
 
         let proposal = self
-            .replica
+            .raft
             .propose_with_permit(bytes.into(), Arc::new(permit), deadline)
             .await?;
         let outcome = command::decode_outcome(&proposal.outcome);

@@ -100,6 +100,6 @@ impl Search<'_> {
                 };
             }
         }
-        Err(StateError::GroupingTimeout(COLLAPSE_TIMEOUT))
+        Err(StateError::CollapseTimeout(COLLAPSE_TIMEOUT))
     }
 }

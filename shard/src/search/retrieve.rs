@@ -25,7 +25,7 @@ use omma_proto::internal::v1::{Bonus, Fusion, GroupQuery, Signal};
 
 use super::select::FilterResults;
 use crate::group::state_machine::StateError;
-use crate::images::{DocId, KnnQuery, SearchScope, Snapshot};
+use crate::images::{DocId, KnnQuery, ReadSnapshot, SearchScope};
 
 /// If there are several signals, each one retrieves twice the number of requested hits plus this many candidates.
 const EXTRA_CANDIDATES: usize = 64;
@@ -45,7 +45,7 @@ pub(super) struct Candidate {
 
 /// The execution of one query on one snapshot.
 pub(super) struct Search<'a> {
-    pub(super) snapshot: &'a Snapshot,
+    pub(super) snapshot: &'a ReadSnapshot,
     pub(super) filters: &'a FilterResults,
     /// The hits of previous pages.
     pub(super) previous_hits: PreviousPageIds,
@@ -58,7 +58,7 @@ pub(super) struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    pub(super) fn new(snapshot: &'a Snapshot, query: &'a GroupQuery, filters: &'a FilterResults) -> Self {
+    pub(super) fn new(snapshot: &'a ReadSnapshot, query: &'a GroupQuery, filters: &'a FilterResults) -> Self {
         let knn = query.retrievers.iter().map(|retriever| match &retriever.kind {
             Some(Kind::Knn(knn)) => Some((knn.field_id, vector::from_bytes(&knn.embedding).unwrap_or_default())),
             _ => None,

@@ -2,6 +2,8 @@
 //!
 //! This includes the two kinds of *retrievers* (the scoring clauses of a query) that need only that index. A keyword
 //! retriever scores text matches, and a condition retriever gives the score 1 to the documents that match a filter.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use std::collections::BTreeMap;
 

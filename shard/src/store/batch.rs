@@ -7,7 +7,8 @@ use super::{StoreError, TableView, Value};
 /// Estimated memory that a memtable needs for each entry, in addition to its key and value.
 const ENTRY_OVERHEAD_BYTES: usize = 100;
 
-/// Changes to one table that are applied atomically. If a key is changed more than once, the last change wins.
+/// Changes to one key-value table that are applied atomically. If a key is changed more than once, the last change
+/// wins.
 #[derive(Default)]
 pub struct Batch(
     /// The new value of each key, or `None` to remove the key.

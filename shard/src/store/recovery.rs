@@ -10,7 +10,7 @@ use fjall::{Database, KeyspaceCreateOptions, PersistMode};
 
 use super::integrity;
 
-/// An internal table that is written at every startup. See [`skip_used_sequence_numbers`].
+/// An internal key-value table that is written at every startup. See [`skip_used_sequence_numbers`].
 pub(super) const STARTUP_TABLE: &str = "starts";
 /// The file that holds the flush watermark, a little-endian `u64`. All batches with lower sequence numbers have been
 /// fsynced, so no power failure can have torn them.

@@ -38,7 +38,8 @@ pub(crate) fn max_retained_versions(store_dir: &Path) -> usize {
     let list_dir = |dir: &Path| std::fs::read_dir(dir).unwrap().flatten();
     let is_manifest = |file: &std::fs::DirEntry| file.file_name().to_string_lossy().starts_with('v');
 
-    // Keyspace 0 is fjall's internal list of tables. It gains versions with each new table, but they hold no memtables.
+    // Keyspace 0 is fjall's internal list of tables. It gains versions with each new key-value table, but they hold no
+    // memtables.
     list_dir(&store_dir.join("keyspaces"))
         .filter(|table_dir| table_dir.file_name() != "0")
         .map(|table_dir| list_dir(&table_dir.path()).filter(is_manifest).count())

@@ -1,4 +1,4 @@
-//! Reads a table, either its latest state or a point-in-time snapshot.
+//! Reads a key-value table, either its latest state or a point-in-time snapshot.
 //!
 //! The storage engine, fjall, has its own snapshots, which make point lookups fast. While such a snapshot exists,
 //! however, fjall keeps all later writes to all tables in memory, so a slow reader could exhaust the memory.

@@ -70,7 +70,7 @@ impl Upserter {
     /// the caller can tell where the write stopped.
     pub(crate) async fn propose(
         &self,
-        shard: &LocalReplica,
+        replica: &LocalReplica,
         mut upsert: Upsert<'_>,
         deadline: Deadline,
     ) -> Result<(ImageOutcome, u64), ApiError> {
@@ -80,12 +80,12 @@ impl Upserter {
 
         // Split a large upsert into several Raft commands. `is_partial` marks a command that more records will follow.
         let costs = split::record_costs(&upsert.command, &remaining_records);
-        for length in shard.plan_command_sizes(upsert.header.collection_uid, costs).await? {
+        for length in replica.plan_command_sizes(upsert.header.collection_uid, costs).await? {
             let mut part = upsert.clone();
             part.command.records = remaining_records.drain(..length).collect();
             part.command.is_partial |= !remaining_records.is_empty();
 
-            let (part_outcome, part_index) = self.propose_part(shard, part, deadline).await?;
+            let (part_outcome, part_index) = self.propose_part(replica, part, deadline).await?;
             let is_truncated = part_outcome.effects.len() < length;
             split::merge_outcome(&mut outcome, part_outcome);
             last_log_index = part_index;
@@ -99,7 +99,7 @@ impl Upserter {
     /// Evaluates and proposes one command, and retries after conflicts.
     async fn propose_part(
         &self,
-        shard: &LocalReplica,
+        replica: &LocalReplica,
         upsert: Upsert<'_>,
         deadline: Deadline,
     ) -> Result<(ImageOutcome, u64), ApiError> {
@@ -119,7 +119,7 @@ impl Upserter {
 
         let mut had_conflict = false;
         loop {
-            let last_subscription_id = shard
+            let last_subscription_id = replica
                 .state
                 .collection(uid)
                 .map_or(0, |stored| stored.last_subscription_id);
@@ -145,7 +145,7 @@ impl Upserter {
             let subscriptions = self.subscriptions.get(uid, last_subscription_id, deadline).await?;
             command.last_subscription_id = Some(subscriptions.last_id);
             if subscriptions.is_empty() && !has_conditions {
-                return shard
+                return replica
                     .propose_command(build_command(header, request_id, Command::Upsert(command)), deadline)
                     .await;
             }
@@ -153,16 +153,16 @@ impl Upserter {
             // Evaluating an image costs about as much as a search, so it needs a read permit.
             let client = self.admission.accounts.client_id_for_collection(uid);
             let permit = self.admission.admit_read(client, deadline).await?;
-            let evaluation = Evaluation {
+            let evaluation = EvaluationInputs {
                 subscriptions,
                 header: header.clone(),
                 condition: condition.clone(),
                 max_events: self.max_events as usize,
             };
-            let state = shard.state.clone();
+            let state = replica.state.clone();
             let upsert = command.clone();
             let upsert = blocking_with_permit(permit, move || evaluation.run(&state, upsert)).await?;
-            if let Some(result) = shard
+            if let Some(result) = replica
                 .try_propose(build_command(header, request_id, Command::Upsert(upsert)), deadline)
                 .await?
             {
@@ -185,14 +185,14 @@ impl Upserter {
 }
 
 /// The inputs for checking the conditions and matching the subscriptions of one command on a blocking thread.
-struct Evaluation {
+struct EvaluationInputs {
     subscriptions: Arc<Subscriptions>,
     header: GroupRequestHeader,
     condition: Option<Arc<Filter>>,
     max_events: usize,
 }
 
-impl Evaluation {
+impl EvaluationInputs {
     /// Evaluates the condition of each record, and adds the subscriptions that it matches. Matching uses the image as
     /// it will be after the write, including the values that it inherits from the stored image.
     ///

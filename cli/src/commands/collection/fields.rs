@@ -8,6 +8,8 @@
 //! - `outlier` and `mislabeled` find unusual images, and images whose label is probably wrong.
 //!
 //! A vector space identifies a model together with its preprocessing. Only embeddings of the same space are comparable.
+//!
+//! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
 use std::path::PathBuf;
 

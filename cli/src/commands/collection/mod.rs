@@ -3,6 +3,8 @@
 //! A collection has fields, each of which stores one kind of value for every image, such as a model's embedding.
 //! A regions field stores embeddings of rectangular parts of each image. A vector space ID names the model that
 //! produced an embedding, so that embeddings of different models are never compared.
+//!
+//! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
 mod estimate;
 mod fields;

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use omma_sync::{ContainerKind, CountWithExample, Failure, KeepReason, PassResults, SkipReason};
+use omma_sync::{ContainerKind, CountWithExample, Failure, NotPrunedReason, PassResults, SkipReason};
 use serde_json::{Value, json};
 
 use crate::exit::CliError;
@@ -213,7 +213,7 @@ impl Report {
     /// Reports the stored images whose files are missing.
     fn add_missing(&mut self, collection: &str, results: &PassResults) {
         for (reason, ids) in &results.missing_images.kept {
-            let (explanation, hint) = explain_keep_reason(*reason);
+            let (explanation, hint) = explain_not_pruned(*reason);
             let label = format!("still in {collection}, because {explanation}:");
             self.add(&label, &count_with_example(ids.iter()), "image", hint);
         }
@@ -257,25 +257,25 @@ fn render_text(collection: &str, results: &PassResults) -> String {
 }
 
 /// Returns why images were kept although their files are missing, and a hint on how to delete them.
-fn explain_keep_reason(reason: KeepReason) -> (&'static str, &'static str) {
+fn explain_not_pruned(reason: NotPrunedReason) -> (&'static str, &'static str) {
     match reason {
-        KeepReason::EmptyFolder => (
+        NotPrunedReason::EmptyFolder => (
             "their folder exists but has no images",
             " (is a disk missing? If not, delete the folder or name it in --exclude)",
         ),
-        KeepReason::Renamed => (
+        NotPrunedReason::Renamed => (
             "their files may have new names that are not stored yet",
             " (--prune keeps them until then)",
         ),
-        KeepReason::PartialListing => (
+        NotPrunedReason::PartialListing => (
             "they have attributes, and their files may be in a folder that this run could not see",
             " (index the whole folder; make each subfolder readable, or name it in --exclude)",
         ),
-        KeepReason::UniqueAttributes => (
+        NotPrunedReason::UniqueAttributes => (
             "they have attributes that other copies of the same files lack",
             " (give those files attributes with --attributes, or delete the images with `omma delete`)",
         ),
-        KeepReason::OtherFolder => (
+        NotPrunedReason::OtherFolder => (
             "another folder has them, too",
             " (--prune=all deletes them; use --moved-from if this folder had another path)",
         ),

@@ -19,12 +19,12 @@ use super::folder_content::FolderContent;
 use crate::error::SyncError;
 use crate::ids::source_file_id;
 use crate::lookup::MAX_LOOKUP_IMAGES;
-use crate::pass_results::{KeepReason, MissingImages};
+use crate::pass_results::{MissingImages, NotPrunedReason};
 use crate::state::sync_state::SyncState;
 
 /// How much `--prune` may delete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Prune {
+pub enum PruneMode {
     /// This folder's images whose files are missing, unless more than half of its files are missing.
     Few,
     /// This folder's images whose files are missing, regardless of their number.
@@ -80,40 +80,40 @@ pub(crate) async fn find(
         let Some((stat, digest)) = sync_state.indexed.get(&id).map(|file| (file.stat, file.digest)) else {
             continue;
         };
-        let keep_reason = if content.was_in_empty_folder(&id) {
+        let not_pruned_reason = if content.was_in_empty_folder(&id) {
             // An empty folder may be the mount point of a disk that is not mounted.
-            Some(KeepReason::EmptyFolder)
+            Some(NotPrunedReason::EmptyFolder)
         } else if is_pending_rename(stat) {
             // The file may have been renamed, and the new image has yet to inherit this image's attributes.
-            Some(KeepReason::Renamed)
+            Some(NotPrunedReason::Renamed)
         } else if !digests_with_attributes.contains(&digest) || digests_of_copies_with_attributes.contains(&digest) {
             // The image has no attributes, or a remaining copy has attributes too.
             None
         } else if present_digests.contains(&digest) {
-            Some(KeepReason::UniqueAttributes)
+            Some(NotPrunedReason::UniqueAttributes)
         } else {
             // If only a part of the folder was listed, the file may have moved to an unlisted subfolder.
-            content.is_partial.then_some(KeepReason::PartialListing)
+            content.is_partial.then_some(NotPrunedReason::PartialListing)
         };
         // The rename is complete if the content is indexed under another ID, and no attributes remain to be copied.
         let has_moved = present_digests.contains(&digest)
             && !is_pending_rename(stat)
-            && keep_reason != Some(KeepReason::UniqueAttributes);
+            && not_pruned_reason != Some(NotPrunedReason::UniqueAttributes);
         if has_moved {
             sync_state.mark_renamed([&id]);
         }
 
-        match keep_reason {
+        match not_pruned_reason {
             // The image has already expired, or another client has deleted or replaced it.
             _ if !etags.contains_key(&id) => {
                 sync_state.mark_gone(&id);
-                if keep_reason.is_none() && sync_state.has_expired(&id) {
+                if not_pruned_reason.is_none() && sync_state.has_expired(&id) {
                     images.expired.push(id);
                 }
             }
-            Some(keep_reason) => images.kept.entry(keep_reason).or_default().push(id),
+            Some(not_pruned_reason) => images.kept.entry(not_pruned_reason).or_default().push(id),
             None if sync_state.is_in_other_folder(&id, digest.as_bytes()).await => {
-                images.kept.entry(KeepReason::OtherFolder).or_default().push(id);
+                images.kept.entry(NotPrunedReason::OtherFolder).or_default().push(id);
             }
             None => {
                 if !present_digests.contains(&digest) {
@@ -182,7 +182,7 @@ pub(crate) async fn flag_as_missing(
     let kept_ids = images
         .kept
         .iter()
-        .filter(|(keep_reason, _)| **keep_reason != KeepReason::OtherFolder)
+        .filter(|(reason, _)| **reason != NotPrunedReason::OtherFolder)
         .flat_map(|(_, ids)| ids);
     let needs_flag = |id: &&String| images.unflagged_ids.contains(*id) && sync_state.indexed.contains_key(*id);
     let ids: Vec<_> = images.ids.iter().chain(kept_ids).filter(needs_flag).collect();
@@ -212,7 +212,7 @@ pub(crate) async fn delete(
     content: &FolderContent,
     sync_state: &mut SyncState,
     images: &mut MissingImages,
-    prune: Prune,
+    prune: PruneMode,
 ) -> Result<u64, SyncError> {
     if let Some(rejection) = prune_rejection(prune, images, content) {
         return Err(SyncError::Failed(rejection));
@@ -220,25 +220,25 @@ pub(crate) async fn delete(
 
     // If another folder still has the file, only this folder's sync state forgets the image. The image is deleted when
     // the last of these folders is pruned.
-    let shared_ids = images.kept.get(&KeepReason::OtherFolder).into_iter().flatten();
+    let shared_ids = images.kept.get(&NotPrunedReason::OtherFolder).into_iter().flatten();
     if !content.is_empty() {
         sync_state.forget(shared_ids.chain(&images.expired));
     }
 
     let etags: Vec<(String, String)> = match prune {
-        Prune::Few | Prune::Most => images
+        PruneMode::Few | PruneMode::Most => images
             .ids
             .iter()
             .filter_map(|id| images.etags.remove_entry(id))
             .collect(),
-        Prune::All => {
+        PruneMode::All => {
             // `--prune=all` overrides these two reasons for keeping an image.
-            images.kept.retain(|keep_reason, _| {
-                ![KeepReason::OtherFolder, KeepReason::UniqueAttributes].contains(keep_reason)
+            images.kept.retain(|reason, _| {
+                ![NotPrunedReason::OtherFolder, NotPrunedReason::UniqueAttributes].contains(reason)
             });
             // Images whose files may only have been renamed or moved are still kept.
             let renamed_ids =
-                [KeepReason::Renamed, KeepReason::PartialListing].map(|keep_reason| images.kept.get(&keep_reason));
+                [NotPrunedReason::Renamed, NotPrunedReason::PartialListing].map(|reason| images.kept.get(&reason));
             let renamed_ids: HashSet<&String> = renamed_ids.into_iter().flatten().flatten().collect();
             let mut candidates = Vec::new();
             let options = ListOptions {
@@ -257,7 +257,7 @@ pub(crate) async fn delete(
             let kept = candidates.extract_if(.., |(id, _)| content.was_in_empty_folder(id));
             images
                 .kept
-                .insert(KeepReason::EmptyFolder, kept.map(|(id, _)| id).collect());
+                .insert(NotPrunedReason::EmptyFolder, kept.map(|(id, _)| id).collect());
             candidates
         }
     };
@@ -277,7 +277,7 @@ pub(crate) async fn delete(
 }
 
 /// Returns an error message if pruning would delete suspiciously many images.
-fn prune_rejection(prune: Prune, missing_images: &MissingImages, folder_content: &FolderContent) -> Option<String> {
+fn prune_rejection(prune: PruneMode, missing_images: &MissingImages, folder_content: &FolderContent) -> Option<String> {
     let lost_file_count = missing_images.lost_file_count;
     let remaining_file_count = folder_content.remaining_file_count;
     let question = if folder_content.has_excluded_files {
@@ -286,15 +286,15 @@ fn prune_rejection(prune: Prune, missing_images: &MissingImages, folder_content:
         "Is a disk missing?"
     };
 
-    // `Prune::All` also deletes images that are not in the sync state, so it may delete some even if `missing_images`
-    // is empty.
-    if folder_content.is_empty() && (prune == Prune::All || !missing_images.ids.is_empty()) {
+    // `PruneMode::All` also deletes images that are not in the sync state, so it may delete some even if
+    // `missing_images` is empty.
+    if folder_content.is_empty() && (prune == PruneMode::All || !missing_images.ids.is_empty()) {
         return Some(format!(
             "nothing was deleted: the folder contains no images. {question} If not, use `omma delete` to delete \
              images, or `omma collection delete` to delete the whole collection"
         ));
     }
-    (prune == Prune::Few && lost_file_count > remaining_file_count).then(|| {
+    (prune == PruneMode::Few && lost_file_count > remaining_file_count).then(|| {
         let lost_images = format_count(lost_file_count as u64, "image", "images");
         let remaining = format_count(remaining_file_count as u64, "image", "images");
         format!(
@@ -310,7 +310,7 @@ mod tests {
     use crate::sources::listing::{Listing, SourceFile};
 
     fn rejection_for(
-        prune: Prune,
+        prune: PruneMode,
         lost_file_count: usize,
         remaining_file_count: usize,
         files: usize,
@@ -336,24 +336,27 @@ mod tests {
     fn rejects_pruning_more_than_half_by_default() {
         for (lost_file_count, remaining_file_count) in [(1, 1), (0, 0), (10, 1000)] {
             assert_eq!(
-                rejection_for(Prune::Few, lost_file_count, remaining_file_count, 1),
+                rejection_for(PruneMode::Few, lost_file_count, remaining_file_count, 1),
                 None
             );
         }
-        assert!(rejection_for(Prune::Few, 1, 0, 1).is_some_and(|reason| reason.contains("--prune=most")));
-        assert!(rejection_for(Prune::Few, 4, 1, 1).is_some() && rejection_for(Prune::Most, 4, 1, 1).is_none());
+        assert!(rejection_for(PruneMode::Few, 1, 0, 1).is_some_and(|reason| reason.contains("--prune=most")));
+        assert!(rejection_for(PruneMode::Few, 4, 1, 1).is_some() && rejection_for(PruneMode::Most, 4, 1, 1).is_none());
     }
 
     #[test]
     fn always_rejects_pruning_an_empty_folder() {
-        for prune in [Prune::Few, Prune::Most, Prune::All] {
+        for prune in [PruneMode::Few, PruneMode::Most, PruneMode::All] {
             assert!(
                 rejection_for(prune, 1, 0, 0).is_some_and(|reason| reason.contains("contains no images")),
                 "{prune:?}"
             );
         }
         assert_eq!(
-            (rejection_for(Prune::Few, 0, 0, 0), rejection_for(Prune::All, 1, 0, 1)),
+            (
+                rejection_for(PruneMode::Few, 0, 0, 0),
+                rejection_for(PruneMode::All, 1, 0, 1)
+            ),
             (None, None)
         );
     }

@@ -67,14 +67,14 @@ impl ApprovedFile {
 }
 
 /// Checks pairs of images against the files in the indexed folders.
-pub(super) struct Checker {
+pub(super) struct PairChecker {
     folders: IndexedFolders,
     file_checker: FileSystemChecker,
     strictness: Strictness,
     renderer: Renderer,
 }
 
-impl Checker {
+impl PairChecker {
     /// Creates a checker. Scans the indexed folders for anything that depends on the redundant files of `pairs`.
     pub(super) fn new(folders: IndexedFolders, pairs: &[ImagePair], options: &Options) -> Result<Self, SyncError> {
         let candidates: Vec<PathBuf> = pairs

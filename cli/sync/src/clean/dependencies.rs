@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use super::SkipReason;
 use super::libraries::{UserFolders, is_database, list_databases};
 use super::listing::{self, Entry, EntryKind, Listing};
-use super::mentions::{Format, Scanner, Term};
+use super::mentions::{Format, MentionScanner, Term};
 use super::names::{self, name_without_dot_prefix, normalized_name, normalized_stem};
 use crate::kind::extension;
 
@@ -279,7 +279,7 @@ impl FolderContext {
 /// A scan in progress.
 struct Walk<'a> {
     scope: &'a ScanScope<'a>,
-    scanner: Scanner,
+    scanner: MentionScanner,
     candidates: HashSet<&'a Path>,
     /// The folders that contain a candidate, at any depth.
     candidate_ancestors: HashSet<&'a Path>,
@@ -298,7 +298,7 @@ impl<'a> Walk<'a> {
         let terms = candidates.iter().flat_map(|candidate| Term::for_file(candidate));
         Ok(Self {
             scope,
-            scanner: Scanner::new(candidates)?,
+            scanner: MentionScanner::new(candidates)?,
             candidates: candidates.iter().map(PathBuf::as_path).collect(),
             candidate_ancestors: candidates.iter().flat_map(|path| path.ancestors().skip(1)).collect(),
             folders_by_term: terms.map(|term| (term, HashSet::new())).collect(),

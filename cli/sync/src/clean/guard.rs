@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use super::SkipReason;
 use super::dependencies::{DependencyScan, ScanScope};
 use super::libraries::LibraryDetector;
-use super::listing::{Attachment, ListingCache, Role};
+use super::listing::{Attachment, AttachmentRole, ListingCache};
 use super::names::{is_dataset_split, is_trash_or_cache, normalized_name, parent};
 use super::snapshot::FileSnapshot;
 use crate::kind::extension;
@@ -100,7 +100,7 @@ impl FileSystemChecker {
             // Nothing is lost if the attachment also belongs to the kept file, or if it is a variant (an image such as
             // `a-edited.jpg`) that is itself one of the duplicates.
             let is_shared = kept_path.starts_with(path) || kept_attachments.iter().any(|other| other.path == *path);
-            if is_shared || (*role == Role::Variant && is_duplicate(path)) {
+            if is_shared || (*role == AttachmentRole::Variant && is_duplicate(path)) {
                 continue;
             }
             let Some(counterpart) = self.find_counterpart(path, &kept_attachments)? else {
@@ -108,7 +108,7 @@ impl FileSystemChecker {
                 continue;
             };
             checked_attachments.kept_counterparts.push(counterpart);
-            if *role == Role::Sidecar {
+            if *role == AttachmentRole::Sidecar {
                 checked_attachments.sidecars.push(self.snapshot(path)?);
             }
         }

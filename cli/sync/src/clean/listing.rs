@@ -80,12 +80,12 @@ fn is_apple_double(path: &Path) -> bool {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Attachment {
     pub(super) path: PathBuf,
-    pub(super) role: Role,
+    pub(super) role: AttachmentRole,
 }
 
 /// How an attachment relates to its image, which determines whether it is moved to the trash with the image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
+pub(super) enum AttachmentRole {
     /// Describes this image and no other, so it moves with the image.
     Sidecar,
     /// Another image whose name extends this one's, such as `a-edited.jpg`. It stays in place.
@@ -139,13 +139,13 @@ impl Listing {
             .collect()
     }
 
-    fn role(&self, index: usize, image: &Path) -> Role {
+    fn role(&self, index: usize, image: &Path) -> AttachmentRole {
         let entry = &self.entries[index];
         let stem_with_dot = format!("{}.", normalized_stem(image));
         let has_same_stem = name_without_dot_prefix(&entry.path).starts_with(&stem_with_dot);
 
         let describes_image = match entry.kind {
-            EntryKind::Media if !has_same_stem => return Role::Variant,
+            EntryKind::Media if !has_same_stem => return AttachmentRole::Variant,
             EntryKind::Media => kind::classify_name(image) == FileKind::Image && is_live_photo_video(&entry.path),
             // macOS moves an AppleDouble file along with its owner by itself.
             EntryKind::Data if cfg!(target_os = "macos") && is_apple_double(&entry.path) => false,
@@ -153,9 +153,9 @@ impl Listing {
             EntryKind::Folder | EntryKind::Special => false,
         };
         if describes_image && self.owners[index].len() == 1 {
-            Role::Sidecar
+            AttachmentRole::Sidecar
         } else {
-            Role::Related
+            AttachmentRole::Related
         }
     }
 }

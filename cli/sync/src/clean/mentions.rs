@@ -82,13 +82,13 @@ impl Format {
 }
 
 /// Finds the terms for a fixed set of files in documents.
-pub(super) struct Scanner {
+pub(super) struct MentionScanner {
     automaton: AhoCorasick,
     /// The term of each pattern in the automaton.
     terms: Vec<Term>,
 }
 
-impl Scanner {
+impl MentionScanner {
     pub(super) fn new(files: &[PathBuf]) -> Result<Self> {
         let mut patterns = BTreeSet::new();
         for file in files {
@@ -215,7 +215,7 @@ mod tests {
     #[test]
     fn chunk_boundaries_neither_hide_nor_invent_a_name() {
         let fixture = Fixture::new(&[]);
-        let scanner = Scanner::new(&[PathBuf::from("/a/1.jpg")]).unwrap();
+        let scanner = MentionScanner::new(&[PathBuf::from("/a/1.jpg")]).unwrap();
         let name = Term::Name("1.jpg".to_owned());
 
         for offset in 0..12 {

@@ -43,7 +43,7 @@ use indicatif::ProgressBar;
 use omma_client::Omma;
 use omma_client::proto::{Collection, Image};
 
-use self::check::{ApprovedFile, Checker};
+use self::check::{ApprovedFile, PairChecker};
 use self::destination::Destination;
 use self::folders::IndexedFolders;
 pub use self::guard::Strictness;
@@ -169,7 +169,7 @@ impl Plan {
             }
         }
 
-        let mut checker = Checker::new(folders, &pairs, options)?;
+        let mut checker = PairChecker::new(folders, &pairs, options)?;
         for pair in progress.wrap_iter(pairs.into_iter()) {
             match checker.check(&pair) {
                 Ok(Some(approved)) => self.approved.push(approved),

@@ -9,7 +9,7 @@ use omma_common::shutdown::Shutdown;
 
 use super::{IndexJob, verify_stored};
 use crate::changes::folder_content::FolderContent;
-use crate::changes::missing_images::{self, Prune};
+use crate::changes::missing_images::{self, PruneMode};
 use crate::error::SyncError;
 use crate::ids::container_id;
 use crate::pass_results::PassResults;
@@ -118,7 +118,7 @@ impl IndexJob<'_> {
         if self
             .options
             .prune
-            .is_some_and(|prune| prune == Prune::All || has_missing_files())
+            .is_some_and(|prune| prune == PruneMode::All || has_missing_files())
         {
             // List again: the first listing may be hours old, and may have missed a file that was being moved.
             folder_content.add_listing(&self.list_source().await?);

@@ -27,7 +27,7 @@ use table::{read_table, reconcile_attribute_types};
 
 use crate::attributes::{AttributeTable, AttributesById, StringColumns};
 use crate::changes::folder_content::FolderContent;
-use crate::changes::missing_images::Prune;
+use crate::changes::missing_images::PruneMode;
 use crate::changes::renames::RenameDetector;
 use crate::error::{SyncError, run_blocking};
 use crate::observer::{Event, Observer};
@@ -197,7 +197,7 @@ impl<'a> IndexJob<'a> {
             return Ok(());
         }
 
-        if self.options.prune.is_some_and(|prune| prune != Prune::All) {
+        if self.options.prune.is_some_and(|prune| prune != PruneMode::All) {
             self.observer
                 .note("this machine has no record of earlier runs over this folder, so --prune finds no missing files");
             self.observer.note(

@@ -11,7 +11,7 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
 use flate2::bufread::MultiGzDecoder;
-use sample::Sample;
+use sample::WebDatasetSample;
 
 use super::container::ItemSink;
 use super::listing::SourceFile;
@@ -63,7 +63,7 @@ pub(super) fn read(file: &SourceFile, path: &Path, emit: ItemSink<'_>) -> Result
         Ok(())
     });
 
-    let mut sample = Sample::new(&file.id, sidecars_by_path, emit);
+    let mut sample = WebDatasetSample::new(&file.id, sidecars_by_path, emit);
     let result = visit(path, budget, &mut |name, content| sample.add(name, content));
     // Error messages of the archive libraries may quote the file's content.
     let sanitize = |error: io::Error| {

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::collection;
 use crate::ids::FieldId;
 use crate::schema::built_in::LAST_RESERVED_ID;
-use crate::schema::inheritance::{ImageAfterWrite, ImageBeforeWrite, Transition, image_after_write, is_inherited};
+use crate::schema::inheritance::{ImageAfterWrite, ImageBeforeWrite, ImageChange, image_after_write, is_inherited};
 use crate::schema::values::Values;
 use crate::schema::{group_request_header, stored};
 
@@ -69,16 +69,16 @@ fn write(mode: UpsertMode, digest: &'static str, values: Values) -> UpsertRecord
 }
 
 /// The stored digest, the mode and digest of a write that changes [`MODEL`], and the expected transition.
-const CASES: [(&str, UpsertMode, &str, Transition); 9] = [
-    ("p", UpsertMode::Unspecified, "p", Transition::SameContent),
-    ("p", UpsertMode::Update, "", Transition::SameContent),
-    ("p", UpsertMode::Reencode, "p", Transition::Reencoded),
-    ("", UpsertMode::Unspecified, "p", Transition::ContentAdded),
-    ("", UpsertMode::Update, "", Transition::EmbeddingUpdated),
-    ("", UpsertMode::Unspecified, "", Transition::Replaced),
-    ("p", UpsertMode::Unspecified, "q", Transition::Replaced),
-    ("p", UpsertMode::Reencode, "q", Transition::Replaced),
-    ("p", UpsertMode::Unspecified, "", Transition::Replaced),
+const CASES: [(&str, UpsertMode, &str, ImageChange); 9] = [
+    ("p", UpsertMode::Unspecified, "p", ImageChange::SameContent),
+    ("p", UpsertMode::Update, "", ImageChange::SameContent),
+    ("p", UpsertMode::Reencode, "p", ImageChange::Reencoded),
+    ("", UpsertMode::Unspecified, "p", ImageChange::ContentAdded),
+    ("", UpsertMode::Update, "", ImageChange::EmbeddingUpdated),
+    ("", UpsertMode::Unspecified, "", ImageChange::Replaced),
+    ("p", UpsertMode::Unspecified, "q", ImageChange::Replaced),
+    ("p", UpsertMode::Reencode, "q", ImageChange::Replaced),
+    ("p", UpsertMode::Unspecified, "", ImageChange::Replaced),
 ];
 
 proptest! {
@@ -86,12 +86,12 @@ proptest! {
     fn a_successor_has_the_written_and_the_inherited_values(
         mut old in stored_values(),
         mut new in values(&["", "a", "b"]),
-        (old_digest, mode, new_digest, transition) in prop::sample::select(&CASES[..]),
+        (old_digest, mode, new_digest, change) in prop::sample::select(&CASES[..]),
     ) {
         old.insert(MODEL, "old".into());
         new.insert(MODEL, "new".into());
         let ImageAfterWrite { values, is_same_document, effect } = apply(old_digest, &old, &write(mode, new_digest, new.clone()));
-        prop_assert_eq!(is_same_document, transition == Transition::SameContent);
+        prop_assert_eq!(is_same_document, change == ImageChange::SameContent);
         prop_assert!(effect == WriteEffect::Updated || (effect == WriteEffect::Unchanged && is_same_document));
         for (id, field) in schema().fields {
             let written = new.get(&id).filter(|value| !value.is_empty());
@@ -102,7 +102,7 @@ proptest! {
                 Origin::InputField => written,
                 _ if effect == WriteEffect::Unchanged => old.get(&id).or(written),
                 _ if new.contains_key(&id) => written,
-                origin => old.get(&id).filter(|_| is_inherited(origin, transition)),
+                origin => old.get(&id).filter(|_| is_inherited(origin, change)),
             };
             prop_assert_eq!(values.get(&id), expected, "field {}", id);
             // Every change to a supplied value or an annotation must be reported.
@@ -157,18 +157,18 @@ fn only_an_update_needs_an_image() {
 #[test]
 fn annotations_follow_the_content_and_computed_values_do_not() {
     let origins = [Origin::Client, Origin::Annotation, Origin::Content];
-    for (transition, expected) in [
-        (Transition::SameContent, [true, true, true]),
-        (Transition::Reencoded, [true, true, false]),
-        (Transition::Renamed, [true, true, false]),
-        (Transition::ContentAdded, [true, false, false]),
-        (Transition::EmbeddingUpdated, [true, false, true]),
-        (Transition::Replaced, [false, false, false]),
+    for (change, expected) in [
+        (ImageChange::SameContent, [true, true, true]),
+        (ImageChange::Reencoded, [true, true, false]),
+        (ImageChange::Renamed, [true, true, false]),
+        (ImageChange::ContentAdded, [true, false, false]),
+        (ImageChange::EmbeddingUpdated, [true, false, true]),
+        (ImageChange::Replaced, [false, false, false]),
     ] {
         assert_eq!(
-            origins.map(|origin| is_inherited(origin, transition)),
+            origins.map(|origin| is_inherited(origin, change)),
             expected,
-            "{transition:?}"
+            "{change:?}"
         );
     }
 }

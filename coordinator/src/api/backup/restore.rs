@@ -15,7 +15,7 @@ use omma_proto::v1 as pb;
 use crate::api::collections::define;
 use crate::api::rpc::propose::propose;
 use crate::api::rpc::rejections::creation_error;
-use crate::api::rpc::request_id::{WriteId, request_identity};
+use crate::api::rpc::request_id::{WriteId, build_idempotency_key};
 use crate::api::subscriptions::manage;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
@@ -33,7 +33,7 @@ pub(crate) async fn restore_collection(
     context: Context,
     request: pb::RestoreCollectionRequest,
 ) -> Result<pb::RestoreCollectionResponse, ApiError> {
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     let name = request.collection;
     validate::resource_name("collection", &name)?;
     let pb::BackupMetadata {
@@ -103,7 +103,7 @@ pub(crate) async fn restore_collection(
         collection: Some(definition.entry.clone()),
         subscriptions,
     };
-    let outcome = propose(&context, Some(&identity), Command::RestoreCollection(restore)).await?;
+    let outcome = propose(&context, Some(&idempotency_key), Command::RestoreCollection(restore)).await?;
     let map = context.cluster().fresh_map(context.deadline).await?;
     let collection = outcome
         .map_err(|rejection| restore_error(rejection, &map, &definition))?

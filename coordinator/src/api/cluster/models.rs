@@ -15,9 +15,9 @@ use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
 
 use crate::api::rpc::model_files::{node_addresses, send_to_node};
-use crate::api::rpc::propose::{propose, refresh_map};
+use crate::api::rpc::propose::{propose, refresh_cluster_map};
 use crate::api::rpc::rejections::generic_rejection_error;
-use crate::api::rpc::request_id::request_identity;
+use crate::api::rpc::request_id::build_idempotency_key;
 use crate::context::Context;
 use crate::error::{NodeRequestError, RetryAction};
 use crate::validate;
@@ -111,7 +111,7 @@ pub(crate) async fn load(context: Context, request: pb::LoadModelRequest) -> Res
         Err(MetadataRejection::TooManyModels) => return Err(too_many_models()),
         Err(rejection) => return Err(generic_rejection_error(rejection)),
     }
-    refresh_map(&context).await;
+    refresh_cluster_map(&context).await;
     Ok(progress)
 }
 
@@ -119,13 +119,13 @@ pub(crate) async fn delete(
     context: Context,
     request: pb::DeleteModelRequest,
 ) -> Result<pb::DeleteModelResponse, ApiError> {
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     let name = request.model;
     validate::resource_name("model", &name)?;
     let command = Command::DeleteModel(node::DeleteModel { name: name.clone() });
-    let (reason, message) = match propose(&context, Some(&identity), command).await? {
+    let (reason, message) = match propose(&context, Some(&idempotency_key), command).await? {
         Ok(_) => {
-            refresh_map(&context).await;
+            refresh_cluster_map(&context).await;
             return Ok(pb::DeleteModelResponse {});
         }
         Err(MetadataRejection::ModelNotFound) => (Reason::ModelNotFound, format!("the cluster has no model {name:?}")),

@@ -9,14 +9,14 @@ use omma_common::ids::{GroupId, NodeId};
 use omma_common::slot::SLOT_COUNT;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{
-    MetadataRejection, RemoveNode, RequestIdentity, SetGroups, SetMovesPaused, SetNodeState,
+    IdempotencyKey, MetadataRejection, RemoveNode, SetGroups, SetMovesPaused, SetNodeState,
 };
 use omma_proto::v1::{self as pb, NodeState};
 
 use super::{moves, status};
-use crate::api::rpc::propose::{propose, refresh_map};
+use crate::api::rpc::propose::{propose, refresh_cluster_map};
 use crate::api::rpc::rejections::generic_rejection_error;
-use crate::api::rpc::request_id::request_identity;
+use crate::api::rpc::request_id::build_idempotency_key;
 use crate::cluster_map::ClusterMap;
 use crate::context::Context;
 use crate::reads::pages;
@@ -44,7 +44,7 @@ fn check_node_name(node: &str) -> Result<(), ApiError> {
 /// Resolves `node` to its ID, proposes the command that `build_command` returns for it, and returns the ID.
 async fn change_node(
     context: &Context,
-    identity: RequestIdentity,
+    idempotency_key: IdempotencyKey,
     node: &str,
     build_command: impl Fn(NodeId) -> Command,
 ) -> Result<NodeId, ApiError> {
@@ -52,12 +52,12 @@ async fn change_node(
     // Bypass the cached cluster map, because the node may have joined a moment ago.
     let map = context.cluster().fresh_map(context.deadline).await?;
     // If the node is unknown, this may be a retry of its removal. Propose the command anyway, so that the metadata
-    // group can recognize the retry by its `identity`, and return the result of the first attempt.
+    // group can recognize the retry by its `idempotency_key`, and return the result of the first attempt.
     let node_id = map.find_node(node).unwrap_or(INVALID_NODE_ID);
 
-    let outcome = propose(context, Some(&identity), build_command(node_id)).await?;
+    let outcome = propose(context, Some(&idempotency_key), build_command(node_id)).await?;
     let outcome = outcome.map_err(|rejection| node_error(rejection, &map, node_id, node))?;
-    refresh_map(context).await;
+    refresh_cluster_map(context).await;
 
     // For a retry, return the node ID that the first attempt used.
     Ok(match outcome.original_command {
@@ -106,9 +106,9 @@ fn set_state_command(node_id: NodeId, state: NodeState) -> Command {
 
 pub(crate) async fn drain(context: Context, request: pb::DrainNodeRequest) -> Result<pb::DrainNodeResponse, ApiError> {
     let command = |id| set_state_command(id, NodeState::Draining);
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     Ok(pb::DrainNodeResponse {
-        node_id: change_node(&context, identity, &request.node, command).await?,
+        node_id: change_node(&context, idempotency_key, &request.node, command).await?,
     })
 }
 
@@ -117,9 +117,9 @@ pub(crate) async fn undrain(
     request: pb::UndrainNodeRequest,
 ) -> Result<pb::UndrainNodeResponse, ApiError> {
     let command = |id| set_state_command(id, NodeState::Active);
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     Ok(pb::UndrainNodeResponse {
-        node_id: change_node(&context, identity, &request.node, command).await?,
+        node_id: change_node(&context, idempotency_key, &request.node, command).await?,
     })
 }
 
@@ -128,18 +128,18 @@ pub(crate) async fn remove(
     request: pb::RemoveNodeRequest,
 ) -> Result<pb::RemoveNodeResponse, ApiError> {
     let command = |node_id| Command::RemoveNode(RemoveNode { node_id });
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     Ok(pb::RemoveNodeResponse {
-        node_id: change_node(&context, identity, &request.node, command).await?,
+        node_id: change_node(&context, idempotency_key, &request.node, command).await?,
     })
 }
 
 /// Changes a setting of the cluster.
-async fn change_setting(context: &Context, identity: RequestIdentity, command: Command) -> Result<(), ApiError> {
-    propose(context, Some(&identity), command)
+async fn change_setting(context: &Context, idempotency_key: IdempotencyKey, command: Command) -> Result<(), ApiError> {
+    propose(context, Some(&idempotency_key), command)
         .await?
         .map_err(generic_rejection_error)?;
-    refresh_map(context).await;
+    refresh_cluster_map(context).await;
     Ok(())
 }
 
@@ -147,10 +147,10 @@ pub(crate) async fn pause_moves(
     context: Context,
     request: pb::PauseMovesRequest,
 ) -> Result<pb::PauseMovesResponse, ApiError> {
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     change_setting(
         &context,
-        identity,
+        idempotency_key,
         Command::SetMovesPaused(SetMovesPaused { paused: true }),
     )
     .await?;
@@ -161,10 +161,10 @@ pub(crate) async fn resume_moves(
     context: Context,
     request: pb::ResumeMovesRequest,
 ) -> Result<pb::ResumeMovesResponse, ApiError> {
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     change_setting(
         &context,
-        identity,
+        idempotency_key,
         Command::SetMovesPaused(SetMovesPaused { paused: false }),
     )
     .await?;
@@ -182,8 +182,8 @@ pub(crate) async fn set_group_count(
                 .with_limit("slots", SLOT_COUNT),
         );
     }
-    let identity = request_identity(&context, &request, &request.request_id)?;
-    change_setting(&context, identity, Command::SetGroups(SetGroups { groups })).await?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
+    change_setting(&context, idempotency_key, Command::SetGroups(SetGroups { groups })).await?;
     Ok(pb::SetGroupCountResponse {})
 }
 

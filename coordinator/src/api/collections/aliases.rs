@@ -5,9 +5,9 @@ use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
 
-use crate::api::rpc::propose::{propose, refresh_map};
+use crate::api::rpc::propose::{propose, refresh_cluster_map};
 use crate::api::rpc::rejections::collection_error;
-use crate::api::rpc::request_id::request_identity;
+use crate::api::rpc::request_id::build_idempotency_key;
 use crate::context::Context;
 use crate::validate;
 
@@ -23,7 +23,7 @@ async fn resolve_and_authorize(context: &Context, alias: &str) -> Result<String,
 }
 
 pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Result<pb::SetAliasResponse, ApiError> {
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     let pb::SetAliasRequest {
         alias: name,
         collection,
@@ -46,9 +46,9 @@ pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
             collection: collection.clone(),
             previous_collection: previous_collection.clone(),
         });
-        match propose(&context, Some(&identity), command).await? {
+        match propose(&context, Some(&idempotency_key), command).await? {
             Ok(applied_command) => {
-                refresh_map(&context).await;
+                refresh_cluster_map(&context).await;
                 // If this request is a retry, the first attempt has already changed the alias. Report the collection
                 // that the alias pointed to before that attempt.
                 let previous_collection = match applied_command.original_command {
@@ -104,7 +104,7 @@ pub(crate) async fn delete(
     context: Context,
     request: pb::DeleteAliasRequest,
 ) -> Result<pb::DeleteAliasResponse, ApiError> {
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     let name = request.alias;
     validate::resource_name("alias", &name)?;
 
@@ -114,9 +114,9 @@ pub(crate) async fn delete(
             name: name.clone(),
             collection,
         });
-        match propose(&context, Some(&identity), command).await? {
+        match propose(&context, Some(&idempotency_key), command).await? {
             Ok(_) => {
-                refresh_map(&context).await;
+                refresh_cluster_map(&context).await;
                 return Ok(pb::DeleteAliasResponse {});
             }
             // Another request has changed the alias since it was read. Retry, to check access to its new collection.

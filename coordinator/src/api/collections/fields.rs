@@ -18,7 +18,7 @@ use super::weights;
 use crate::api::cluster::models;
 use crate::api::rpc::propose::change_collection;
 use crate::api::rpc::rejections::collection_error;
-use crate::api::rpc::request_id::request_identity;
+use crate::api::rpc::request_id::build_idempotency_key;
 use crate::api::subscriptions::manage::notify_shard_groups;
 use crate::cluster_map::cache::unknown_collection;
 use crate::cluster_map::{ClusterMap, Collection};
@@ -29,14 +29,14 @@ use crate::scatter::read_consistency::ReadConsistency;
 use crate::validate::{self, filter};
 
 pub(crate) async fn add(context: Context, request: pb::AddFieldRequest) -> Result<pb::AddFieldResponse, ApiError> {
-    let identity = request_identity(&context, &request, &request.request_id)?;
-    add_with_identity(&context, &identity, request).await
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
+    add_with_idempotency_key(&context, &idempotency_key, request).await
 }
 
-/// Adds a field. A retry with the same request `identity` has no further effect.
-pub(super) async fn add_with_identity(
+/// Adds a field. A retry with the same `idempotency_key` has no further effect.
+pub(super) async fn add_with_idempotency_key(
     context: &Context,
-    identity: &node::RequestIdentity,
+    idempotency_key: &node::IdempotencyKey,
     request: pb::AddFieldRequest,
 ) -> Result<pb::AddFieldResponse, ApiError> {
     let name = request.collection;
@@ -61,7 +61,7 @@ pub(super) async fn add_with_identity(
         field: Some(field),
         time: Some(SystemTime::now().into()),
     };
-    let outcome = change_collection(context, identity, &name, Command::AddField(add)).await?;
+    let outcome = change_collection(context, idempotency_key, &name, Command::AddField(add)).await?;
     Ok(pb::AddFieldResponse {
         collection: Some(outcome.collection),
         job_id: outcome.job_id,
@@ -100,7 +100,7 @@ async fn check_attributes(context: &Context, collection: &Collection, field: &pb
 }
 
 pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Result<pb::DropFieldResponse, ApiError> {
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     let pb::DropFieldRequest {
         collection: name,
         field,
@@ -123,7 +123,7 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
         field,
         time: Some(SystemTime::now().into()),
     };
-    let outcome = change_collection(&context, &identity, &name, Command::DropField(command)).await?;
+    let outcome = change_collection(&context, &idempotency_key, &name, Command::DropField(command)).await?;
     models::delete_unused(&context, dropped_field.as_slice()).await;
 
     // Notify the shard groups of the new schema. Until they know it, filters and etags still include the dropped field.

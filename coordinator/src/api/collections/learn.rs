@@ -11,7 +11,7 @@ use omma_learn::{Method, SelectedModel};
 use omma_proto::v1 as pb;
 
 use super::fields;
-use crate::api::rpc::request_id::request_identity;
+use crate::api::rpc::request_id::build_idempotency_key;
 use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;
 use crate::context::Context;
@@ -25,7 +25,7 @@ pub(crate) async fn learn(
     context: Context,
     request: pb::LearnProjectionRequest,
 ) -> Result<pb::LearnProjectionResponse, ApiError> {
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     validate::resource_name("collection", &request.collection)?;
     for (field, name) in [("name", &request.name), ("input", &request.input)]
         .into_iter()
@@ -101,7 +101,12 @@ pub(crate) async fn learn(
             field,
             request_id: String::new(),
         };
-        let add_response = Box::pin(fields::add_with_identity(&context, &identity, add_request)).await?;
+        let add_response = Box::pin(fields::add_with_idempotency_key(
+            &context,
+            &idempotency_key,
+            add_request,
+        ))
+        .await?;
 
         // If this is a retry, the response shows the collection after the first attempt, which may have chosen another
         // name. In that case, the field that the first attempt added is the last one.

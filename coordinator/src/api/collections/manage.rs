@@ -15,9 +15,9 @@ use omma_proto::v1 as pb;
 
 use super::{define, expiry};
 use crate::api::cluster::{models, status};
-use crate::api::rpc::propose::{AppliedCommand, change_collection, propose, refresh_map};
+use crate::api::rpc::propose::{AppliedCommand, change_collection, propose, refresh_cluster_map};
 use crate::api::rpc::rejections::{collection_error, creation_error};
-use crate::api::rpc::request_id::request_identity;
+use crate::api::rpc::request_id::build_idempotency_key;
 use crate::cluster_map::cache::unknown_collection;
 use crate::cluster_map::{Collection, send_to_leader};
 use crate::context::Context;
@@ -28,7 +28,7 @@ pub(crate) async fn create(
     context: Context,
     request: pb::CreateCollectionRequest,
 ) -> Result<pb::CreateCollectionResponse, ApiError> {
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     let pb::CreateCollectionRequest {
         collection: name,
         vector_space,
@@ -77,11 +77,11 @@ pub(crate) async fn create(
     let collection = Some(Box::pin(define::resolve_collection(&context, path_prefix, definition)).await?);
 
     let command = Command::CreateCollection(node::CreateCollection { collection });
-    let outcome = propose(&context, Some(&identity), command).await?;
+    let outcome = propose(&context, Some(&idempotency_key), command).await?;
     let collection = outcome
         .map_err(|rejection| creation_error(rejection, &name))?
         .collection;
-    refresh_map(&context).await;
+    refresh_cluster_map(&context).await;
     Ok(pb::CreateCollectionResponse {
         collection: Some(collection),
     })
@@ -156,7 +156,7 @@ pub(crate) async fn update(
         validate::resource_name("default_field", name)?;
     }
 
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     let pb::UpdateCollectionRequest {
         collection: name,
         expiry_attribute,
@@ -187,7 +187,7 @@ pub(crate) async fn update(
         text_attributes,
         target_recall,
     };
-    let outcome = change_collection(&context, &identity, &name, Command::UpdateCollection(update)).await?;
+    let outcome = change_collection(&context, &idempotency_key, &name, Command::UpdateCollection(update)).await?;
     Ok(pb::UpdateCollectionResponse {
         collection: Some(outcome.collection),
     })
@@ -199,7 +199,7 @@ pub(crate) async fn delete(
     context: Context,
     request: pb::DeleteCollectionRequest,
 ) -> Result<pb::DeleteCollectionResponse, ApiError> {
-    let identity = request_identity(&context, &request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     let name = request.collection;
     validate::resource_name("collection", &name)?;
 
@@ -208,7 +208,7 @@ pub(crate) async fn delete(
         name: name.clone(),
         time: Some(SystemTime::now().into()),
     });
-    let collection = match propose(&context, Some(&identity), mark_command).await? {
+    let collection = match propose(&context, Some(&idempotency_key), mark_command).await? {
         // On a retry, this is the collection that the first attempt marked.
         Ok(AppliedCommand { collection: entry, .. }) => Collection {
             entry,
@@ -229,14 +229,14 @@ pub(crate) async fn delete(
     drop_in_all_groups(&context, &collection).await?;
     // Remove the collection from the cached cluster map, but do not wait long. If the refresh times out, the periodic
     // poll updates the cache. Until then, the shard groups reject requests for the collection.
-    refresh_map(&context.with_deadline(context.deadline.capped_at(Duration::from_secs(1)))).await;
+    refresh_cluster_map(&context.with_deadline(context.deadline.capped_at(Duration::from_secs(1)))).await;
     Ok(pb::DeleteCollectionResponse {})
 }
 
 /// Returns the error for a collection that cannot be deleted because it has an alias.
 async fn has_alias_error(context: &Context, name: &str) -> ApiError {
     // The map is only needed to name the alias in the message.
-    refresh_map(context).await;
+    refresh_cluster_map(context).await;
     let map = context.cluster().cached_map();
     let alias = map.and_then(|map| {
         let (alias, _) = map.aliases.iter().find(|(_, collection)| *collection == name)?;

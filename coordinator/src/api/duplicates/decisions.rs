@@ -16,7 +16,7 @@ use omma_proto::internal::v1::{ChangeDuplicatesRequest, DuplicateChange, GroupIm
 use omma_proto::v1::{self as pb, Decision};
 
 use super::kept_copies;
-use super::member::{self, Member};
+use super::member::{self, StoredImage};
 use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
@@ -69,7 +69,8 @@ pub(crate) async fn decide(
                 format!("leaves no visible copy of {id:?}: keep one of its group"),
             )
         };
-        let assign = move |members: &[Member]| kept_copies::assign(members, &mut all_changes).map(|()| all_changes);
+        let assign =
+            move |members: &[StoredImage]| kept_copies::assign(members, &mut all_changes).map(|()| all_changes);
         all_changes = member::with_decoded_members(context, group, assign)
             .await?
             .map_err(no_kept_copy)?;
@@ -89,7 +90,7 @@ pub(crate) async fn decide(
 
     let mut session = Session::default();
     for (group, index) in log_indexes {
-        session.require(group, index);
+        session.record_write(group, index);
     }
     Ok(pb::DecideDuplicatesResponse {
         session_token: Some(session.to_token()),
@@ -219,7 +220,7 @@ fn separation_key(ids: &[String]) -> String {
 fn check_changes(changes: &Changes, images: Vec<GroupImage>) -> Result<BTreeSet<String>, ApiError> {
     let members: HashMap<_, _> = images
         .into_iter()
-        .map(Member::from_image)
+        .map(StoredImage::decode)
         .map(|image| (image.id.clone(), image))
         .collect();
 
@@ -232,7 +233,7 @@ fn check_changes(changes: &Changes, images: Vec<GroupImage>) -> Result<BTreeSet<
                 format!("has {id:?}, which is in no group of duplicates"),
             ));
         }
-        if !change.separation.is_empty() && image.state.separations.len() >= MAX_SEPARATIONS {
+        if !change.separation.is_empty() && image.duplicate_state.separations.len() >= MAX_SEPARATIONS {
             let problem = format!("has {id:?}, which is in too many such lists: reset it, and name all in one list");
             return Err(ApiError::invalid_field(*field, problem).with_limit("separations", MAX_SEPARATIONS));
         }

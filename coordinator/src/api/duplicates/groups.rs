@@ -15,7 +15,7 @@ use omma_proto::attributes::{integer, string};
 use omma_proto::v1::{self as pb, DuplicateKind};
 use prost::Message;
 
-use super::member::{self, Member};
+use super::member::{self, StoredImage};
 use super::page_size;
 use super::response::{build_group, is_implied_by_first_page};
 use crate::cluster_map::Collection;
@@ -81,14 +81,18 @@ pub(crate) async fn list(
         mut next_page_token,
         ..
     } = list::read_page(&context, collection, &list_request, |_| vec![DUPLICATES]).await?;
-    let representatives: Vec<_> = images.into_iter().map(Member::from_image).collect();
+    let representatives: Vec<_> = images.into_iter().map(StoredImage::decode).collect();
 
     let reader = GroupReader {
         context: &context,
         collection: &collection,
         read_consistency: &ReadConsistency::linearizable(),
     };
-    let ids = representatives.iter().filter_map(Member::group_id).cloned().collect();
+    let ids = representatives
+        .iter()
+        .filter_map(StoredImage::group_id)
+        .cloned()
+        .collect();
     let members = member::read_groups(reader, &ids, &[ATTRIBUTES, FILE_ATTRIBUTES]).await?;
 
     // Identical documents or videos form one group for each page or frame. Only the group of the first page is listed,
@@ -112,7 +116,7 @@ pub(crate) async fn list(
         };
 
         let expiry_attribute = collection.entry.expiry_attribute.clone();
-        let build = move |members: &[Member]| build_group(members, &expiry_attribute);
+        let build = move |members: &[StoredImage]| build_group(members, &expiry_attribute);
         // Members may have left the group since the detection job ran, so `should_list` checks that it still has a
         // requested kind. A representative that is being renamed briefly exists under its old and its new ID. Only one
         // of them equals `group_id`, so the group is listed once.
@@ -129,7 +133,7 @@ pub(crate) async fn list(
     if (pages::truncate_to_fit(&mut groups, MAX_PAGE_BYTES) || page_bytes > MAX_PAGE_BYTES)
         && let Some(last) = groups.last()
     {
-        next_page_token = list::token_after(&list_request, &collection, last.group_id.as_bytes());
+        next_page_token = list::page_token_after(&list_request, &collection, last.group_id.as_bytes());
     }
     let counts = if request.page_token.is_empty() {
         count_by_kind(reader).await?

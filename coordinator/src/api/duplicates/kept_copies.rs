@@ -10,7 +10,7 @@ use omma_common::file_attributes::MISSING_FLAG;
 use omma_proto::internal::v1::DuplicateChange;
 use omma_proto::v1::Decision;
 
-use super::member::Member;
+use super::member::StoredImage;
 
 /// The value of `kept_copy_key` for an image that has no kept copy.
 const NO_KEPT_COPY: i64 = 0;
@@ -20,7 +20,7 @@ const NO_KEPT_COPY: i64 = 0;
 ///
 /// # Errors
 /// Returns the ID of a hidden image if no visible image is left.
-pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateChange>) -> Result<(), String> {
+pub(super) fn assign(group: &[StoredImage], changes: &mut BTreeMap<String, DuplicateChange>) -> Result<(), String> {
     let new_change = |id: &String, decision: Decision| DuplicateChange {
         id: id.clone(),
         decision: Some(decision.into()),
@@ -36,20 +36,21 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
                 .or_insert_with(|| new_change(&member.id, Decision::Unspecified));
         }
         if let Some(change) = changes.get(&member.id) {
-            member.state = state::apply_change(std::mem::take(&mut member.state), change);
+            member.duplicate_state = state::apply_change(std::mem::take(&mut member.duplicate_state), change);
         }
     }
 
     let is_hidden = |content_key| {
-        updated_group
-            .iter()
-            .any(|member| member.state.decision() == Decision::Hidden && member.content_key() == Some(content_key))
+        updated_group.iter().any(|member| {
+            member.duplicate_state.decision() == Decision::Hidden && member.content_key() == Some(content_key)
+        })
     };
     for member in &updated_group {
         // An orphan needs a kept copy if it has just been hidden and has none yet, or if its kept copy has just
         // been hidden. If its kept copy has left the group instead, the image simply becomes visible again.
         let needs_kept_copy = member.is_orphan(&updated_group)
-            && (member.state.kept_copy_key == NO_KEPT_COPY || is_hidden(member.state.kept_copy_key));
+            && (member.duplicate_state.kept_copy_key == NO_KEPT_COPY
+                || is_hidden(member.duplicate_state.kept_copy_key));
         if !needs_kept_copy {
             continue;
         }
@@ -58,7 +59,7 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
             .iter()
             .filter(|other| other.visible_content_key().is_some())
             .min_by_key(|other| kept_copy_sort_key(other, member))
-            .and_then(Member::visible_content_key)
+            .and_then(StoredImage::visible_content_key)
             .ok_or_else(|| member.id.clone())?;
         let change = changes
             .entry(member.id.clone())
@@ -74,11 +75,11 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
 /// 2. It has the same bytes as the hidden image.
 /// 3. The user chose to keep it.
 /// 4. It is the group's representative (the image with which all members were compared), or is most similar to it.
-fn kept_copy_sort_key(candidate: &Member, hidden_image: &Member) -> impl Ord + use<> {
+fn kept_copy_sort_key(candidate: &StoredImage, hidden_image: &StoredImage) -> impl Ord + use<> {
     // `relation` says how a member differs from the representative, and its kinds are numbered from most to least
     // similar. The representative itself has no relation, so it gets `None`, which sorts first.
     let kind = candidate
-        .state
+        .duplicate_state
         .membership
         .as_ref()
         .and_then(|membership| membership.relation.as_ref())
@@ -86,7 +87,7 @@ fn kept_copy_sort_key(candidate: &Member, hidden_image: &Member) -> impl Ord + u
     (
         candidate.file_attributes.contains_key(MISSING_FLAG),
         candidate.content_key() != hidden_image.content_key(),
-        candidate.state.decision() != Decision::Kept,
+        candidate.duplicate_state.decision() != Decision::Kept,
         kind,
     )
 }
@@ -118,9 +119,9 @@ mod tests {
                 Decision::Hidden
             }
             .into();
-            Member {
+            StoredImage {
                 id: content_key.to_string(),
-                state: DuplicateState {
+                duplicate_state: DuplicateState {
                     membership,
                     decision,
                     kept_copy_key: kept_copy,
@@ -141,8 +142,8 @@ mod tests {
         };
         let mut changes = decisions.iter().map(change).collect();
         assign(&group, &mut changes)?;
-        let new_kept_copy = |member: Member| {
-            state::apply_change(member.state, &changes.remove(&member.id).unwrap_or_default()).kept_copy_key
+        let new_kept_copy = |member: StoredImage| {
+            state::apply_change(member.duplicate_state, &changes.remove(&member.id).unwrap_or_default()).kept_copy_key
         };
         Ok(group.into_iter().map(new_kept_copy).collect())
     }

@@ -24,13 +24,13 @@ use crate::context::Context;
 use crate::reads::list;
 use crate::router::GroupReader;
 
-/// An image in a duplicate group.
+/// An image as its shard stores it, reduced to the fields that are needed to compare it with its duplicates.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Member {
+pub(super) struct StoredImage {
     pub(super) id: String,
     pub(super) content_digest: Bytes,
     /// The image's group, and the user's decision to keep or hide the image.
-    pub(super) state: DuplicateState,
+    pub(super) duplicate_state: DuplicateState,
     /// The user's attributes. They are only compared for equality and may be large, so each value is replaced by its
     /// digest. Timestamps are the exception, because callers need to know which image expires later.
     pub(super) attributes: Attributes,
@@ -38,8 +38,8 @@ pub(super) struct Member {
     pub(super) file_attributes: Attributes,
 }
 
-impl Member {
-    pub(super) fn from_image(image: GroupImage) -> Self {
+impl StoredImage {
+    pub(super) fn decode(image: GroupImage) -> Self {
         let GroupImage {
             id,
             content_digest,
@@ -54,35 +54,35 @@ impl Member {
             }
         }
 
-        let mut state = state::read(&values);
+        let mut duplicate_state = state::read(&values);
         // Bound the lists of the user's "not duplicates" decisions (`separations`) and of verified copies. Omma never
         // writes longer lists, but a modified backup could contain them.
-        state.separations.truncate(MAX_SEPARATIONS);
-        if let Some(membership) = &mut state.membership {
+        duplicate_state.separations.truncate(MAX_SEPARATIONS);
+        if let Some(membership) = &mut duplicate_state.membership {
             membership.unedited_copies.truncate(MAX_UNEDITED_COPIES);
         }
 
         Self {
             id,
             content_digest,
-            state,
+            duplicate_state,
             attributes,
             file_attributes,
         }
     }
 
     pub(super) fn group_id(&self) -> Option<&String> {
-        Some(&self.state.membership.as_ref()?.group_id)
+        Some(&self.duplicate_state.membership.as_ref()?.group_id)
     }
 
     /// Returns the key that all images with the same bytes share, or `None` if the image is in no group.
     pub(super) fn content_key(&self) -> Option<i64> {
-        Some(self.state.membership.as_ref()?.content_key)
+        Some(self.duplicate_state.membership.as_ref()?.content_key)
     }
 
     /// Returns the content key if the image is not hidden, and can therefore serve as a kept copy.
     pub(super) fn visible_content_key(&self) -> Option<i64> {
-        if self.state.decision() == Decision::Hidden {
+        if self.duplicate_state.decision() == Decision::Hidden {
             return None;
         }
         self.content_key()
@@ -91,10 +91,10 @@ impl Member {
     /// Returns whether the image is marked as hidden, but has no visible kept copy in `group`. Searches treat such an
     /// image as visible.
     pub(super) fn is_orphan(&self, group: &[Self]) -> bool {
-        self.state.decision() == Decision::Hidden
+        self.duplicate_state.decision() == Decision::Hidden
             && group
                 .iter()
-                .all(|other| other.visible_content_key() != Some(self.state.kept_copy_key))
+                .all(|other| other.visible_content_key() != Some(self.duplicate_state.kept_copy_key))
     }
 }
 
@@ -146,9 +146,9 @@ pub(super) async fn read_groups(
 pub(super) async fn with_decoded_members<T: Send + 'static>(
     context: &Context,
     group: Vec<GroupImage>,
-    work: impl FnOnce(&[Member]) -> T + Send + 'static,
+    work: impl FnOnce(&[StoredImage]) -> T + Send + 'static,
 ) -> Result<T, ApiError> {
     context
-        .run_blocking(move || work(&group.into_iter().map(Member::from_image).collect::<Vec<_>>()))
+        .run_blocking(move || work(&group.into_iter().map(StoredImage::decode).collect::<Vec<_>>()))
         .await
 }

@@ -24,7 +24,7 @@ pub(crate) use self::lookup::{compare_collections, search_duplicates};
 use super::jobs;
 use super::rpc::propose::propose;
 use super::rpc::rejections::collection_error;
-use crate::api::rpc::request_id::request_identity;
+use crate::api::rpc::request_id::build_idempotency_key;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::router::to_outcome_unknown;
@@ -35,13 +35,13 @@ pub(crate) async fn find(
     collection: Arc<Collection>,
     request: Arc<pb::FindDuplicatesRequest>,
 ) -> Result<pb::FindDuplicatesResponse, ApiError> {
-    let identity = request_identity(&context, &*request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &*request, &request.request_id)?;
     let start = StartDuplicates {
         collection_uid: collection.entry.uid,
         time: Some(SystemTime::now().into()),
     };
 
-    let outcome = propose(&context, Some(&identity), Command::StartDuplicates(start)).await?;
+    let outcome = propose(&context, Some(&idempotency_key), Command::StartDuplicates(start)).await?;
     let job_id = outcome
         .map_err(|rejection| collection_error(rejection, &request.collection))?
         .job_id;

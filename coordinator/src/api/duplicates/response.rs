@@ -5,12 +5,6 @@
 //!
 //! Images with the same bytes share a *content key*. An image that a user has hidden from searches stores the content
 //! key of its *kept copy*, the visible image that is shown in its place.
-//!
-//! Three nested records describe each image:
-//!
-//! - `member` is the image itself, with its ID and attributes.
-//! - `member.state` is its stored duplicate state, which includes the user's decision and the key of its kept copy.
-//! - `membership` is the part of that state that places the image in a group, with its relation and content key.
 
 use std::collections::HashMap;
 
@@ -18,7 +12,7 @@ use omma_common::duplicates::FileAttributesView;
 use omma_common::file_attributes::MISSING_FLAG;
 use omma_proto::v1::{Decision, DuplicateGroup, DuplicateImage, DuplicateKind, KeepReason, Relation, Verdict};
 
-use super::member::Member;
+use super::member::StoredImage;
 use super::verdicts::{Candidate, assign_verdicts};
 
 /// The file metadata that helps a user choose which copy to keep.
@@ -36,7 +30,7 @@ const REPORTED_FILE_ATTRIBUTES: [&str; 10] = [
 ];
 
 /// Builds the group from its members. Returns `None` if the representative is missing, or is the only member.
-pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<DuplicateGroup> {
+pub(super) fn build_group(members: &[StoredImage], expiry_attribute: &str) -> Option<DuplicateGroup> {
     // Each member is a candidate for the copy to keep. `assign_verdicts` ranks the candidates, best first.
     let candidates = Candidate::from_members(members, expiry_attribute);
     let ranked_images = assign_verdicts(&candidates);
@@ -47,7 +41,7 @@ pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<
         if candidate.decision != Decision::Hidden {
             kept_copy_ids
                 .entry(candidate.membership.content_key)
-                .or_insert(&candidate.member.id);
+                .or_insert(&candidate.image.id);
         }
     }
 
@@ -56,7 +50,7 @@ pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<
     let mut images = Vec::new();
     for (candidate, mut image) in ranked_images {
         let Candidate {
-            member,
+            image: stored_image,
             membership,
             decision,
             ..
@@ -75,10 +69,12 @@ pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<
         }
         link_identical(
             &mut image,
-            best_id_by_content.entry(membership.content_key).or_insert(&member.id),
+            best_id_by_content
+                .entry(membership.content_key)
+                .or_insert(&stored_image.id),
         );
 
-        image.file_attributes = member.file_attributes.clone();
+        image.file_attributes = stored_image.file_attributes.clone();
         image
             .file_attributes
             .retain(|name, _| REPORTED_FILE_ATTRIBUTES.contains(&name.as_str()));
@@ -88,12 +84,12 @@ pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<
         image.keep = image.verdict() != Verdict::Redundant && *decision != Decision::Hidden;
         if *decision == Decision::Hidden {
             image.kept_copy_id = kept_copy_ids
-                .get(&member.state.kept_copy_key)
+                .get(&stored_image.duplicate_state.kept_copy_key)
                 .map(|id| (*id).clone())
                 .unwrap_or_default();
         }
-        // A `KeepReason` says why another copy is kept instead of this image. If this image is not redundant, the only
-        // possible reason is that the user decided to hide it.
+        // `reason` explains why the *other* copy is the one to keep. If this image is not redundant, the only possible
+        // reason is that the user decided to hide it.
         if !image.keep && image.verdict() != Verdict::Redundant {
             image.set_reason(KeepReason::Decided);
         }

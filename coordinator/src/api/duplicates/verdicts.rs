@@ -23,14 +23,14 @@ use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{Decision, DuplicateImage, DuplicateKind, KeepReason, Relation, ReviewReason, Verdict};
 
 use self::file_name::FileName;
-use super::member::Member;
+use super::member::StoredImage;
 
 /// The maximum number of kept images that one image is compared with.
 const MAX_COMPARISONS: usize = 8;
 
 /// A member of the group, with the properties that determine its verdict.
 pub(super) struct Candidate<'a> {
-    pub(super) member: &'a Member,
+    pub(super) image: &'a StoredImage,
     pub(super) membership: &'a Membership,
     /// The user's decision. A hidden image counts as undecided if the copy that was kept in its place no longer exists.
     pub(super) decision: Decision,
@@ -45,39 +45,39 @@ pub(super) struct Candidate<'a> {
 
 impl<'a> Candidate<'a> {
     /// Returns a candidate for each of the `members` that is still in the group.
-    pub(super) fn from_members(members: &'a [Member], expiry_attribute: &'a str) -> Vec<Self> {
-        let visible_content_keys: HashSet<i64> = members.iter().filter_map(Member::visible_content_key).collect();
+    pub(super) fn from_members(members: &'a [StoredImage], expiry_attribute: &'a str) -> Vec<Self> {
+        let visible_content_keys: HashSet<i64> = members.iter().filter_map(StoredImage::visible_content_key).collect();
         let mut file_reference_counts = HashMap::<_, usize>::new();
         for key in members.iter().filter_map(file_key) {
             *file_reference_counts.entry(key).or_default() += 1;
         }
 
         let mut candidates = Vec::new();
-        for member in members {
-            let Some(membership) = &member.state.membership else {
+        for image in members {
+            let Some(membership) = &image.duplicate_state.membership else {
                 continue;
             };
-            let decision = match member.state.decision() {
-                Decision::Hidden if !visible_content_keys.contains(&member.state.kept_copy_key) => {
+            let decision = match image.duplicate_state.decision() {
+                Decision::Hidden if !visible_content_keys.contains(&image.duplicate_state.kept_copy_key) => {
                     Decision::Unspecified
                 }
                 decision => decision,
             };
             candidates.push(Self {
-                member,
+                image,
                 membership,
                 decision,
-                quality: FileQuality::new(&member.id, &member.file_attributes),
-                name: FileName::from_id(&member.id),
+                quality: FileQuality::new(&image.id, &image.file_attributes),
+                name: FileName::from_id(&image.id),
                 expiry_attribute,
-                shares_file: file_key(member).is_some_and(|key| file_reference_counts[&key] > 1),
+                shares_file: file_key(image).is_some_and(|key| file_reference_counts[&key] > 1),
             });
         }
         candidates
     }
 
     fn file(&self) -> FileAttributesView<'a> {
-        FileAttributesView(&self.member.file_attributes)
+        FileAttributesView(&self.image.file_attributes)
     }
 
     /// Returns the key that all images with the same bytes share.
@@ -87,7 +87,7 @@ impl<'a> Candidate<'a> {
 
     /// Returns when the image expires, in seconds since 1970, or `i64::MAX` if it never does.
     fn expiry_seconds(&self) -> i64 {
-        let value = self.member.attributes.get(self.expiry_attribute);
+        let value = self.image.attributes.get(self.expiry_attribute);
         match value.and_then(|value| value.kind.as_ref()) {
             Some(Kind::TimestampValue(time)) => time.seconds,
             _ => i64::MAX,
@@ -109,7 +109,7 @@ impl<'a> Candidate<'a> {
     /// Returns a sort key that is lowest for the best image to keep. `is_inferior` means that another copy is clearly
     /// better.
     fn sort_key(&self, is_inferior: bool) -> impl Ord + use<'a> {
-        let id = self.member.id.as_str();
+        let id = self.image.id.as_str();
         let relation = self.membership.relation.as_ref();
         let kind = relation.map_or(DuplicateKind::Identical, Relation::kind);
         // The ID of an image inside a document, video or archive has a fragment, as in `report.pdf#page=2`.
@@ -135,7 +135,7 @@ impl<'a> Candidate<'a> {
             self.quality.pixel_count,
             self.shares_file,
             self.expiry_seconds(),
-            metadata_item_count(self.file()) + self.member.attributes.len(),
+            metadata_item_count(self.file()) + self.image.attributes.len(),
             self.quality.jpeg_quality,
         );
         // Prefer a file in a permanent folder, whose name has more descriptive words and no mark such as "copy".
@@ -150,15 +150,15 @@ impl<'a> Candidate<'a> {
 }
 
 /// Returns a key that is equal for images that refer to the same page of the same file on disk.
-fn file_key(member: &Member) -> Option<impl Eq + std::hash::Hash> {
-    let file = FileAttributesView(&member.file_attributes);
+fn file_key(image: &StoredImage) -> Option<impl Eq + std::hash::Hash> {
+    let file = FileAttributesView(&image.file_attributes);
     if file.flag(MISSING_FLAG) {
         return None;
     }
     Some((
         file.integer(FILE_SYSTEM_ID)?,
         file.integer("page"),
-        &member.content_digest,
+        &image.content_digest,
     ))
 }
 
@@ -260,7 +260,7 @@ pub(super) fn assign_verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Ca
         replacements.truncate(MAX_COMPARISONS);
 
         let mut image = decide_verdict(candidate, &replacements, best_kept);
-        image.id = candidate.member.id.clone();
+        image.id = candidate.image.id.clone();
 
         if image.verdict() != Verdict::Redundant && candidate.is_available() {
             kept_by_content.entry(candidate.content_key()).or_default().push(entry);

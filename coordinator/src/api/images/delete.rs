@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use omma_common::error::ApiError;
-use omma_common::ids::METADATA_GROUP;
 use omma_common::session::Session;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
@@ -71,10 +70,8 @@ pub(crate) async fn delete_images(
             epoch,
             should_retry,
         } = round;
-        // The session token lets the client read its own writes. It lists the minimum versions that a later read must
-        // see, and `require` adds one to the list. For a shard group, the version is the log index of the write. For
-        // the metadata group, it is the epoch of the cluster map that routed the writes.
-        session.require(METADATA_GROUP, epoch);
+        // For read-your-writes consistency, a read with the session token must use a cluster map at least this new.
+        session.record_cluster_map_epoch(epoch);
         // If one group fails, others may have deleted their images, or may still do so. The error must then say that
         // the outcome is unknown, rather than that nothing was deleted.
         let is_outcome_unknown = |error: &ApiError| may_have_taken_effect(error.reason);
@@ -93,7 +90,7 @@ pub(crate) async fn delete_images(
                     if response.collection_uid != collection.entry.uid {
                         collection_uid = response.collection_uid;
                     }
-                    session.require(group, response.applied_index);
+                    session.record_write(group, response.applied_index);
                 }
                 Err(error) if should_retry && is_slots_moved_error(&error) => pending_ids.extend(ids),
                 Err(error) if may_have_deleted && !is_outcome_unknown(&error) => {

@@ -52,7 +52,7 @@ const HIGH_LATENCY: Duration = Duration::from_secs(5);
 pub(crate) type IngestStream = BoxStream<'static, Result<pb::IngestImagesResponse, Status>>;
 
 /// The state of a stream. It is dropped when the client disconnects, which cancels its writes.
-struct Ingest {
+struct IngestState {
     /// The context of the whole stream.
     context: Context,
     inbound: Streaming<pb::IngestImagesRequest>,
@@ -111,7 +111,7 @@ type PreviousWrite = oneshot::Receiver<()>;
 /// nothing, in which case tonic would never poll the response stream.
 pub(crate) fn open(api: &Api, request: Request<Streaming<pb::IngestImagesRequest>>) -> RpcResult<IngestStream> {
     let now = Instant::now();
-    let ingest = Ingest {
+    let ingest = IngestState {
         context: Context::new(&api.0, &request)?,
         timeout: RequestTimeout::from_request(&request),
         connection: request.extensions().get().cloned(),
@@ -168,7 +168,7 @@ fn adjust_window(window: usize, max_window: usize, latency: Duration) -> usize {
     }
 }
 
-impl Ingest {
+impl IngestState {
     /// Serves the stream until it ends. Each response waits, up to the idle timeout, for the client to read the
     /// previous one.
     async fn serve(mut self, sender: &mpsc::Sender<pb::IngestImagesResponse>) -> Result<(), ApiError> {
@@ -331,8 +331,8 @@ impl Ingest {
 
     /// Periodically authenticates the caller again, because a stream can outlive its credentials.
     fn recheck_credentials(&mut self) -> Result<(), ApiError> {
-        let access = &self.context.coordinator.access;
-        if !access.requires_credentials()
+        let authenticator = &self.context.coordinator.authenticator;
+        if !authenticator.requires_credentials()
             || self.collection_name.is_empty()
             || self.credentials_checked_at.elapsed() < CREDENTIAL_CHECK_INTERVAL
         {
@@ -340,7 +340,7 @@ impl Ingest {
         }
 
         self.credentials_checked_at = Instant::now();
-        let caller = access.authenticate(&self.headers)?;
+        let caller = authenticator.authenticate(&self.headers)?;
         caller.check_role(Role::Write)?;
         self.context.caller = caller;
         self.context.authorize(&self.destination.scope())
@@ -408,7 +408,7 @@ impl Ingest {
     }
 }
 
-impl Drop for Ingest {
+impl Drop for IngestState {
     fn drop(&mut self) {
         static END_LOG_LIMIT: LogLimit = LogLimit::new();
         let millis = self.started_at.elapsed().as_secs_f64() * 1e3;

@@ -23,7 +23,7 @@ use prost::Message;
 use crate::api::jobs;
 use crate::api::rpc::propose::propose;
 use crate::api::rpc::rejections::collection_error;
-use crate::api::rpc::request_id::request_identity;
+use crate::api::rpc::request_id::build_idempotency_key;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::count::{count_images, missing_counts};
@@ -45,7 +45,7 @@ pub(crate) async fn delete_matching_images(
     let job_filter =
         &filter::validate_for_write("filter", request.filter.as_ref())?.ok_or_else(missing_filter_error)?;
     reject_unsafe_filter(collection.schema(), job_filter)?;
-    let identity = request_identity(&context, &*request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &*request, &request.request_id)?;
 
     let read_consistency = ReadConsistency::linearizable();
     let reader = GroupReader {
@@ -65,7 +65,7 @@ pub(crate) async fn delete_matching_images(
         filter: Some(job_filter.clone()),
         time: Some(SystemTime::now().into()),
     });
-    let outcome = propose(&context, Some(&identity), start_command)
+    let outcome = propose(&context, Some(&idempotency_key), start_command)
         .await?
         .map_err(|rejection| collection_error(rejection, &request.collection))?;
 
@@ -98,7 +98,7 @@ pub(crate) async fn update_matching_images(
             "or all_images must be set, but only one of them",
         ));
     }
-    let identity = request_identity(&context, &*request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &*request, &request.request_id)?;
     let mut update = pb::AttributeUpdate {
         set: request.set.clone(),
         remove: request.remove.clone(),
@@ -129,7 +129,7 @@ pub(crate) async fn update_matching_images(
         update: update.encode_to_vec().into(),
         time: Some(SystemTime::now().into()),
     });
-    let outcome = propose(&context, Some(&identity), start_command)
+    let outcome = propose(&context, Some(&idempotency_key), start_command)
         .await?
         .map_err(|rejection| collection_error(rejection, &request.collection))?;
 

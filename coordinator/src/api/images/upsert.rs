@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use omma_common::error::{ApiError, Reason};
-use omma_common::ids::{GroupId, METADATA_GROUP};
+use omma_common::ids::GroupId;
 use omma_common::limits::MAX_REQUEST_ID_BYTES;
 use omma_common::session::Session;
 use omma_proto::internal::v1 as node;
@@ -240,7 +240,7 @@ fn merge_batch_results(
     // The session token gives the client read-your-writes consistency: a read that passes the token uses a cluster map
     // of at least this epoch, and replicas that have applied these writes.
     let mut session = Session::default();
-    session.require(METADATA_GROUP, epoch);
+    session.record_cluster_map_epoch(epoch);
 
     let mut has_success = false;
     let mut failure = None;
@@ -257,7 +257,7 @@ fn merge_batch_results(
         match response {
             Ok(response) => {
                 has_success = true;
-                session.require(group, response.applied_index);
+                session.record_write(group, response.applied_index);
                 for (position, result) in positions.into_iter().zip(response.results) {
                     results[position] = WriteResult {
                         id: std::mem::take(&mut results[position].id),

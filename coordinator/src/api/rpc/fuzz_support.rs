@@ -10,7 +10,7 @@ use prost::Message;
 use tokio::runtime::{Builder, Runtime};
 use tonic::Request;
 
-use crate::access::{Access, AdmittedRequest, Caller, ClientId, RequestMemory};
+use crate::access::{AdmittedRequest, Authenticator, Caller, ClientId, RequestMemory};
 use crate::cluster_map::{ClusterCache, Collection};
 use crate::config::AccessArgs;
 use crate::config::Limits;
@@ -67,9 +67,9 @@ where
 /// Returns a coordinator without shard nodes, so that handlers fail right after their validation.
 pub(crate) fn coordinator() -> Arc<Coordinator> {
     let cluster = ClusterCache::new(vec![], NodePool::new(Dialer::default(), None));
-    let access = Access::new(&AccessArgs::default()).unwrap_or_else(|error| panic!("{error}"));
+    let authenticator = Authenticator::new(&AccessArgs::default()).unwrap_or_else(|error| panic!("{error}"));
     let (_, shutdown) = omma_common::shutdown::channel();
-    Arc::new(Coordinator::new(cluster, Limits::default(), access, shutdown))
+    Arc::new(Coordinator::new(cluster, Limits::default(), authenticator, shutdown))
 }
 
 fn context() -> Result<Context, ApiError> {

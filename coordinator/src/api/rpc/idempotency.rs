@@ -13,12 +13,12 @@ use bytes::Bytes;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::METADATA_GROUP;
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{GetMetadataRequest, MetadataRejection, RequestIdentity, SavedResponse};
+use omma_proto::internal::v1::{GetMetadataRequest, IdempotencyKey, MetadataRejection, SavedResponse};
 use omma_proto::v1 as pb;
 use prost::{Message, Name};
 
 use super::propose::propose;
-use super::request_id::request_identity;
+use super::request_id::build_idempotency_key;
 use crate::cluster_map::send_to_leader;
 use crate::context::Context;
 
@@ -62,24 +62,24 @@ where
         return handler(context, request).await;
     }
 
-    let identity = request_identity(&context, &request, request.request_id())?;
-    let response_bytes = match Box::pin(load_response(&context, &identity)).await? {
+    let idempotency_key = build_idempotency_key(&context, &request, request.request_id())?;
+    let response_bytes = match Box::pin(load_response(&context, &idempotency_key)).await? {
         Some(response_bytes) => response_bytes,
         None => {
             let response_bytes = handler(context.clone(), request).await?.encode_to_vec();
-            Box::pin(save_response(&context, &identity, response_bytes.into())).await
+            Box::pin(save_response(&context, &idempotency_key, response_bytes.into())).await
         }
     };
     Res::decode(response_bytes)
         .map_err(|error| ApiError::new(Reason::Internal, format!("cannot decode the saved response: {error}")))
 }
 
-async fn load_response(context: &Context, identity: &RequestIdentity) -> Result<Option<Bytes>, ApiError> {
+async fn load_response(context: &Context, idempotency_key: &IdempotencyKey) -> Result<Option<Bytes>, ApiError> {
     let request = GetMetadataRequest {
         linearizable: true,
         // The leader only sends the metadata if it is newer than `known_version`. Only the saved response is needed.
         known_version: u64::MAX,
-        saved_response_for: Some(identity.clone()),
+        saved_response_for: Some(idempotency_key.clone()),
         ..Default::default()
     };
     let response = send_to_leader(context.cluster(), METADATA_GROUP, context.deadline, request).await?;
@@ -88,19 +88,25 @@ async fn load_response(context: &Context, identity: &RequestIdentity) -> Result<
 
 /// Saves and returns `response`, or returns the response that a concurrent attempt saved first. Errors are ignored,
 /// because the request has already been applied.
-async fn save_response(context: &Context, identity: &RequestIdentity, response: Bytes) -> Bytes {
+async fn save_response(context: &Context, idempotency_key: &IdempotencyKey, response: Bytes) -> Bytes {
     let context = &context.with_deadline(
         context
             .deadline
             .capped_at(SAVE_TIMEOUT.min(context.deadline.remaining() / 2)),
     );
     let saved_response = SavedResponse {
-        request: Some(identity.clone()),
+        request: Some(idempotency_key.clone()),
         response: response.clone(),
     };
-    match propose(context, /* identity */ None, Command::SaveResponse(saved_response)).await {
+    match propose(
+        context,
+        /* idempotency_key */ None,
+        Command::SaveResponse(saved_response),
+    )
+    .await
+    {
         // For this command, `StaleEpoch` is not about an epoch: it means that another attempt saved its response first.
-        Ok(Err(MetadataRejection::StaleEpoch)) => load_response(context, identity)
+        Ok(Err(MetadataRejection::StaleEpoch)) => load_response(context, idempotency_key)
             .await
             .ok()
             .flatten()

@@ -4,7 +4,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::ids::METADATA_GROUP;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{self as node, MetadataCommand, MetadataRejection, RememberRequest, RequestIdentity};
+use omma_proto::internal::v1::{self as node, IdempotencyKey, MetadataCommand, MetadataRejection, RememberRequest};
 use omma_proto::v1 as pb;
 
 use super::model_files;
@@ -30,19 +30,19 @@ enum Mode {
     DryRun,
 }
 
-/// Proposes a command to the metadata group, and returns its result or its rejection. `identity` identifies the
+/// Proposes a command to the metadata group, and returns its result or its rejection. `idempotency_key` identifies the
 /// client's request across retries. If it is set, the command is applied at most once.
 ///
 /// # Errors
 /// Fails if the metadata leader is unavailable, or with `QUOTA_EXCEEDED` if the command would exceed a quota.
 pub(crate) async fn propose(
     context: &Context,
-    identity: Option<&RequestIdentity>,
+    idempotency_key: Option<&IdempotencyKey>,
     mut command: Command,
 ) -> Result<Result<AppliedCommand, MetadataRejection>, ApiError> {
     let all_weights = model_files::take_weights(&mut command);
     if all_weights.is_empty() {
-        return send(context, identity, command, Mode::Apply).await;
+        return send(context, idempotency_key, command, Mode::Apply).await;
     }
 
     // The command adds fields with weight matrices, which are uploaded to the shard nodes instead of being written to
@@ -53,7 +53,7 @@ pub(crate) async fn propose(
         .limiters
         .acquire_transfer_permit(context.client)
         .await;
-    match send(context, identity, command.clone(), Mode::DryRun).await? {
+    match send(context, idempotency_key, command.clone(), Mode::DryRun).await? {
         // The command is valid, and no earlier attempt has applied it, so continue with the upload.
         Ok(AppliedCommand {
             original_command: None, ..
@@ -64,12 +64,12 @@ pub(crate) async fn propose(
     for weights in &all_weights {
         Box::pin(model_files::upload_weights(context, weights)).await?;
     }
-    send(context, identity, command, Mode::Apply).await
+    send(context, idempotency_key, command, Mode::Apply).await
 }
 
 async fn send(
     context: &Context,
-    identity: Option<&RequestIdentity>,
+    idempotency_key: Option<&IdempotencyKey>,
     command: Command,
     mode: Mode,
 ) -> Result<Result<AppliedCommand, MetadataRejection>, ApiError> {
@@ -80,7 +80,7 @@ async fn send(
     };
     let command = Some(MetadataCommand {
         command: Some(command),
-        request: identity.cloned(),
+        request: idempotency_key.cloned(),
     });
     let request = node::ProposeMetadataRequest {
         command,
@@ -120,10 +120,10 @@ async fn send(
 /// the alias has changed. If this is a retry, returns the record of the first attempt.
 pub(crate) async fn remember_request(
     context: &Context,
-    identity: &RequestIdentity,
+    idempotency_key: &IdempotencyKey,
     record: RememberRequest,
 ) -> Result<Option<RememberRequest>, ApiError> {
-    let outcome = propose(context, Some(identity), Command::RememberRequest(record)).await?;
+    let outcome = propose(context, Some(idempotency_key), Command::RememberRequest(record)).await?;
     match outcome.map(|applied_command| applied_command.original_command) {
         Ok(Some(Command::RememberRequest(first_attempt))) => Ok(Some(first_attempt)),
         Ok(_) => Ok(None),
@@ -133,7 +133,7 @@ pub(crate) async fn remember_request(
 
 /// Refreshes the cluster map, this coordinator's cached copy of the metadata, so that it shows a change immediately.
 /// Other coordinators see the change with their next poll.
-pub(crate) async fn refresh_map(context: &Context) {
+pub(crate) async fn refresh_cluster_map(context: &Context) {
     if let Err(error) = context.cluster().fresh_map(context.deadline).await {
         tracing::debug!(%error, "cannot refresh the cluster map after a metadata change");
     }
@@ -142,12 +142,12 @@ pub(crate) async fn refresh_map(context: &Context) {
 /// Proposes a change to the collection `name`, refreshes the cluster map, and converts a rejection into an error.
 pub(crate) async fn change_collection(
     context: &Context,
-    identity: &node::RequestIdentity,
+    idempotency_key: &node::IdempotencyKey,
     name: &str,
     command: Command,
 ) -> Result<AppliedCommand, ApiError> {
-    let response = propose(context, Some(identity), command).await?;
-    refresh_map(context).await;
+    let response = propose(context, Some(idempotency_key), command).await?;
+    refresh_cluster_map(context).await;
 
     // A collection cannot be changed through an alias. If `name` is an alias, report that as the cause of a rejection.
     let is_alias = context.cluster().map().await?.aliases.contains_key(name);

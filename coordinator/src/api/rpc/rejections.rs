@@ -50,12 +50,13 @@ fn field_error(rejection: MetadataRejection, collection: &str) -> ApiError {
             "has another field or a subscription that needs this one: drop that first \
              (`omma collection get` and `omma subscription list` show them)",
         ),
-        // This limit covers the weight matrices of learned projections, automatic tags and the 2D embedding map.
+        // This limit covers the weight matrices of learned projections, automatic tags and the 2D embedding map. It
+        // also covers query samples: the embeddings of typical queries, for which a vector index is optimized.
         MetadataRejection::TooManyProjections => {
             let max_bytes = MAX_PROJECTION_BYTES_PER_COLLECTION;
             let message = format!(
-                "the weights of a collection may take at most {} MiB: drop a tags, map or learned field, or use a \
-                 smaller query sample",
+                "the weights of a collection may take at most {} MiB: drop a field that stores weights (a learned \
+                 projection, zero-shot tagging or an embedding map), or use a smaller query sample",
                 max_bytes >> 20
             );
             return ApiError::new(Reason::QuotaExceeded, message).with_limit("projection bytes", max_bytes);

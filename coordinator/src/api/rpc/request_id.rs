@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::{GroupRequestHeader, RequestIdentity};
+use omma_proto::internal::v1::{GroupRequestHeader, IdempotencyKey};
 use omma_proto::v1::NewImage;
 use omma_proto::v1::new_image::Data;
 use prost::{Message, Name};
@@ -105,18 +105,18 @@ fn image_digest(image: &NewImage) -> Bytes {
     Bytes::copy_from_slice(&hash.as_bytes()[..DIGEST_BYTES])
 }
 
-/// Validates `request_id`, and returns the identity by which the metadata group recognizes retries of `request`.
-pub(crate) fn request_identity<R: Name>(
+/// Validates `request_id`, and returns the key by which the metadata group recognizes retries of `request`.
+pub(crate) fn build_idempotency_key<R: Name>(
     context: &Context,
     request: &R,
     request_id: &str,
-) -> Result<RequestIdentity, ApiError> {
+) -> Result<IdempotencyKey, ApiError> {
     validate::request_id(request_id)?;
     let hash = blake3::Hasher::new()
         .update(R::NAME.as_bytes())
         .update(&request.encode_to_vec())
         .finalize();
-    Ok(RequestIdentity {
+    Ok(IdempotencyKey {
         // All metadata changes of a caller share one namespace of request IDs, so the hashed collection name is empty.
         caller: context.caller.stable_hash(""),
         request_id: request_id_or_new(request_id),

@@ -57,9 +57,9 @@ pub(crate) async fn list(
     // Leave a quarter of the remaining time for building the response.
     let wait_deadline = Deadline::after(wait.min(context.deadline.remaining() * 3 / 4));
     let start = match client_cursor {
-        Some(cursor) => page::Start::After(cursor),
-        None if request.only_new => page::Start::Now,
-        None => page::Start::Oldest,
+        Some(cursor) => page::StartPosition::After(cursor),
+        None if request.only_new => page::StartPosition::Now,
+        None => page::StartPosition::Oldest,
     };
 
     // A cached cluster map is not enough: it may lack newly added shard groups, which may already have events.
@@ -80,7 +80,14 @@ pub(crate) async fn list(
             // This cannot fail, because the sender is kept for as long as it has receivers.
             let _ = notifications.changed().await;
             let map = context.cluster().map().await?;
-            read_page(&context, &collection, &request, &map, page::Start::After(next_cursor)).await
+            read_page(
+                &context,
+                &collection,
+                &request,
+                &map,
+                page::StartPosition::After(next_cursor),
+            )
+            .await
         };
         (response, next_cursor) = tokio::select! {
             page = next_page => page?,
@@ -108,7 +115,7 @@ async fn read_page(
     collection: &Collection,
     request: &pb::ListEventsRequest,
     map: &ClusterMap,
-    start: page::Start,
+    start: page::StartPosition,
 ) -> Result<(pb::ListEventsResponse, EventCursor), ApiError> {
     let count = pages::validate_page_size(request.page_size)?;
     let after = start_cursor(map, collection, &request.subscription, &start)?;
@@ -131,16 +138,16 @@ fn start_cursor(
     map: &ClusterMap,
     collection: &Collection,
     name: &str,
-    start: &page::Start,
+    start: &page::StartPosition,
 ) -> Result<EventCursor, ApiError> {
     let entry = manage::find_subscription(map, collection, name)?;
     match start {
-        page::Start::After(client_cursor)
+        page::StartPosition::After(client_cursor)
             if (client_cursor.collection_uid, client_cursor.subscription_id) == (entry.collection_uid, entry.id) =>
         {
             Ok(client_cursor.clone())
         }
-        page::Start::After(_) => {
+        page::StartPosition::After(_) => {
             let problem =
                 format!("belongs to another subscription than {name:?}, or to an earlier one with that name: omit it");
             Err(ApiError::invalid_field_with_reason(
@@ -283,8 +290,8 @@ impl EventStream {
     /// Checks the credentials again, and returns a context with its own deadline and memory reservation for one page.
     fn next_page_context(&self) -> Result<Context, ApiError> {
         let mut context = self.context.for_step();
-        if context.coordinator.access.requires_credentials() {
-            context.caller = context.coordinator.access.authenticate(&self.headers)?;
+        if context.coordinator.authenticator.requires_credentials() {
+            context.caller = context.coordinator.authenticator.authenticate(&self.headers)?;
             context.caller.check_role(Role::Read)?;
         }
         context.deadline = Deadline::after(Duration::from_secs(DEFAULT_DEADLINE_SECONDS));

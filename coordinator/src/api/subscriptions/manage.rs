@@ -22,9 +22,9 @@ use omma_proto::v1 as pb;
 use omma_proto::v1::query::Target;
 use prost::Message;
 
-use crate::api::rpc::propose::{propose, refresh_map};
+use crate::api::rpc::propose::{propose, refresh_cluster_map};
 use crate::api::rpc::rejections::collection_error;
-use crate::api::rpc::request_id::request_identity;
+use crate::api::rpc::request_id::build_idempotency_key;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::node_client::NodeRequest;
@@ -56,7 +56,7 @@ pub(crate) async fn create(
     collection: Arc<Collection>,
     request: Arc<pb::CreateSubscriptionRequest>,
 ) -> Result<pb::CreateSubscriptionResponse, ApiError> {
-    let idempotency_key = request_identity(&context, &*request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &*request, &request.request_id)?;
     let entry = Box::pin(build_entry(&context, &collection, &request)).await?;
     let mut subscription = to_public(&entry);
 
@@ -370,7 +370,7 @@ pub(crate) async fn delete(
     collection: Arc<Collection>,
     request: Arc<pb::DeleteSubscriptionRequest>,
 ) -> Result<pb::DeleteSubscriptionResponse, ApiError> {
-    let idempotency_key = request_identity(&context, &*request, &request.request_id)?;
+    let idempotency_key = build_idempotency_key(&context, &*request, &request.request_id)?;
     validate::resource_name("subscription", &request.subscription)?;
 
     let delete = node::DeleteSubscription {
@@ -379,7 +379,7 @@ pub(crate) async fn delete(
     };
     let outcome = propose(&context, Some(&idempotency_key), Command::DeleteSubscription(delete)).await?;
     outcome.map_err(|rejection| subscription_error(rejection, &collection, &request.subscription))?;
-    refresh_map(&context).await;
+    refresh_cluster_map(&context).await;
     Ok(pb::DeleteSubscriptionResponse {})
 }
 

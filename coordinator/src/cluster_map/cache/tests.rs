@@ -1,3 +1,5 @@
+// *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
+
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use omma_common::tls::Dialer;

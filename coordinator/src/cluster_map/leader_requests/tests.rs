@@ -28,88 +28,98 @@ fn hint(node_id: NodeId) -> NodeRequestError {
 #[tokio::test]
 async fn only_one_leader_hint_is_followed_per_round() {
     let cluster = cluster();
-    let mut attempts = Attempts::default();
-    assert_eq!(attempts.record_failure(1, hint(2), &cluster, 1), Step::RetryNow);
+    let mut retry_state = RetryState::default();
+    assert_eq!(retry_state.record_failure(1, hint(2), &cluster, 1), RetryStep::RetryNow);
     assert_eq!(cluster.leaders.borrow().get(1).node_id, Some(2));
-    assert_eq!(attempts.record_failure(2, hint(1), &cluster, 1), Step::RetryLater);
+    assert_eq!(
+        retry_state.record_failure(2, hint(1), &cluster, 1),
+        RetryStep::RetryLater
+    );
     assert_eq!(cluster.leaders.borrow().get(1).node_id, None);
-    attempts.begin_round(&[1, 2]);
-    assert_eq!(attempts.failed_nodes, [2]);
-    assert_eq!(attempts.record_failure(1, hint(2), &cluster, 1), Step::RetryNow);
-    assert_eq!(attempts.failed_nodes, [1], "a hint makes a failed node eligible again");
+    retry_state.begin_round(&[1, 2]);
+    assert_eq!(retry_state.failed_nodes, [2]);
+    assert_eq!(retry_state.record_failure(1, hint(2), &cluster, 1), RetryStep::RetryNow);
+    assert_eq!(
+        retry_state.failed_nodes,
+        [1],
+        "a hint makes a failed node eligible again"
+    );
 }
 
 #[tokio::test]
 async fn a_node_that_points_to_itself_is_not_followed() {
     let cluster = cluster();
     assert_eq!(
-        Attempts::default().record_failure(1, hint(1), &cluster, 1),
-        Step::RetryLater
+        RetryState::default().record_failure(1, hint(1), &cluster, 1),
+        RetryStep::RetryLater
     );
 }
 
 #[tokio::test]
 async fn an_unknown_outcome_is_not_forgotten() {
     let cluster = cluster();
-    let mut attempts = Attempts::default();
+    let mut retry_state = RetryState::default();
     assert_eq!(
-        attempts.record_failure(
+        retry_state.record_failure(
             1,
             error(RetryAction::OutcomeUnknown, Reason::NodeUnreachable),
             &cluster,
             1
         ),
-        Step::RetryLater
+        RetryStep::RetryLater
     );
     assert_eq!(
-        attempts.record_failure(2, error(RetryAction::OtherReplica, Reason::UnknownGroup), &cluster, 1),
-        Step::RetryLater
+        retry_state.record_failure(2, error(RetryAction::OtherReplica, Reason::UnknownGroup), &cluster, 1),
+        RetryStep::RetryLater
     );
     assert_eq!(
-        attempts.into_error(1, RequestKind::Write).reason,
+        retry_state.into_error(1, RequestKind::Write).reason,
         Reason::OutcomeUnknown
     );
 
-    let mut attempts = Attempts::default();
-    attempts.record_failure(
+    let mut retry_state = RetryState::default();
+    retry_state.record_failure(
         1,
         error(RetryAction::OutcomeUnknown, Reason::NodeUnreachable),
         &cluster,
         1,
     );
     assert_eq!(
-        attempts.into_error(1, RequestKind::Read).reason,
+        retry_state.into_error(1, RequestKind::Read).reason,
         Reason::GroupUnavailable
     );
 
-    let mut attempts = Attempts::default();
-    attempts.record_failure(
+    let mut retry_state = RetryState::default();
+    retry_state.record_failure(
         1,
         error(RetryAction::OutcomeUnknown, Reason::NodeUnreachable),
         &cluster,
         1,
     );
     assert_eq!(
-        attempts.record_failure(2, error(RetryAction::Stop, Reason::InvalidImage), &cluster, 1),
-        Step::Fail
+        retry_state.record_failure(2, error(RetryAction::Stop, Reason::InvalidImage), &cluster, 1),
+        RetryStep::Fail
     );
-    assert_eq!(attempts.into_error(1, RequestKind::Write).reason, Reason::InvalidImage);
+    assert_eq!(
+        retry_state.into_error(1, RequestKind::Write).reason,
+        Reason::InvalidImage
+    );
 
-    let mut attempts = Attempts::default();
+    let mut retry_state = RetryState::default();
     assert_eq!(
-        attempts.record_failure(1, error(RetryAction::RefreshMap, Reason::SlotsMoved), &cluster, 1),
-        Step::Fail
+        retry_state.record_failure(1, error(RetryAction::RefreshMap, Reason::SlotsMoved), &cluster, 1),
+        RetryStep::Fail
     );
-    assert_eq!(attempts.into_error(1, RequestKind::Write).reason, Reason::SlotsMoved);
-    let mut attempts = Attempts::default();
-    attempts.record_failure(
+    assert_eq!(retry_state.into_error(1, RequestKind::Write).reason, Reason::SlotsMoved);
+    let mut retry_state = RetryState::default();
+    retry_state.record_failure(
         1,
         error(RetryAction::OutcomeUnknown, Reason::NodeUnreachable),
         &cluster,
         1,
     );
-    attempts.record_failure(2, error(RetryAction::RefreshMap, Reason::SlotsMoved), &cluster, 1);
-    let final_error = attempts.into_error(1, RequestKind::Write);
+    retry_state.record_failure(2, error(RetryAction::RefreshMap, Reason::SlotsMoved), &cluster, 1);
+    let final_error = retry_state.into_error(1, RequestKind::Write);
     assert_eq!(final_error.reason, Reason::OutcomeUnknown);
     assert!(final_error.metadata.iter().any(|(key, _)| *key == SLOTS_MOVED_KEY));
 
@@ -123,18 +133,18 @@ async fn an_unknown_outcome_is_not_forgotten() {
             (RequestKind::Write, Reason::OutcomeUnknown),
             (RequestKind::Read, reason),
         ] {
-            let mut attempts = Attempts::default();
-            attempts.record_failure(
+            let mut retry_state = RetryState::default();
+            retry_state.record_failure(
                 1,
                 error(RetryAction::OutcomeUnknown, Reason::NodeUnreachable),
                 &cluster,
                 1,
             );
             assert_eq!(
-                attempts.record_failure(2, error(RetryAction::Stop, reason), &cluster, 1),
-                Step::Fail
+                retry_state.record_failure(2, error(RetryAction::Stop, reason), &cluster, 1),
+                RetryStep::Fail
             );
-            assert_eq!(attempts.into_error(1, kind).reason, expected, "{reason:?}");
+            assert_eq!(retry_state.into_error(1, kind).reason, expected, "{reason:?}");
         }
     }
 }

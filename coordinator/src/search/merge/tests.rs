@@ -50,19 +50,19 @@ proptest! {
         let collapse = max_hits.map(|max_hits| Collapse { attribute: "tags".to_owned(), max_hits });
         let excluded_ids = vec![excluded_id.to_string()];
         let query = GroupQuery { limit, collapse, excluded_ids, ..GroupQuery::default() };
-        let mut merge = Merge::new(query.clone());
+        let mut merger = HitMerger::new(query.clone());
         let mut rounds = 0;
-        while !merge.is_complete() {
-            let round_query = merge.next_query();
+        while !merger.is_complete() {
+            let round_query = merger.next_query();
             let response = |group| {
                 let images = all_images.iter().skip(group).step_by(groups).cloned().collect();
                 GroupHits { hits: top_hits(images, &round_query, Collapser::try_admit_in_shard), extra_hits: Vec::new() }
             };
-            merge.add_round((0..groups).map(response).collect());
+            merger.add_round((0..groups).map(response).collect());
             rounds += 1;
         }
         let max_rounds = if max_hits.is_some() { limit } else { 1 };
         prop_assert!(rounds <= max_rounds);
-        prop_assert_eq!(merge.into_ranking().hits, top_hits(all_images, &query, Collapser::try_admit));
+        prop_assert_eq!(merger.into_ranking().hits, top_hits(all_images, &query, Collapser::try_admit));
     }
 }

@@ -63,13 +63,13 @@ impl Stage for DropHidden {
         kept_copy_keys.retain(|_, key| !orphans.contains(*key));
 
         let candidate_count = context.plan.candidate_count();
-        let is_grouped = context.plan.query.collapse.is_some();
+        let is_collapsed = context.plan.query.collapse.is_some();
         let is_hidden: Vec<bool> = ranking
             .hits
             .iter()
             .map(|hit| kept_copy_keys.contains_key(&hit.id))
             .collect();
-        if !needs_more_hits(&is_hidden, candidate_count, ranking.reached_limit, is_grouped) {
+        if !needs_more_hits(&is_hidden, candidate_count, ranking.reached_limit, is_collapsed) {
             ranking.hits.retain(|hit| !kept_copy_keys.contains_key(&hit.id));
             ranking
                 .extra_candidates
@@ -153,10 +153,10 @@ fn has_key(attribute: &str, keys: &BTreeSet<i64>) -> Filter {
 
 /// Returns whether another retrieval is needed to find the top `candidate_count` visible images. `is_hidden` has one
 /// entry per hit, in rank order. `reached_limit` means that the last retrieval returned as many hits as it asked for,
-/// so more may exist. `is_grouped` means that the query has a `group_by`, which the plan calls `collapse`.
-fn needs_more_hits(is_hidden: &[bool], candidate_count: usize, reached_limit: bool, is_grouped: bool) -> bool {
-    if is_grouped {
-        // A hidden hit counts against the maximum number of hits for its `group_by` value. It may therefore have
+/// so more may exist. `is_collapsed` means that the query limits the number of hits per attribute value.
+fn needs_more_hits(is_hidden: &[bool], candidate_count: usize, reached_limit: bool, is_collapsed: bool) -> bool {
+    if is_collapsed {
+        // A hidden hit counts against the maximum number of hits for its attribute value. It may therefore have
         // displaced a visible image, such as its own kept copy.
         return is_hidden.iter().take(candidate_count).any(|is_hidden| *is_hidden);
     }
@@ -169,14 +169,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ungrouped_hits_suffice_if_enough_remain_or_no_more_exist() {
+    fn uncollapsed_hits_suffice_if_enough_remain_or_no_more_exist() {
         assert!(!needs_more_hits(&[false, true, false], 2, true, false));
         assert!(!needs_more_hits(&[false, true], 2, false, false));
         assert!(needs_more_hits(&[false, true], 2, true, false));
     }
 
     #[test]
-    fn grouped_hits_suffice_only_if_none_of_the_top_hits_is_hidden() {
+    fn collapsed_hits_suffice_only_if_none_of_the_top_hits_is_hidden() {
         assert!(!needs_more_hits(&[false, false, true], 2, true, true));
         assert!(needs_more_hits(&[false, true, false], 2, true, true));
         assert!(needs_more_hits(&[true], 2, false, true));

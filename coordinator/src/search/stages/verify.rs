@@ -47,7 +47,7 @@ pub(in crate::search) struct Verify {
     /// Whether the query is a crop of an image.
     is_crop: bool,
     /// Whether an image that is not among the hits, but has a high region score, becomes a hit if it is verified. This
-    /// is disabled in a search with `group_by`, where the image could exceed the maximum number of hits per value.
+    /// is disabled when hits are collapsed by an attribute, because the image could exceed the limit per value.
     can_promote_candidates: bool,
 }
 
@@ -100,7 +100,6 @@ impl Verify {
             thumbnail: first_image.thumbnail.clone(),
             signal,
             is_crop,
-            // `collapse` is the internal query's name for the request's `group_by`.
             can_promote_candidates: query.collapse.is_none(),
         })
     }

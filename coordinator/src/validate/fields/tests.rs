@@ -1,3 +1,5 @@
+// A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
+
 use super::*;
 
 fn space(id: &str, dimension: u32) -> Option<VectorSpace> {

@@ -1,4 +1,6 @@
 //! A collection's index type and query samples can be set with the CLI, and survive a backup and a restore.
+//!
+//! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
 use anyhow::{Result, ensure};
 use omma_common::vector;

@@ -1,4 +1,4 @@
-//! Checks that duplicate groups do not depend on insertion order, sharding, node failures or slot moves.
+//! Checks that duplicate groups do not depend on insertion order, sharding, node failures or hash slot moves.
 
 use std::time::Duration;
 

@@ -1,10 +1,16 @@
 //! Tests the model, field and job routes, and the web UI while a model is being added.
 
 use std::path::Path;
+use std::time::Duration;
 
+use anyhow::{Result, ensure};
+use http::{Method, StatusCode};
 use omma_client::ModelFolder;
+use omma_integration_tests::images::{draw, jpeg};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
 
-use super::*;
+use super::{RestClient, TIMEOUT};
 
 const COLLECTION_PATH: &str = "/v1/collections/several";
 const TINY_MODEL_FOLDER: &str = concat!(

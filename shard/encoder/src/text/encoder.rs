@@ -3,6 +3,8 @@
 //!
 //! Stored embeddings are tied to a vector space ID, which is a digest of the image encoder and its preprocessing. The
 //! text encoder has a separate ID, so it can be added or replaced without invalidating the stored embeddings.
+//!
+//! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 mod queue;
 mod session;

@@ -1,4 +1,6 @@
 //! Decides where the query sample of a field comes from.
+//!
+//! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
 use std::fmt;
 

@@ -9,11 +9,11 @@ use omma_proto::v1::Filter;
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
 /// Registers this module as a source of field values, which the server computes for each image.
-pub(super) const SOURCE: Source = Source::new("colors", &Colors);
+pub(super) const SOURCE: Source = Source::new("colors", &ColorDeriver);
 
-struct Colors;
+struct ColorDeriver;
 
-impl Deriver for Colors {
+impl Deriver for ColorDeriver {
     fn input(&self) -> Input {
         Input::Decoded
     }

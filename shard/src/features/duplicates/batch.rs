@@ -44,7 +44,7 @@ const RELATION_BYTES: usize = 300;
 /// The remaining work of a batch. It has four phases: read the `unread_ids` into `images`, build the match graph from
 /// the `images`, run the `verification`, and store the resulting `pending_changes`.
 #[derive(Default)]
-pub(super) struct Batch {
+pub(super) struct RegroupBatch {
     unread_ids: Vec<String>,
     images: Vec<MatchedImage>,
     verification: Option<Verification>,
@@ -63,7 +63,7 @@ struct Verification {
     round: usize,
 }
 
-impl Batch {
+impl RegroupBatch {
     pub(super) fn new(BatchPlan { ids, bytes }: BatchPlan) -> Self {
         Self {
             unread_ids: ids,
@@ -137,7 +137,7 @@ impl Verification {
     /// Plans the comparisons for the next round, and returns `(Some(self), no changes)`.
     ///
     /// If the groups are final, returns `(None, changes to store)` instead. The changes are in reverse order, because
-    /// [`Batch::advance`] takes them from the end.
+    /// [`RegroupBatch::advance`] takes them from the end.
     fn next_round(mut self) -> (Option<Self>, Vec<DuplicateChange>) {
         let Self {
             graph,

@@ -13,7 +13,7 @@ use omma_proto::internal::v1::{DuplicateChange, GroupRequestHeader, UpsertMode, 
 use prost::Message;
 
 use crate::group::state_machine::StateError;
-use crate::images::Snapshot;
+use crate::images::ReadSnapshot;
 use crate::node::Node;
 use crate::replicas::LocalReplica;
 use crate::replicas::propose::{build_command, build_upsert};
@@ -21,7 +21,7 @@ use crate::replicas::propose::{build_command, build_upsert};
 /// Applies `changes`, retrying after conflicts, and returns the log index of the write.
 pub(crate) async fn apply_changes(
     node: &Node,
-    shard: &LocalReplica,
+    replica: &LocalReplica,
     header: &GroupRequestHeader,
     request_id: &str,
     changes: Vec<DuplicateChange>,
@@ -30,7 +30,7 @@ pub(crate) async fn apply_changes(
     let changes = Arc::new(changes);
     let uid = header.collection_uid;
     loop {
-        let images = shard.state.clone();
+        let images = replica.state.clone();
         let changes = changes.clone();
         let records = node.run_blocking_for_client(node.admission.accounts.client_id_for_collection(uid), move || {
             let snapshot = images.collection_snapshot(uid)?;
@@ -46,13 +46,13 @@ pub(crate) async fn apply_changes(
             Command::Upsert(build_upsert(header, records.await?)),
         );
         // `None` means that another write has changed one of the states since it was read, so start over.
-        if let Some((_, index)) = shard.try_propose(command, deadline).await? {
+        if let Some((_, index)) = replica.try_propose(command, deadline).await? {
             return Ok(index);
         }
     }
 }
 
-fn build_record(snapshot: &Snapshot, change: &DuplicateChange) -> Result<UpsertRecord, StateError> {
+fn build_record(snapshot: &ReadSnapshot, change: &DuplicateChange) -> Result<UpsertRecord, StateError> {
     let document = snapshot.find_document(&change.id, [DUPLICATES])?.unwrap_or_default();
     let new_state = state::apply_change(state::read(&document.values), change);
     Ok(UpsertRecord {

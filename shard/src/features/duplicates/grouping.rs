@@ -63,7 +63,7 @@ struct Vertex {
 
 /// The groups that follow from the relations verified so far.
 #[derive(Debug, Default)]
-pub(super) struct Groups {
+pub(super) struct DuplicateGroups {
     /// The index of each image's representative, which may be the image itself, or `None` if it is in no group.
     pub(super) representatives: Vec<Option<usize>>,
     /// Pairs of a representative's and a candidate's index that must be verified, because the groups depend on them.
@@ -168,8 +168,8 @@ impl Graph {
     }
 
     /// Clusters the images: duplicates first, then similar shots.
-    pub(super) fn groups(&self) -> Groups {
-        let mut groups = Groups {
+    pub(super) fn groups(&self) -> DuplicateGroups {
+        let mut groups = DuplicateGroups {
             representatives: vec![None; self.images.len()],
             unverified_pairs: Vec::new(),
         };
@@ -186,7 +186,7 @@ impl Graph {
 
     /// Extends the group of `representative` with the ungrouped images whose relation to it satisfies `accepts_kind`.
     /// Candidates are found by a breadth-first search that continues only through members.
-    fn grow_group(&self, representative: usize, accepts_kind: fn(DuplicateKind) -> bool, groups: &mut Groups) {
+    fn grow_group(&self, representative: usize, accepts_kind: fn(DuplicateKind) -> bool, groups: &mut DuplicateGroups) {
         let representative_hash = self.images[representative].content_hash;
         // Images with a lower index are better. The first pass has already tried them as representatives, so they can
         // join this group only in the second pass, as similar shots.

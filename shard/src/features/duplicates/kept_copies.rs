@@ -17,7 +17,7 @@ use omma_proto::internal::v1::{ContentKeys, GetKeptCopiesRequest, GetKeptCopiesR
 
 use crate::group::state_machine::StateError;
 use crate::images::slots::slot_set;
-use crate::images::{Expiry, FilterEvaluator, ImageState, Snapshot, count_images_with_field};
+use crate::images::{Expiry, FilterEvaluator, ImageState, ReadSnapshot, count_images_with_field};
 
 /// The lowest keyword score that counts as a match. Weaker matches, such as "backup" for "back", happen by chance.
 /// A hidden image is shown if it matches a query word that its kept copy lacks, and a chance match should not be
@@ -25,7 +25,7 @@ use crate::images::{Expiry, FilterEvaluator, ImageState, Snapshot, count_images_
 const MIN_KEYWORD_SCORE: f32 = 0.3;
 
 /// The members of duplicate groups that satisfy a request.
-struct Members {
+struct MatchingDuplicates {
     /// The images that are marked as hidden.
     hidden: Selection,
     /// The images that can be shown in place of hidden images.
@@ -49,7 +49,7 @@ pub(crate) fn find(
     let slots = slot_set(&request.slots);
     let (snapshot, (members, mut selections)) =
         state.snapshot_and_select(header.collection_uid, Some(&slots), |evaluator| {
-            let members = Members::select(evaluator, request, expiry.as_ref());
+            let members = MatchingDuplicates::select(evaluator, request, expiry.as_ref());
             let mut selections = vec![members.content_keys(evaluator.index)];
             if let Some(words) = &request.words {
                 selections.extend(members.content_keys_by_word(evaluator.index, words));
@@ -64,7 +64,7 @@ pub(crate) fn find(
     Ok(GetKeptCopiesResponse { selections })
 }
 
-impl Members {
+impl MatchingDuplicates {
     fn select(evaluator: FilterEvaluator, request: &GetKeptCopiesRequest, expiry: Option<&Expiry>) -> Self {
         let filter = all_of(request.filter.iter().cloned().chain([exists(GROUP_ATTRIBUTE)]));
         let members = evaluator.select(&filter, expiry);
@@ -118,7 +118,7 @@ impl Members {
 }
 
 /// Whether `fields` is empty, or includes a field for which every image has a value.
-fn all_images_have_one_of(snapshot: &Snapshot, fields: &[FieldId]) -> bool {
+fn all_images_have_one_of(snapshot: &ReadSnapshot, fields: &[FieldId]) -> bool {
     let collection = snapshot.collection();
     let is_complete = |field: &FieldId| count_images_with_field(collection, *field) >= collection.image_count;
     fields.is_empty() || fields.iter().any(is_complete)
@@ -126,7 +126,7 @@ fn all_images_have_one_of(snapshot: &Snapshot, fields: &[FieldId]) -> bool {
 
 /// Returns the sorted content keys of the `images` that have a value in at least one of the `fields`.
 fn content_keys_of_images_with_a_value(
-    snapshot: &Snapshot,
+    snapshot: &ReadSnapshot,
     images: &Selection,
     fields: &[FieldId],
 ) -> Result<Vec<i64>, StateError> {

@@ -16,7 +16,7 @@ use omma_common::filter::{any_of, exists};
 use omma_proto::internal::v1::{Group, ListGroupRequest};
 
 use super::DuplicateFinder;
-use super::batch::{Batch, GROUPING_FIELDS, PAGE_SIZE, load_matched_images, read_last_page};
+use super::batch::{GROUPING_FIELDS, PAGE_SIZE, RegroupBatch, load_matched_images, read_last_page};
 use super::components::{BatchPlan, Components};
 use super::grouping::MatchedImage;
 use crate::runtime::blocking;
@@ -45,7 +45,7 @@ enum Stage {
     Reading(Vec<String>),
     /// Forms the groups. Holds the remaining batches and the current one. The largest batch runs last, so that the
     /// others complete even if it does not fit into memory.
-    Grouping(Vec<BatchPlan>, Box<Batch>),
+    Grouping(Vec<BatchPlan>, Box<RegroupBatch>),
     Done,
 }
 
@@ -134,7 +134,7 @@ impl Regrouping {
             }
             Stage::Grouping(_, batch) if !batch.is_done() => batch.advance(finder).await?,
             Stage::Grouping(remaining_batches, batch) => match remaining_batches.pop() {
-                Some(next_batch) => **batch = Batch::new(next_batch),
+                Some(next_batch) => **batch = RegroupBatch::new(next_batch),
                 None => *stage = Stage::Done,
             },
             Stage::Done => {}

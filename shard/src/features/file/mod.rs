@@ -7,11 +7,11 @@ use omma_common::schema::file_value::StoredFileAttributes;
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
 /// Registers this module as a source of field values, which the server computes for each image.
-pub(super) const SOURCE: Source = Source::new("file", &File);
+pub(super) const SOURCE: Source = Source::new("file", &FileMetadataDeriver);
 
-struct File;
+struct FileMetadataDeriver;
 
-impl Deriver for File {
+impl Deriver for FileMetadataDeriver {
     fn input(&self) -> Input {
         Input::Decoded
     }

@@ -3,6 +3,8 @@
 //! When the map was created, a sample of the images, the *landmarks*, was laid out with UMAP. The resulting *layout* is
 //! stored as an array of floats, the `weights` of the collection's map field. This module places each image next to the
 //! landmarks with the most similar embeddings.
+//!
+//! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAP_PCA_DIMENSION;

@@ -1,4 +1,6 @@
 //! Recognizes the text in an image with an [`omma_ocr`] model.
+//!
+//! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::PAGE_TEXT;

@@ -6,16 +6,19 @@ use omma_proto::attributes::float;
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
 /// Lets users add an `outlier` field to a collection. The server then computes this score for each image.
-pub(super) const SOURCE: Source =
-    Source::numeric("outlier", "the distance to the nearest images, from 0 to 2", &Outlier);
+pub(super) const SOURCE: Source = Source::numeric(
+    "outlier",
+    "the distance to the nearest images, from 0 to 2",
+    &OutlierDeriver,
+);
 
 /// The number of neighbors to average over. It is large because outliers often come in small clusters. With few
 /// neighbors, the members of such a cluster would only be compared with each other, and would look normal.
 const NEIGHBOR_COUNT: usize = 64;
 
-struct Outlier;
+struct OutlierDeriver;
 
-impl Deriver for Outlier {
+impl Deriver for OutlierDeriver {
     fn input(&self) -> Input {
         Input::Neighbors
     }

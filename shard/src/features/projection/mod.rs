@@ -1,5 +1,7 @@
 //! Computes the embeddings of a field by applying a learned linear projection to those of another field, its *base
 //! field*. A field holds one value for each image.
+//!
+//! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};

@@ -6,11 +6,11 @@ use omma_proto::internal::v1::ImageParts;
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
 /// Registers this module as a source of field values, which the server computes for each image.
-pub(super) const SOURCE: Source = Source::new(source::REGIONS, &Regions);
+pub(super) const SOURCE: Source = Source::new(source::REGIONS, &RegionDeriver);
 
-struct Regions;
+struct RegionDeriver;
 
-impl Deriver for Regions {
+impl Deriver for RegionDeriver {
     fn input(&self) -> Input {
         Input::OriginalOrThumbnail
     }

@@ -1,4 +1,6 @@
 //! Zero-shot classification: assigns the tag whose embedding is most similar to the image's (Radford et al., 2021).
+//!
+//! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 use omma_common::schema::{FieldView, source, values};
 use omma_proto::attributes::strings;

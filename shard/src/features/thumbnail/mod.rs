@@ -7,11 +7,11 @@ use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
 /// The thumbnail's entry in the registry of fields that the server computes. Its [`Deriver`] produces the field's value
 /// for each image.
-pub(super) const SOURCE: Source = Source::new("thumbnail", &Thumbnail);
+pub(super) const SOURCE: Source = Source::new("thumbnail", &ThumbnailDeriver);
 
-struct Thumbnail;
+struct ThumbnailDeriver;
 
-impl Deriver for Thumbnail {
+impl Deriver for ThumbnailDeriver {
     fn input(&self) -> Input {
         Input::Thumbnail
     }

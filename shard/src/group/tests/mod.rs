@@ -191,7 +191,7 @@ impl Cluster {
     async fn leader(&self) -> NodeId {
         let started_at = Instant::now();
         loop {
-            let states: Vec<GroupState> = self.nodes.values().map(|node| node.replica.status()).collect();
+            let states: Vec<RaftStatus> = self.nodes.values().map(|node| node.replica.status()).collect();
             for (id, node) in &self.nodes {
                 let supporters = states.iter().filter(|state| state.leader == Some(*id)).count();
                 if 2 * supporters > states.len() && node.replica.status().role == Role::Leader {

@@ -4,6 +4,8 @@
 //! current state and the command, so every replica reaches the same result. Then the whole batch is written to the
 //! replica's key-value table and its search indexes, and becomes visible to reads atomically. [`retry`] ensures that a
 //! retried request takes effect once.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 mod changes;
 pub mod command;

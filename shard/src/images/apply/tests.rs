@@ -1,4 +1,6 @@
 //! Tests the effects of commands on pending changes, without writing them to the store.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use std::collections::HashMap;
 use std::sync::Arc;

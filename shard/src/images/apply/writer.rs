@@ -1,7 +1,7 @@
 //! Inserts, updates and removes the documents of one collection.
 //!
-//! Every change goes through [`CollectionWriter`], which keeps three things consistent: the table, the pending index
-//! updates, and the change log of a slot move.
+//! Every change goes through [`CollectionWriter`], which keeps three things consistent: the key-value table, the
+//! pending index updates, and the change log of a slot move.
 //!
 //! A *document* is a stored image. Image IDs hash to *slots*, and a *slot move* transfers some slots, with their
 //! images, to another shard group. The *version* of a field value is the position in the Raft log of the write that

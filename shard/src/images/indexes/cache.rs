@@ -7,6 +7,8 @@
 //! Entries are keyed by *version*, the position in the Raft log of the write that stored the value. Each write has a
 //! new version, so entries cannot become stale. The cache does not know which snapshots can see a version; the caller
 //! checks that.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

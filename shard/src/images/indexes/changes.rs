@@ -7,6 +7,8 @@
 //!
 //! A *document* is a stored image. *Attributes* are the key-value pairs that filters test. Clients set most of them,
 //! but a *field* of the collection's schema can also have its values indexed as attributes.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;

@@ -5,6 +5,8 @@
 //! complete, no matter when the process crashes. A corrupt checkpoint causes a rebuild, but never data loss.
 //!
 //! The sealed segments of vector indexes are stored outside that directory; see [`super::checkpoint_segments`].
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use std::fs;
 use std::io::{ErrorKind, Write};

@@ -1,6 +1,8 @@
 //! The query samples for which the vector indexes of a node are optimized.
 //!
 //! Index maintenance requests samples here, and the task in `background::query_samples` loads them.
+//!
+//! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
 use std::collections::HashMap;
 use std::fmt;

@@ -6,6 +6,8 @@
 //!
 //! A removed value is first *retired*: it stays in the index, hidden from new snapshots, until no older snapshot needs
 //! it. A *snapshot* is a read's view of the replica at one log index, and a *document* is a stored image.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::RangeInclusive;

@@ -3,6 +3,8 @@
 //!
 //! Image IDs hash to *slots*, which are assigned to shard groups. While resharding moves a slot, the slot may not be
 //! writable. A *document* is a stored image, with an integer ID that is local to the group.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use omma_common::schema::built_in::ATTRIBUTES;
 use omma_common::schema::stored;
@@ -14,7 +16,7 @@ use omma_proto::internal::v1::{CountGroupResponse, DeleteRecords, FieldTotals};
 use omma_proto::v1::{AttributeCounts, AttributeValue, Filter, Period, ValueCount};
 use prost::Message;
 
-use super::snapshot::Snapshot;
+use super::snapshot::ReadSnapshot;
 use crate::group::state_machine::StateError;
 use crate::images::state::ImageState;
 use crate::images::{DocId, Expiry};
@@ -194,7 +196,7 @@ impl ImageState {
     }
 }
 
-impl Snapshot {
+impl ReadSnapshot {
     /// Resolves a facet value of the attribute `name`. A string that the index does not hold is read from the table.
     fn resolve_facet_value(&self, name: &str, value: FacetValue) -> Result<Option<AttributeValue>, StateError> {
         match value {

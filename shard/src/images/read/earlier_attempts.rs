@@ -3,6 +3,8 @@
 //!
 //! An *outcome* is the stored result of one attempt. A *request scope* is the namespace in which a request ID is
 //! unique: a hash of the caller and of the collection name or alias that the caller used.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use std::sync::atomic::Ordering;
 

@@ -3,6 +3,8 @@
 //! A *subscription* is a saved query, and an *event* records that a written image matched it. A subscription has one
 //! *event log* for each group that produced events for it. An event's *key* in that log is the position of its write in
 //! the Raft log. The event log's *head* is a special entry, at key 0, that records the last event that was removed.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use omma_proto::internal::v1::{
     DeleteEvents, EventCursor, EventPosition, ImportEvents, ListGroupEventsResponse, PollEventsResponse, StoredEvent,

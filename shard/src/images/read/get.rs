@@ -1,6 +1,8 @@
 //! Reads images by ID.
 //!
 //! Image IDs hash to *slots*, which are assigned to shard groups. A *document* is a stored image.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::{ATTRIBUTES, LAST_RESERVED_ID, THUMBNAIL};
@@ -9,7 +11,7 @@ use omma_common::schema::values::Values;
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{GroupImage, Origin, StoredRecord};
 
-use super::snapshot::Snapshot;
+use super::snapshot::ReadSnapshot;
 use crate::group::state_machine::StateError;
 use crate::images::state::ImageState;
 use crate::images::store::etag;
@@ -32,7 +34,7 @@ impl ImageState {
     }
 }
 
-impl Snapshot {
+impl ReadSnapshot {
     /// Reads an image like [`ImageState::get`], but also returns `None` if it has expired.
     pub(crate) fn get(
         &self,

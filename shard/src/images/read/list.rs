@@ -13,7 +13,7 @@ use omma_proto::internal::v1::{ListGroupResponse as Page, ListedImage};
 use omma_proto::v1::{Filter, ImageOrder};
 use prost::Message;
 
-use super::snapshot::{FilterEvaluator, Snapshot};
+use super::snapshot::{FilterEvaluator, ReadSnapshot};
 use crate::group::state_machine::StateError;
 use crate::images::DocId;
 use crate::images::state::ImageState;
@@ -59,7 +59,7 @@ impl ImageState {
         &self,
         uid: u64,
         options: &ListOptions<'_>,
-    ) -> Result<(Snapshot, Vec<(SortKey, DocId)>), StateError> {
+    ) -> Result<(ReadSnapshot, Vec<(SortKey, DocId)>), StateError> {
         let select = |evaluator: FilterEvaluator| {
             options
                 .filter
@@ -108,7 +108,7 @@ impl ImageState {
 
 /// Reads `documents` into a page. Sets `has_more` if the page cannot hold them all.
 pub(super) fn load_page(
-    snapshot: &Snapshot,
+    snapshot: &ReadSnapshot,
     documents: Vec<(SortKey, DocId)>,
     options: &ListOptions<'_>,
 ) -> Result<Page, StateError> {
@@ -133,7 +133,7 @@ pub(super) fn load_page(
 ///
 /// Gives up and returns `None` after skipping more than [`MAX_SKIPPED_IDS`] IDs that do not match.
 fn scan_in_id_order(
-    snapshot: &Snapshot,
+    snapshot: &ReadSnapshot,
     selection: Option<&Selection>,
     options: &ListOptions<'_>,
 ) -> Result<Option<Vec<(SortKey, DocId)>>, StateError> {

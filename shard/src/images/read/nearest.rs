@@ -16,7 +16,7 @@ use omma_index::SearchOptions;
 
 use super::batch::read_all;
 use super::neighbors::{EmbeddingReader, KnnQuery, Neighbor, SearchScope, best_embedding_score};
-use super::snapshot::Snapshot;
+use super::snapshot::ReadSnapshot;
 use crate::group::state_machine::StateError;
 use crate::images::DocId;
 use crate::images::indexes::cache::CachedRecord;
@@ -25,7 +25,7 @@ use crate::images::store::keys::Version;
 
 /// Computes the exact scores of the candidates of one search.
 struct Rescorer<'a> {
-    snapshot: &'a Snapshot,
+    snapshot: &'a ReadSnapshot,
     scope: &'a SearchScope,
     vector_index: &'a Arc<VectorIndex>,
     reader: EmbeddingReader,
@@ -95,7 +95,7 @@ impl Rescorer<'_> {
     }
 }
 
-impl Snapshot {
+impl ReadSnapshot {
     /// Finds the nearest images within `scope`, in descending order of score.
     ///
     /// # Errors

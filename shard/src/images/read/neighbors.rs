@@ -3,6 +3,8 @@
 //!
 //! The *version* of a field value is the position in the Raft log of the write that stored it. A *document* is a stored
 //! image. A value can hold several embeddings, each for one *region*, that is, one part of the image.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -15,7 +17,7 @@ use omma_index::attributes::Selection;
 use omma_index::dot;
 use omma_proto::internal::v1::StoredCollection;
 
-use super::snapshot::Snapshot;
+use super::snapshot::ReadSnapshot;
 use crate::group::state_machine::StateError;
 use crate::images::DocId;
 use crate::images::indexes::cache::{CacheNamespace, CachedRecord};
@@ -98,7 +100,7 @@ pub(super) struct EmbeddingReader {
     field: FieldId,
 }
 
-impl Snapshot {
+impl ReadSnapshot {
     pub(super) fn embedding_reader(&self, field: FieldId) -> EmbeddingReader {
         EmbeddingReader {
             table: self.view.table.clone(),

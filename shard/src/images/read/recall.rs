@@ -2,6 +2,9 @@
 //!
 //! For an IVF index, the ground truth comes from an exhaustive search of its quantized vectors (*codes*) instead.
 //! Reading all of its full embeddings would take too long, and would evict the page cache.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups. The *table* is the
+//! keyspace of the node's key-value store in which a replica keeps its image records.
 
 use omma_common::ids::FieldId;
 use omma_common::topk::TopK;

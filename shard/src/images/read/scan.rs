@@ -7,7 +7,7 @@ use bytes::Bytes;
 use omma_common::ids::FieldId;
 use omma_common::slot::{SlotSet, slot_of};
 
-use super::snapshot::Snapshot;
+use super::snapshot::ReadSnapshot;
 use crate::group::state_machine::StateError;
 use crate::images::store::documents::DocumentIter;
 use crate::images::{DocId, Document, count_images_with_field, schema_of};
@@ -54,7 +54,7 @@ pub(crate) struct ScanResult {
     pub(crate) is_end: bool,
 }
 
-impl Snapshot {
+impl ReadSnapshot {
     /// Scans the documents after the cursor, oldest first.
     pub(crate) fn scan_for_backfill(&self, scan: &BackfillScan) -> Result<ScanResult, StateError> {
         self.collect_documents_lacking_field(self.images().scan_without_values(scan.cursor.saturating_add(1)), scan)

@@ -4,6 +4,8 @@
 //! that it does not serve, and reads must not return them.
 //!
 //! A *document* is a stored image, with an integer ID. A [`Selection`] is the set of documents that match a filter.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -28,7 +30,7 @@ use crate::store::TableView;
 ///
 /// An open snapshot retains old data in the store (see [`crate::store::Table::snapshot_view`]), so it should be
 /// short-lived.
-pub(crate) struct Snapshot {
+pub(crate) struct ReadSnapshot {
     /// Keeps the table on disk, even if a Raft snapshot replaces the replica's state.
     pub(super) data: Arc<ReplicaData>,
     pub(super) view: CollectionView,
@@ -48,7 +50,7 @@ impl ImageState {
         uid: u64,
         slots: Option<&SlotSet>,
         select: impl FnOnce(FilterEvaluator) -> T,
-    ) -> Result<(Snapshot, T), StateError> {
+    ) -> Result<(ReadSnapshot, T), StateError> {
         let data = self.data();
         let (view, selected) = data.view_and_select(uid, |view, index| {
             let slot_filter = slots_to_read(&view.slots, slots)?;
@@ -77,7 +79,7 @@ impl ImageState {
         })?;
         let (slot_filter, selected) = selected?;
 
-        let snapshot = Snapshot {
+        let snapshot = ReadSnapshot {
             data,
             view,
             slot_filter,
@@ -87,9 +89,9 @@ impl ImageState {
 
     /// Takes a snapshot that is not restricted to any slots. Reads by ID use it, and check the slot of each ID
     /// themselves.
-    pub(crate) fn collection_snapshot(&self, uid: u64) -> Result<Snapshot, StateError> {
+    pub(crate) fn collection_snapshot(&self, uid: u64) -> Result<ReadSnapshot, StateError> {
         let data = self.data();
-        Ok(Snapshot {
+        Ok(ReadSnapshot {
             view: data.view(uid)?,
             data,
             slot_filter: None,
@@ -138,7 +140,7 @@ impl FilterEvaluator<'_> {
     }
 }
 
-impl Snapshot {
+impl ReadSnapshot {
     pub(super) fn images(&self) -> DocumentReader<'_, TableView> {
         DocumentReader {
             table: &self.view.table,

@@ -1,4 +1,6 @@
 //! Holds the snapshots that backups read page by page, while the replica continues to apply entries.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

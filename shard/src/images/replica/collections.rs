@@ -21,7 +21,7 @@ struct Entry {
 }
 
 #[derive(Default)]
-struct CollectionTable {
+struct CollectionMap {
     entries: BTreeMap<u64, Entry>,
     /// UIDs of the dropped collections. They are kept forever, so that a delayed write cannot recreate its collection.
     /// Such a write can arrive at any time, for example from a coordinator that was paused.
@@ -32,15 +32,15 @@ struct CollectionTable {
 
 /// All collections that this group has ever seen.
 #[derive(Default)]
-pub(in crate::images) struct Collections(RwLock<CollectionTable>);
+pub(in crate::images) struct Collections(RwLock<CollectionMap>);
 
 impl Collections {
     /// The schema, counts and digests of a collection, even a dropped one. `None` if this group has never seen it.
     pub(in crate::images) fn get(&self, uid: u64) -> Option<Arc<StoredCollection>> {
-        let table = self.0.read();
-        let metadata = table.entries.get(&uid).map(|entry| entry.metadata.clone());
+        let collections = self.0.read();
+        let metadata = collections.entries.get(&uid).map(|entry| entry.metadata.clone());
         metadata.or_else(|| {
-            table
+            collections
                 .dropped
                 .contains(&uid)
                 .then(|| Arc::new(dropped_collection_entry(uid)))
@@ -74,20 +74,20 @@ impl Collections {
 
     /// All live collections in UID order, followed by all dropped collections.
     pub(in crate::images) fn all_collections(&self) -> Vec<StoredCollection> {
-        let table = self.0.read();
-        let live = table
+        let collections = self.0.read();
+        let live = collections
             .entries
             .values()
             .map(|entry| StoredCollection::clone(&entry.metadata));
-        live.chain(table.dropped.iter().map(|uid| dropped_collection_entry(*uid)))
+        live.chain(collections.dropped.iter().map(|uid| dropped_collection_entry(*uid)))
             .collect()
     }
 
     /// The digest of all images and subscription events. `changed` holds collections as they will be after a batch that
     /// is still being applied, and takes precedence over their current state.
     pub(in crate::images) fn digest(&self, changed: &HashMap<u64, StoredCollection>) -> Digest {
-        let table = self.0.read();
-        let unchanged = table
+        let collections = self.0.read();
+        let unchanged = collections
             .entries
             .values()
             .map(|entry| &*entry.metadata)
@@ -106,12 +106,12 @@ impl Collections {
             return indexes;
         }
 
-        let mut table = self.0.write();
+        let mut collections = self.0.write();
         let metadata = Arc::new(StoredCollection {
             uid,
             ..StoredCollection::default()
         });
-        let entry = table.entries.entry(uid).or_insert(Entry {
+        let entry = collections.entries.entry(uid).or_insert(Entry {
             metadata,
             indexes: None,
         });
@@ -145,16 +145,16 @@ impl Collections {
     /// lock.
     #[must_use]
     pub(in crate::images) fn update(&self, changed: impl IntoIterator<Item = StoredCollection>) -> impl Sized {
-        let mut table = self.0.write();
+        let mut collections = self.0.write();
         let mut dropped_collections = Vec::new();
         let mut dropped_vector_indexes = Vec::new();
 
         for metadata in changed {
             let uid = metadata.uid;
-            let indexes = table.entries.remove(&uid).and_then(|entry| entry.indexes);
+            let indexes = collections.entries.remove(&uid).and_then(|entry| entry.indexes);
             if metadata.dropped {
-                table.dropped.insert(uid);
-                table.awaiting_cleanup.insert(uid);
+                collections.dropped.insert(uid);
+                collections.awaiting_cleanup.insert(uid);
                 if let Some(indexes) = indexes {
                     dropped_collections.push(indexes);
                 }
@@ -169,7 +169,7 @@ impl Collections {
                         .extract_if(.., |id, _| !schema_of(&metadata).fields.contains_key(id)),
                 );
             }
-            table.entries.insert(
+            collections.entries.insert(
                 uid,
                 Entry {
                     metadata: metadata.into(),

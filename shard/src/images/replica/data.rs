@@ -1,4 +1,4 @@
-//! One generation of a replica's state: its table, its indexes, and the bookkeeping for snapshot isolation.
+//! One generation of a replica's state: its key-value table, its indexes, and the bookkeeping for snapshot isolation.
 //!
 //! A *generation* is one complete copy of a replica's state. Installing a Raft snapshot starts a new generation. A
 //! batch of writes is *published* when it becomes visible to reads. A *checkpoint* is a copy of a collection's indexes

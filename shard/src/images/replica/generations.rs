@@ -1,7 +1,7 @@
 //! Locates, switches and removes the generations of a replica's state on disk.
 //!
-//! A *generation* is one complete copy of a replica's state, with its own table and checkpoint directory. Installing a
-//! Raft snapshot starts a new generation. The catalog table records which generation is current.
+//! A *generation* is one complete copy of a replica's state, with its own key-value table and checkpoint directory.
+//! Installing a Raft snapshot starts a new generation. The catalog table records which generation is current.
 
 use std::path::{Path, PathBuf};
 

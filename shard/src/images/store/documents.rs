@@ -1,4 +1,4 @@
-//! Reads documents from the replica's table.
+//! Reads documents from the replica's key-value table.
 //!
 //! A document is a stored image. It consists of a *record* (image ID, content digest and creation time) and one *value*
 //! for each field. Values are stored column by column, so a read pays only for the fields that it requests.

@@ -1,4 +1,4 @@
-//! Reads and writes subscription events in the replica's table.
+//! Reads and writes subscription events in the replica's key-value table.
 //!
 //! A *subscription* is a stored query, which produces an event when a written image matches it. The events that one
 //! shard group (the *origin*) produced for one subscription form an *event log*. An [`EventPosition`] identifies such a

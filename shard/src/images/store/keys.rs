@@ -1,4 +1,4 @@
-//! The key space of a replica's table. Integers are big-endian, so keys sort in numeric order.
+//! The key space of a replica's key-value table. Integers are big-endian, so keys sort in numeric order.
 //!
 //! In the table below, `uid` is the unique ID of a collection. A *document* is a stored image, and a [`Version`]
 //! identifies a write. An *outcome* is the result of a request, kept for retries. A *slot move* transfers a range of

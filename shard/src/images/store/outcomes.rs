@@ -3,7 +3,7 @@
 //!
 //! An outcome is stored under its log index. A second entry, keyed by request ID, points to it. When outcomes are older
 //! than the retry window, the leader proposes a command to forget them. All replicas therefore stop using an outcome at
-//! the same log index, even though each one deletes it from its table at a different time.
+//! the same log index, even though each one deletes it from its key-value table at a different time.
 
 use omma_proto::internal::v1::StoredOutcome;
 

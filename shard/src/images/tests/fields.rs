@@ -1,5 +1,8 @@
 //! Tests collections with several embedding fields: backfilling a field, which values an upsert keeps, and dropping a
 //! field.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups. The *table* is the
+//! keyspace of the node's key-value store in which a replica keeps its image records.
 
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::ATTRIBUTES;

@@ -1,4 +1,6 @@
 //! Tests the life cycle of HNSW graphs: checkpoints, rebuilds, and the quantization that a collection requests.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use std::ops::Range;
 
@@ -78,7 +80,7 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     let state = open(&dir);
     assert!(state.stats().checkpoint_log_index >= covered);
     assert!(
-        state.stats().graph_image_count > 0,
+        state.stats().indexed_image_count > 0,
         "the graph is loaded from the checkpoint"
     );
     assert_all_found(&state);
@@ -87,7 +89,7 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     checkpoint::tests::corrupt(&dir.path().join("checkpoints/1.0"), UID);
     let state = open(&dir);
     until("the graph is built again", || {
-        (state.stats().unindexed_count, state.stats().graph_image_count) == (0, 3_999)
+        (state.stats().unindexed_count, state.stats().indexed_image_count) == (0, 3_999)
     });
     assert_all_found(&state);
     until("a new checkpoint is written", || state.stats().checkpoint_log_index > 0);
@@ -101,7 +103,7 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     let state = open(&dir);
     assert_all_found(&state);
     until("the graph is rebuilt without a checkpoint", || {
-        (state.stats().unindexed_count, state.stats().graph_image_count) == (0, 3_999)
+        (state.stats().unindexed_count, state.stats().indexed_image_count) == (0, 3_999)
     });
 }
 
@@ -172,7 +174,7 @@ fn reopen(state: ImageState, dir: &TempDir, items: &[(String, Vec<f32>)], left: 
     assert_eq!(
         [
             stats.image_count,
-            stats.graph_image_count + stats.unindexed_count - stats.tombstone_count
+            stats.indexed_image_count + stats.unindexed_count - stats.tombstone_count
         ],
         [left as u64; 2]
     );

@@ -1,6 +1,8 @@
 //! Compares lists, counts and grouped (collapsed) searches with a brute-force model.
 //!
 //! Each test prints its seed; set `OMMA_SEED` to repeat a run.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};

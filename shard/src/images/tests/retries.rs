@@ -1,4 +1,6 @@
 //! Tests idempotency: a retried request takes effect only once, until a command makes the group forget its outcome.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use omma_proto::internal::v1::ForgetOutcomes;
 

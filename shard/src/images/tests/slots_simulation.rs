@@ -1,4 +1,4 @@
-//! A randomized simulation of a slot move between two groups.
+//! A randomized simulation of a hash slot move between two groups.
 //!
 //! A seed determines the steps: writes routed by current and stale cluster maps, retries, leader changes, crashes,
 //! snapshot transfers, and move commands that are delayed or duplicated. In every interleaving:

@@ -1,4 +1,6 @@
 //! Tests Raft snapshots, including concurrent writes on the sender and concurrent status reads on the receiver.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use std::fs::File;
 use std::sync::mpsc;

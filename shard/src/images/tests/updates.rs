@@ -1,4 +1,6 @@
 //! Tests partial updates: changing one value writes only that value, touches only its index, and survives a restart.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use std::ops::Range;
 

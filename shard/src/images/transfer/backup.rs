@@ -2,6 +2,8 @@
 //!
 //! A *document* is a stored image, and `doc` is its internal numeric ID. A *field* holds one value per image, such as
 //! an embedding.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use std::collections::BTreeMap;
 

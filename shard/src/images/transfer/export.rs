@@ -12,6 +12,8 @@
 //!
 //! Each batch carries its start and end [`SlotCursor`], and the target stores the end cursor atomically with the data.
 //! The task that copies the batches therefore needs no state of its own, and can resume after any failure.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use omma_common::slot::{SlotSet, slot_of};
 use omma_proto::internal::v1::{ExportSlotsResponse, ImportRecords, SlotCursor, SlotState, StoredCollection};

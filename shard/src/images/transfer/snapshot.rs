@@ -4,13 +4,15 @@
 //!
 //! 1. A start item.
 //! 2. The outcomes of recent requests, which are kept for retries.
-//! 3. During a slot move (resharding), the log of the images that have changed since the move began.
+//! 3. During a hash slot move (resharding), the log of the images that have changed since the move began.
 //! 4. The subscription events and the records of each collection. A record item holds one stored image, also called a
 //!    document, with its field values.
 //! 5. An end item.
 //!
 //! The snapshot is read from a point-in-time view of the store, so the sender can continue to apply entries. Indexes
 //! are not sent; the receiver rebuilds them.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -175,7 +177,7 @@ pub(in crate::images) fn install(
     chunks: SnapshotChunks,
     progress: &AtomicU64,
 ) -> Result<(), StateError> {
-    let mut receiver = Receiver::default();
+    let mut receiver = SnapshotReceiver::default();
     for chunk in chunks {
         let mut chunk = chunk?;
         while !chunk.is_empty() {
@@ -188,7 +190,7 @@ pub(in crate::images) fn install(
         progress.store(receiver.record_count, Ordering::Relaxed);
     }
 
-    let Receiver {
+    let SnapshotReceiver {
         mut batch,
         collections,
         has_ended,
@@ -208,7 +210,7 @@ pub(in crate::images) fn install(
 ///
 /// Counts and digests are recomputed from the received data rather than copied, so they describe what is really stored.
 #[derive(Default)]
-struct Receiver {
+struct SnapshotReceiver {
     batch: Batch,
     collections: HashMap<u64, StoredCollection>,
     /// Number of records received so far.
@@ -219,7 +221,7 @@ struct Receiver {
     move_id: u64,
 }
 
-impl Receiver {
+impl SnapshotReceiver {
     fn receive(&mut self, item: Item) -> Result<(), StateError> {
         match item {
             Item::Start(start) => return self.receive_start(start),

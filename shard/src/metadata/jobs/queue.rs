@@ -3,10 +3,12 @@
 //! Only the job at the head of a queue runs. It blocks the queue until it is done or canceled, even while it is paused
 //! or has failed. There are two reasons: later jobs may rely on the head job's changes, and if they ran first, the head
 //! job could overwrite their changes when it is resumed.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use std::collections::HashMap;
 
-use omma_proto::internal::v1::{JobEntry, JobPart, Metadata};
+use omma_proto::internal::v1::{JobEntry, JobProgress, Metadata};
 use omma_proto::v1::JobState;
 
 use super::{finds_duplicates, has_ended, has_filter};
@@ -94,11 +96,11 @@ fn inherit_cursors(metadata: &mut Metadata, position: usize) {
     let parts = previous
         .parts
         .iter()
-        .map(|part| JobPart {
+        .map(|part| JobProgress {
             slots: part.slots.clone(),
             group_id: part.group_id,
             cursor: part.cursor,
-            ..JobPart::default()
+            ..JobProgress::default()
         })
         .collect();
     metadata.jobs[position].parts = parts;

@@ -98,14 +98,14 @@ impl Cluster {
         }))
     }
 
-    /// Reports that a step with 5 images has finished these slots, and returns the command.
+    /// Reports that a step with 5 images has finished these hash slots, and returns the command.
     fn finish(&mut self, job_id: u64, (first, last): (u32, u32), skipped_count: u64) -> Command {
         let slots = vec![SlotRange { first, last }];
         let report_time = Some(Timestamp {
             seconds: self.0.version as i64,
             nanos: 0,
         });
-        let part = JobPart {
+        let part = JobProgress {
             slots,
             group_id: first + 1,
             finished: true,

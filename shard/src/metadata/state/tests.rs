@@ -1,6 +1,5 @@
 use omma_proto::internal::v1::{
-    Group, MarkCollectionDeleting, Node, PutNode, RaiseFeatureLevel, RemoveCollection, RequestIdentity,
-    UpdateCollection,
+    Group, IdempotencyKey, MarkCollectionDeleting, Node, PutNode, RaiseFeatureLevel, RemoveCollection, UpdateCollection,
 };
 
 use super::*;
@@ -50,9 +49,9 @@ fn create(name: &str) -> Command {
 
 /// Creates a collection with a request ID, so that the command can be retried.
 fn create_with_id(metadata: &mut Metadata, index: u64, name: &str, request_id: &str) -> Outcome {
-    let request = RequestIdentity {
+    let request = IdempotencyKey {
         request_id: request_id.into(),
-        ..RequestIdentity::default()
+        ..IdempotencyKey::default()
     };
     let command = MetadataCommand {
         command: Some(create(name)),

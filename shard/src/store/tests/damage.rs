@@ -245,7 +245,7 @@ fn missing_file_is_detected_or_restores_an_earlier_state() {
     }
 }
 
-/// A process that is killed while it drops a table can leave some of the table's files behind.
+/// A process that is killed while it drops a key-value table can leave some of the table's files behind.
 #[test]
 fn leftover_files_of_a_dropped_table_are_not_damage() {
     let dir = tempfile::tempdir().unwrap();

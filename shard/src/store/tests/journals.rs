@@ -1,4 +1,6 @@
 //! Damages journals in places that random bit flips rarely hit, and tears them as a power failure can.
+//!
+//! A *table* is one keyspace of the key-value store, like a column family in RocksDB.
 
 use std::os::unix::fs::FileExt;
 

@@ -73,7 +73,7 @@ fn changes_of_step(seed: u64, step: u64) -> Vec<(u32, Option<ValueSpec>)> {
     .collect()
 }
 
-/// Returns what the table must contain after the first `step_count` steps.
+/// Returns what the key-value table must contain after the first `step_count` steps.
 fn expected_contents(seed: u64, step_count: u64) -> BTreeMap<u32, Vec<u8>> {
     let mut model = BTreeMap::<u32, ValueSpec>::new();
     for (key, value) in (0..step_count).flat_map(|step| changes_of_step(seed, step)) {

@@ -1,4 +1,6 @@
 //! Randomly creates, fills and drops tables, and restarts the store in between.
+//!
+//! A *table* is one keyspace of the key-value store, like a column family in RocksDB.
 
 use std::collections::BTreeMap;
 

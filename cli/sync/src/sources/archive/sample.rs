@@ -17,7 +17,7 @@ use omma_common::limits::MAX_ATTRIBUTE_NAME_BYTES;
 use serde_json::{Map, Value};
 
 use crate::attributes::Attributes;
-use crate::ids::member_id;
+use crate::ids::archive_member_id;
 use crate::kind::{self, FileKind, extension};
 use crate::sources::container::{Item, ItemSink, Part};
 use crate::sources::failure::Failure;
@@ -38,7 +38,7 @@ const MAX_LIST_STRINGS: usize = 64;
 const MAX_LIST_STRING_BYTES: usize = 256;
 
 /// Buffers the members of the current sample, and emits its images when a member of the next sample arrives.
-pub(super) struct Sample<'a> {
+pub(super) struct WebDatasetSample<'a> {
     archive_id: &'a str,
     emit: ItemSink<'a>,
     /// The path that the members share, up to the first dot of the file name.
@@ -51,7 +51,7 @@ pub(super) struct Sample<'a> {
     sidecars: HashMap<PathBuf, Attributes>,
 }
 
-impl<'a> Sample<'a> {
+impl<'a> WebDatasetSample<'a> {
     pub(super) fn new(archive_id: &'a str, sidecars: HashMap<PathBuf, Attributes>, emit: ItemSink<'a>) -> Self {
         Self {
             archive_id,
@@ -80,7 +80,7 @@ impl<'a> Sample<'a> {
             key.clone_into(&mut self.key);
         }
 
-        let id = member_id(self.archive_id, name);
+        let id = archive_member_id(self.archive_id, name);
         match self.read(name, &id, content) {
             Ok(None) => Ok(()),
             Ok(Some(reason)) => self.emit(Item::Skipped(reason, id)),

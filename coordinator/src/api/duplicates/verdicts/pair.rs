@@ -15,7 +15,7 @@ pub(super) fn review_verdict(kept: &Candidate<'_>, reason: ReviewReason) -> Dupl
     DuplicateImage {
         verdict: Verdict::Review.into(),
         review_reason: reason.into(),
-        preferred_id: kept.member.id.clone(),
+        preferred_id: kept.image.id.clone(),
         ..DuplicateImage::default()
     }
 }
@@ -48,7 +48,7 @@ pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateIm
     } else {
         DuplicateImage {
             verdict: Verdict::Redundant.into(),
-            preferred_id: kept.member.id.clone(),
+            preferred_id: kept.image.id.clone(),
             ..DuplicateImage::default()
         }
     };
@@ -81,10 +81,10 @@ fn has_fine_detail(file: FileAttributesView<'_>) -> bool {
 
 /// Returns whether both images come from byte-identical files, and from the same page or frame of them.
 fn has_identical_content(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
-    let is_equal = |name: &str| copy.member.file_attributes.get(name) == kept.member.file_attributes.get(name);
+    let is_equal = |name: &str| copy.image.file_attributes.get(name) == kept.image.file_attributes.get(name);
     // The ID of a video frame ends with its time, as in `clip.mp4#t=12.5`.
     let is_page_or_frame =
-        |candidate: &Candidate<'_>| candidate.file().is_later_page() || candidate.member.id.contains("#t=");
+        |candidate: &Candidate<'_>| candidate.file().is_later_page() || candidate.image.id.contains("#t=");
     // The `content_digest` of a frame or a page does not cover the rest of its file. Such files are only known to be
     // identical if they also have a `FILE_DIGEST`, which covers the whole file.
     let is_whole_file_covered =
@@ -92,7 +92,7 @@ fn has_identical_content(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
 
     // A content key is a short hash that all images with the same bytes share.
     copy.content_key() == kept.content_key()
-        && copy.member.content_digest == kept.member.content_digest
+        && copy.image.content_digest == kept.image.content_digest
         && [FILE_DIGEST, "bytes", "page"].into_iter().all(is_equal)
         && is_whole_file_covered
 }
@@ -149,9 +149,9 @@ fn data_lost_by_deleting(copy: &Candidate<'_>, kept: &Candidate<'_>, is_identica
     ];
     losses.extend(checks.into_iter().filter_map(|(name, is_lost)| is_lost.then_some(name)));
 
-    for (name, value) in &copy.member.attributes {
+    for (name, value) in &copy.image.attributes {
         let is_exempt = name == copy.expiry_attribute || LOCATOR_ATTRIBUTES.contains(&name.as_str());
-        if !is_exempt && kept.member.attributes.get(name) != Some(value) {
+        if !is_exempt && kept.image.attributes.get(name) != Some(value) {
             losses.push(name);
         }
     }

@@ -16,7 +16,7 @@ const EXPIRY_ATTRIBUTE: &str = "expires";
 ///
 /// The ID `a` is the representative. Content 1 is 1,200 pixels wide, and each further content ID is a smaller copy of
 /// it.
-fn member(id: &str, content_id: i64, changes: Value) -> Member {
+fn member(id: &str, content_id: i64, changes: Value) -> StoredImage {
     let side = 1200 / content_id;
     let mut file = json!({
         "format": "JPEG", "width": side, "height": side, "quality": 90,
@@ -41,33 +41,33 @@ fn member(id: &str, content_id: i64, changes: Value) -> Member {
         ..Default::default()
     };
 
-    Member {
+    StoredImage {
         id: id.into(),
         content_digest: content_id.to_string().into(),
-        state: DuplicateState {
+        duplicate_state: DuplicateState {
             membership: Some(membership),
             ..Default::default()
         },
         file_attributes: from_json(file),
-        ..Member::default()
+        ..StoredImage::default()
     }
 }
 
 /// Returns two images with these IDs and content IDs. The first one is the representative.
-fn pair(first: (&str, i64), second: (&str, i64)) -> [Member; 2] {
-    let representative = Member {
+fn pair(first: (&str, i64), second: (&str, i64)) -> [StoredImage; 2] {
+    let representative = StoredImage {
         id: first.0.into(),
         ..member("a", first.1, json!({}))
     };
     [representative, member(second.0, second.1, json!({}))]
 }
 
-fn group(members: &[Member]) -> DuplicateGroup {
+fn group(members: &[StoredImage]) -> DuplicateGroup {
     build_group(members, EXPIRY_ATTRIBUTE).unwrap()
 }
 
 /// Returns the verdicts as sorted strings such as "b: Redundant with a".
-fn summary(members: &[Member]) -> Vec<String> {
+fn summary(members: &[StoredImage]) -> Vec<String> {
     let describe = |image: &DuplicateImage| match image.verdict() {
         Verdict::Redundant => format!("{}: Redundant with {}", image.id, image.preferred_id),
         Verdict::Review => format!("{}: {:?} {}", image.id, image.review_reason(), image.extras.join(" "))
@@ -137,7 +137,7 @@ fn other_attributes_and_alterations_need_a_review() {
     ];
     members[0].attributes.insert("sku".into(), integer(1));
     members[1].attributes.insert("sku".into(), integer(2));
-    let membership = members[2].state.membership.as_mut().unwrap();
+    let membership = members[2].duplicate_state.membership.as_mut().unwrap();
     membership
         .relation
         .as_mut()
@@ -251,12 +251,12 @@ fn a_copy_is_not_redundant_if_the_kept_one_expires_earlier() {
 #[test]
 fn choosing_a_copy_does_not_make_the_original_redundant() {
     let mut members = pair(("a", 1), ("b", 2));
-    members[1].state.set_decision(Decision::Kept);
+    members[1].duplicate_state.set_decision(Decision::Kept);
     assert!(group(&members).images.iter().all(|image| image.keep));
 
-    members[0].state.set_decision(Decision::Hidden);
+    members[0].duplicate_state.set_decision(Decision::Hidden);
     for (kept_content_id, expected) in [(2, (false, "b")), (9, (true, ""))] {
-        members[0].state.kept_copy_key = kept_content_id;
+        members[0].duplicate_state.kept_copy_key = kept_content_id;
         let original = group(&members).images.remove(0);
         assert_eq!((original.keep, original.kept_copy_id.as_str()), expected);
     }
@@ -282,8 +282,8 @@ proptest! {
         for (index, (content_id, is_missing, has_keyword, decision)) in copies.into_iter().enumerate() {
             let changes = json!({ "missing": is_missing, "keywords": has_keyword.then_some(["x"]) });
             let mut copy = member(&index.to_string(), content_id, changes);
-            copy.state.decision = decision;
-            copy.state.kept_copy_key = 1;
+            copy.duplicate_state.decision = decision;
+            copy.duplicate_state.kept_copy_key = 1;
             members.push(copy);
         }
 

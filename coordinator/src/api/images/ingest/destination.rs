@@ -15,7 +15,7 @@ use tokio::sync::OnceCell;
 
 use crate::access::Scope;
 use crate::api::rpc::propose::remember_request;
-use crate::api::rpc::request_id::request_identity;
+use crate::api::rpc::request_id::build_idempotency_key;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 
@@ -91,8 +91,8 @@ impl Destination {
         let stream_id = blake3::hash(format!("{}/{request_id}", self.name).as_bytes()).to_hex();
         // The metadata group recognizes a retry by its request ID and a hash of its message. Use the first 32 hex
         // digits as that ID, and pass an empty message, so that the stream's content does not matter.
-        let identity = request_identity(context, &pb::IngestImagesRequest::default(), &stream_id[..32])?;
-        let first_attempt = remember_request(context, &identity, RememberRequest { collection_uid }).await?;
+        let idempotency_key = build_idempotency_key(context, &pb::IngestImagesRequest::default(), &stream_id[..32])?;
+        let first_attempt = remember_request(context, &idempotency_key, RememberRequest { collection_uid }).await?;
 
         self.uid.store(
             first_attempt.map_or(collection_uid, |first_attempt| first_attempt.collection_uid),

@@ -1,3 +1,5 @@
+// *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
+
 use bytes::Bytes;
 use omma_proto::v1::WriteEffect;
 use omma_proto::v1::new_image::Data;

@@ -31,7 +31,7 @@ const LOG_HEADER_KEY: u64 = 0;
 
 /// Where a reader begins.
 #[derive(Debug)]
-pub(super) enum Start {
+pub(super) enum StartPosition {
     Oldest,
     Now,
     After(EventCursor),
@@ -57,7 +57,7 @@ fn encode_cursor(cursor: &EventCursor) -> String {
 
 /// Returns a page with the oldest `max_events` events after `cursor`, and the cursor of the next page.
 pub(super) fn merge(
-    start: &Start,
+    start: &StartPosition,
     mut cursor: EventCursor,
     responses: Vec<(GroupId, ListGroupEventsResponse)>,
     max_events: usize,
@@ -79,11 +79,11 @@ pub(super) fn merge(
             // Events after the cursor have expired, so skip them. Only a reader that resumes from an earlier position
             // is told that it has missed events.
             *cursor_key = event.last_removed_key;
-            missed = matches!(start, Start::After(_));
+            missed = matches!(start, StartPosition::After(_));
         }
     }
 
-    if let Start::Now = start {
+    if let StartPosition::Now = start {
         // Skip all existing events. First move every origin to the maximum key, and then reset each group that
         // responded to its latest key. The origins that stay at the maximum are groups that resharding has removed,
         // which will never have new events.
@@ -172,13 +172,13 @@ mod tests {
 
     /// Reads a page from a fixed set of events. Returns the events as `origin.key`, separated by spaces, whether any
     /// events were missed, and the start of the next page.
-    fn read(start: Start, max_events: usize) -> (String, bool, Start) {
+    fn read(start: StartPosition, max_events: usize) -> (String, bool, StartPosition) {
         // Group 2 is taking over the events of group 3, and has all events of the removed group 4.
         let responses = vec![
             response(2, &[(2, 2, &[4, 8]), (3, 0, &[3]), (4, 0, &[7])]),
             response(3, &[(3, 0, &[3, 5])]),
         ];
-        let cursor = if let Start::After(cursor) = &start {
+        let cursor = if let StartPosition::After(cursor) = &start {
             cursor.clone()
         } else {
             EventCursor::default()
@@ -193,7 +193,7 @@ mod tests {
                 .collect::<Vec<_>>()
                 .join(" "),
             page.missed,
-            Start::After(next_cursor),
+            StartPosition::After(next_cursor),
         )
     }
 
@@ -202,20 +202,20 @@ mod tests {
         let responses = (1..=400)
             .map(|group| response(group, &[(group, 1 << 60, &[1 << 61, 1 << 62])]))
             .collect();
-        let (page, _) = merge(&Start::Oldest, EventCursor::default(), responses, 1000);
+        let (page, _) = merge(&StartPosition::Oldest, EventCursor::default(), responses, 1000);
         assert!(page.events.len() > 100 && page.encoded_len() < 4 << 20);
         assert_eq!(page.cursor, page.events.last().unwrap().cursor);
     }
 
     #[test]
     fn events_and_gaps_are_reported_exactly_once() {
-        let (first_ids, missed, next_start) = read(Start::Oldest, 2);
+        let (first_ids, missed, next_start) = read(StartPosition::Oldest, 2);
         assert_eq!((first_ids.as_str(), missed), ("3.3 2.4", false));
         assert!(matches!(read(next_start, 9), (rest, false, _) if rest == "3.5 4.7 2.8"));
 
         // This cursor is at key 1 of origin 2, whose events have expired up to key 2.
         let (_, missed, next_start) = read(
-            Start::After(EventCursor {
+            StartPosition::After(EventCursor {
                 keys: [(2, 1)].into(),
                 ..Default::default()
             }),
@@ -224,7 +224,7 @@ mod tests {
         let (_, missed_again, _) = read(next_start, 1);
         assert!(missed && !missed_again);
 
-        let (ids, missed, next_start) = read(Start::Now, 9);
+        let (ids, missed, next_start) = read(StartPosition::Now, 9);
         let (next_ids, _, _) = read(next_start, 9);
         assert!(ids.is_empty() && !missed && next_ids.is_empty());
     }

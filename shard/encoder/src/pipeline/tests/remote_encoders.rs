@@ -1,4 +1,6 @@
 //! Tests that callers get the correct embedding, however a remote encoder behaves.
+//!
+//! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 

@@ -1,3 +1,5 @@
+// A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
+
 use futures::FutureExt;
 use futures::future::try_join_all;
 

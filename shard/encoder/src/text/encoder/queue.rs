@@ -1,5 +1,7 @@
 //! The request queue of a text encoder, and its worker thread. There is only one worker, because each worker would
 //! need its own ONNX Runtime session, whose token embedding table can take gigabytes.
+//!
+//! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;

@@ -44,7 +44,7 @@ fn image(id: usize, point: u8, pixels: u64, neighbors: impl Iterator<Item = u8>)
 fn form_groups(images: Vec<MatchedImage>) -> BTreeMap<usize, usize> {
     let mut graph = Graph::new(images);
     loop {
-        let Groups {
+        let DuplicateGroups {
             representatives,
             unverified_pairs,
         } = graph.groups();

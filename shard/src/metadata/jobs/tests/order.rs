@@ -1,4 +1,6 @@
 //! Tests of the job queues.
+//!
+//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;

@@ -184,7 +184,7 @@ impl World {
     }
 
     /// Runs one round of the metadata leader's loop. Returns whether the cluster is idle: it has a metadata leader,
-    /// which planned no step, and no slots are moving.
+    /// which planned no step, and no hash slots are moving.
     pub(super) fn reconcile(&mut self, delivery: Delivery) -> bool {
         self.move_slots();
         let mut epoch = self.metadata.epoch;

@@ -14,7 +14,7 @@ use crate::metadata::nodes::is_active;
 use crate::metadata::planner::{MAX_CONCURRENT_MOVES, initial};
 
 impl World {
-    /// Checks that every slot has exactly one owner, and that no group takes part in two slot moves.
+    /// Checks that every hash slot has exactly one owner, and that no group takes part in two slot moves.
     fn check_slots(&self) {
         let mut ranges: Vec<(u32, u32)> = self
             .metadata

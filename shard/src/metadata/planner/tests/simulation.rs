@@ -216,7 +216,7 @@ fn no_more_slots_move_than_needed() {
     let mut world = single_zone_cluster(3, 3);
     world.tick();
     reshard(&mut world, 6);
-    // Of 1365, 1365 and 1366 slots each group keeps 683; the rest moves.
+    // Of 1365, 1365 and 1366 hash slots each group keeps 683; the rest moves.
     assert_eq!((world.slots_moved, world.moves_started), (2047, 0));
     let range_counts: Vec<usize> = world.metadata.groups.iter().map(|group| group.slots.len()).collect();
     assert_eq!(range_counts, [1; 6]);

@@ -22,7 +22,7 @@ pub(super) struct World {
     pub(super) log_index: u64,
     pub(super) nodes: BTreeMap<NodeId, SimNode>,
     pub(super) groups: BTreeMap<GroupId, GroupModel>,
-    /// The number of slots that have changed their owner.
+    /// The number of hash slots that have changed their owner.
     pub(super) slots_moved: usize,
     /// Steps that are still in the network, each with the epoch that it was planned for.
     pub(super) delayed_steps: Vec<(Step, u64)>,

@@ -28,16 +28,22 @@ pub(crate) async fn expire_request_outcomes(replicas: &Replicas, window: Duratio
     // `SWEEPS_PER_WINDOW` entries, the oldest one was recorded a full window ago.
     let mut history = VecDeque::<Vec<_>>::new();
     loop {
-        history.push_back(replicas.shards().iter().map(|shard| shard.replica.status()).collect());
+        history.push_back(
+            replicas
+                .shard_replicas()
+                .iter()
+                .map(|replica| replica.raft.status())
+                .collect(),
+        );
         tokio::time::sleep(window / SWEEPS_PER_WINDOW).await;
         if history.len() < SWEEPS_PER_WINDOW as usize {
             continue;
         }
 
         for old_status in history.pop_front().unwrap_or_default() {
-            if let Some(shard) = replicas.get(old_status.group)
-                && shard.replica.status().role == Role::Leader
-                && let Err(error) = remove_outcomes(shard, old_status.applied_index).await
+            if let Some(replica) = replicas.get(old_status.group)
+                && replica.raft.status().role == Role::Leader
+                && let Err(error) = remove_outcomes(replica, old_status.applied_index).await
             {
                 tracing::debug!(group = old_status.group, %error, "cannot remove old outcomes yet");
             }
@@ -45,11 +51,11 @@ pub(crate) async fn expire_request_outcomes(replicas: &Replicas, window: Duratio
     }
 }
 
-async fn remove_outcomes(shard: LocalReplica, until_index: u64) -> Result<(), ApiError> {
-    let state = shard.state.clone();
+async fn remove_outcomes(replica: LocalReplica, until_index: u64) -> Result<(), ApiError> {
+    let state = replica.state.clone();
     if blocking(move || state.has_outcomes_up_to(until_index)).await? {
         let command = Command::ForgetOutcomes(ForgetOutcomes { until_index });
-        shard
+        replica
             .propose_internal(NO_COLLECTION, command, Deadline::after(PROPOSAL_TIMEOUT))
             .await?;
     }

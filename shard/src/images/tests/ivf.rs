@@ -4,7 +4,7 @@ use omma_common::vector::normalize;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::eight_bits::{WIDE_DIMENSION, near, upsert_in_eight_bits};
+use super::int8::{WIDE_DIMENSION, near, upsert_in_eight_bits};
 use super::*;
 
 /// A vector with uniformly random values, not normalized.

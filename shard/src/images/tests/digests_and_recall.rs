@@ -1,4 +1,6 @@
 //! Tests the comparison of replicas by their digests, and the measurement of search recall.
+//!
+//! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use bytes::Bytes;
 use omma_proto::internal::v1::image_command::Command;

@@ -7,7 +7,7 @@ use omma_proto::internal::v1::UpsertRecord;
 use super::filters::numbered;
 use super::support::{SUPPLIED, attributes_value, delete, embedding_value, nearest, schema, update, with_attributes};
 use super::*;
-use crate::images::{KnnQuery, SearchScope, Snapshot};
+use crate::images::{KnnQuery, ReadSnapshot, SearchScope};
 
 const IMAGES: usize = 200;
 const K: usize = 10;
@@ -24,7 +24,7 @@ fn image(id: &str, embedding: &[f32]) -> UpsertRecord {
 }
 
 /// The IDs and scores of the [`K`] nearest neighbors.
-fn top_hits(snapshot: &Snapshot, embedding: &[f32], scope: &SearchScope) -> Vec<(String, f32)> {
+fn top_hits(snapshot: &ReadSnapshot, embedding: &[f32], scope: &SearchScope) -> Vec<(String, f32)> {
     let query = KnnQuery {
         field: SUPPLIED,
         embedding,
