@@ -74,11 +74,12 @@ impl Dataset {
 
     /// Returns row `i` as a record to upsert. Omma calls every record an image, even if it only has a vector.
     /// Panics if `i` is out of range.
-    pub(crate) fn image(&self, i: usize) -> NewImage {
+    /// Vectors are numbered from `first_id`.
+    pub(crate) fn image(&self, i: usize, first_id: usize) -> NewImage {
         match self {
             Self::Vectors(vectors) => NewImage {
-                attributes: [(BUCKET_ATTRIBUTE.to_owned(), integer(bucket(i)))].into(),
-                ..image_from_embedding(format!("v{i}"), vectors.row(i))
+                attributes: [(BUCKET_ATTRIBUTE.to_owned(), integer(bucket(first_id + i)))].into(),
+                ..image_from_embedding(format!("v{}", first_id + i), vectors.row(i))
             },
             Self::Images(images) => image_from_content(images[i].0.clone(), images[i].1.clone()),
         }

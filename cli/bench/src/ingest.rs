@@ -37,6 +37,9 @@ pub(crate) struct IngestArgs {
     /// Skip the first N images, for example because an earlier run has stored them.
     #[arg(long, value_name = "N", default_value_t = 0)]
     skip: usize,
+    /// Number the vectors from N instead of 0, to store a dataset that is split into several files.
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    first_id: usize,
     /// Afterwards wait up to this long until all images are indexed on all replicas. The servers' CPU time
     /// includes this wait. (Searches find images as soon as they are acknowledged.)
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
@@ -62,8 +65,8 @@ pub(crate) async fn run(args: IngestArgs) -> Result<ExitCode> {
     let usage_before = load.servers.resource_usage().await?;
     let start = Instant::now();
     let stats = match batch {
-        Some(batch) => ingest_in_batches(load, connections, dataset, rows, *batch).await?,
-        None => ingest_in_streams(load, connections, dataset, rows).await?,
+        Some(batch) => ingest_in_batches(&args, connections, dataset, rows, *batch).await?,
+        None => ingest_in_streams(&args, connections, dataset, rows).await?,
     };
     if let Some(timeout) = args.settle {
         wait_until_indexed(&omma, timeout).await?;
@@ -95,12 +98,14 @@ async fn ensure_collection(omma: &Omma, name: &str, dataset: &Dataset) -> Result
 
 /// Stores the rows with unary requests of `batch_size` images each.
 async fn ingest_in_batches(
-    load: &LoadArgs,
+    args: &IngestArgs,
     connections: Vec<Omma>,
     dataset: Dataset,
     rows: Vec<usize>,
     batch_size: usize,
 ) -> Result<Stats> {
+    let load = &args.load;
+    let first_id = args.first_id;
     let schedule = Schedule {
         rate: load.rate,
         requests: Some(rows.len().div_ceil(batch_size) as u64),
@@ -118,7 +123,7 @@ async fn ingest_in_batches(
                 .iter()
                 .skip(batch_start)
                 .take(batch_size)
-                .map(|row| dataset.image(*row))
+                .map(|row| dataset.image(*row, first_id))
                 .collect();
             let outcomes = connections[client % connections.len()]
                 .upsert_images(&collection, images)
@@ -136,11 +141,13 @@ async fn ingest_in_batches(
 /// Stores the rows with one stream per client. An image's latency is measured from the moment when the client
 /// library takes the image from its input stream.
 async fn ingest_in_streams(
-    load: &LoadArgs,
+    args: &IngestArgs,
     connections: Vec<Omma>,
     dataset: Dataset,
     rows: Vec<usize>,
 ) -> Result<Stats> {
+    let load = &args.load;
+    let first_id = args.first_id;
     let dataset = Arc::new(dataset);
     let stats = Arc::new(Mutex::new(Stats::new()?));
     let start = Instant::now();
@@ -153,7 +160,7 @@ async fn ingest_in_streams(
         let client_rows: Vec<usize> = rows.iter().copied().skip(client).step_by(load.clients).collect();
         let images = client_rows.into_iter().map(move |row| {
             recorded_times.lock().push(Instant::now());
-            dataset.image(row)
+            dataset.image(row, first_id)
         });
         let options = IngestOptions {
             response_timeout: RESPONSE_TIMEOUT,

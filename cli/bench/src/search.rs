@@ -1,13 +1,15 @@
 //! `omma-bench search`: measures searches.
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use clap::Args;
 use omma_client::proto::Query;
 use omma_client::{ClientError, Omma, SearchOptions, filter, query};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::LoadArgs;
@@ -46,6 +48,9 @@ pub(crate) struct SearchArgs {
     /// Do not compute the ground truth or report recall. Recall is never reported for --images.
     #[arg(long)]
     no_recall: bool,
+    /// Write the IDs of each query's hits to this file, as a JSON array of arrays.
+    #[arg(long, value_name = "FILE")]
+    save_hits: Option<PathBuf>,
 }
 
 struct Workload {
@@ -54,6 +59,8 @@ struct Workload {
     batch_size: usize,
     queries: Vec<Query>,
     recall: Option<RecallTracker>,
+    /// For each query, the IDs in its latest response.
+    hit_ids: Mutex<Vec<Vec<String>>>,
 }
 
 pub(crate) async fn run(args: SearchArgs) -> Result<ExitCode> {
@@ -65,6 +72,7 @@ pub(crate) async fn run(args: SearchArgs) -> Result<ExitCode> {
         connections,
         collection,
         batch_size: args.batch,
+        hit_ids: Mutex::new(vec![Vec::new(); queries.len()]),
         queries,
         recall,
     });
@@ -96,6 +104,10 @@ pub(crate) async fn run(args: SearchArgs) -> Result<ExitCode> {
     let usage_before = args.load.servers.resource_usage().await?;
     let stats = search(schedule, clients, workload.clone()).await?;
     let usages = args.load.servers.resource_usage_since(&usage_before).await?;
+    if let Some(path) = &args.save_hits {
+        let json = serde_json::to_vec(&*workload.hit_ids.lock())?;
+        std::fs::write(path, json).with_context(|| format!("cannot write {}", path.display()))?;
+    }
     let recall = workload.recall.as_ref().map_or(Value::Null, RecallTracker::report);
     Ok(report::print(&stats, &usages, json!({ "recall": recall })))
 }
@@ -161,10 +173,12 @@ impl Workload {
             }
         };
         let completion = Completion::new(responses.len() as u64);
-        if let Some(recall) = &self.recall {
-            for (query, response) in query_indexes.zip(&responses) {
-                recall.record_hits(query, response.hits.iter().map(|hit| hit.id.as_str()));
+        for (query, response) in query_indexes.zip(responses) {
+            let ids: Vec<String> = response.hits.into_iter().map(|hit| hit.id).collect();
+            if let Some(recall) = &self.recall {
+                recall.record_hits(query, ids.iter().map(String::as_str));
             }
+            self.hit_ids.lock()[query] = ids;
         }
         Ok(completion)
     }
