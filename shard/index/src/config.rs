@@ -10,7 +10,7 @@ pub const DEFAULT_FULL_SCAN_THRESHOLD: usize = 2_000;
 pub const DEFAULT_IVF_THRESHOLD: usize = 10_000;
 
 /// Default of [`IndexConfig::max_segment_size`].
-pub const DEFAULT_MAX_SEGMENT_SIZE: usize = 2_500_000;
+pub const DEFAULT_MAX_SEGMENT_SIZE: usize = 5_000_000;
 
 /// The data structure of an index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -59,6 +59,9 @@ pub struct LiveIndex {
     growing_replacement_lock: Mutex<()>,
     /// Held during a rebuild.
     rebuild_lock: Mutex<()>,
+    /// The number of leading IVF segments that only the running rebuild may replace. The lock is held while the later
+    /// segments are merged, and while a rebuild chooses its inputs.
+    reserved_segment_count: Mutex<usize>,
 }
 
 /// Detects bulk loads.
@@ -91,6 +94,7 @@ impl LiveIndex {
             write_lock: Mutex::default(),
             growing_replacement_lock: Mutex::default(),
             rebuild_lock: Mutex::default(),
+            reserved_segment_count: Mutex::default(),
         }
     }
 

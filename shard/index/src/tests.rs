@@ -206,6 +206,11 @@ impl<'a> Fixture<'a> {
             .unwrap()
     }
 
+    fn merge_small_segments(&self) {
+        self.with_context(|context| self.index.merge_small_segments(context, || true))
+            .unwrap();
+    }
+
     fn rebuild_all(&self) {
         while self.is_rebuild_due() {
             assert!(self.rebuild(|| true));

@@ -18,6 +18,10 @@ use crate::{IndexError, QuerySample};
 
 /// The number of vectors that a graph rebuild inserts between two checks for cancellation.
 const GRAPH_BATCH_SIZE: usize = 1_024;
+/// A segment is *small* if it has at most this multiple of the minimum segment size.
+const SMALL_SEGMENT_FACTOR: usize = 10;
+/// A merge of small segments creates a segment of at most this multiple of the minimum segment size.
+const SMALL_MERGE_FACTOR: usize = 100;
 
 /// The segments that a rebuild replaces.
 enum RebuildPlan {
@@ -43,7 +47,7 @@ impl LiveIndex {
     /// Runs the next merge or rebuild that is due, if any. Returns `false` if it was canceled.
     ///
     /// `should_continue` is called frequently, and cancels the rebuild by returning `false`. It may do other work, such
-    /// as calling [`LiveIndex::index_pending`].
+    /// as calling [`LiveIndex::index_pending`] and [`LiveIndex::merge_small_segments`].
     ///
     /// # Errors
     /// Fails if the exact vectors cannot be read, or if usearch runs out of memory.
@@ -52,30 +56,69 @@ impl LiveIndex {
         context: &MaintenanceContext<E>,
         mut should_continue: impl FnMut() -> bool,
     ) -> Result<bool, E> {
-        // While this lock is held, IVF segments are only appended, so the range in the plan stays valid.
         let _rebuild_guard = self.rebuild_lock.lock();
-        let plan = self.plan_rebuild(&self.segments(), context);
-        match plan {
-            None => Ok(true),
-            Some(RebuildPlan::Growing) => Ok(self.rebuild_growing(&mut should_continue)?),
-            Some(RebuildPlan::Sealed(inputs)) => {
-                context.run_task(self.config.dimension, &mut should_continue, |task| {
-                    self.merge(inputs, context.query_sample, task)
-                })
+        let mut reserved_count = self.reserved_segment_count.lock();
+        let segments = self.segments();
+        let inputs = match self.plan_rebuild(&segments, context) {
+            None => return Ok(true),
+            Some(RebuildPlan::Growing) => {
+                drop(reserved_count);
+                return Ok(self.rebuild_growing(&mut should_continue)?);
             }
+            Some(RebuildPlan::Sealed(range)) => {
+                *reserved_count = range.end;
+                segments.sealed[range].to_vec()
+            }
+        };
+        drop(segments);
+        drop(reserved_count);
+
+        let result = context.run_task(self.config.dimension, &mut should_continue, |task| {
+            self.merge(&inputs, context.query_sample, task)
+        });
+        *self.reserved_segment_count.lock() = 0;
+        result
+    }
+
+    /// Merges the newest segments if many small ones have accumulated. Takes a few seconds at most.
+    ///
+    /// A large rebuild or calibration takes minutes. Its `should_continue` callback should call this method, so that
+    /// the vectors that arrive meanwhile do not form hundreds of segments, each of which slows down every search.
+    ///
+    /// # Errors
+    /// Fails if the exact vectors cannot be read.
+    pub fn merge_small_segments<E: From<IndexError>>(
+        &self,
+        context: &MaintenanceContext<E>,
+        mut should_continue: impl FnMut() -> bool,
+    ) -> Result<(), E> {
+        let reserved_count = self.reserved_segment_count.lock();
+        let segments = self.segments();
+        let min_size = self.config.min_segment_size();
+        let is_small = |segment: &&Arc<IvfSegment>| segment.len() <= min_size.saturating_mul(SMALL_SEGMENT_FACTOR);
+        let unreserved = segments.sealed.iter().skip(*reserved_count);
+        let small_count = unreserved.rev().take_while(is_small).count();
+        let small_segments = &segments.sealed[segments.sealed.len() - small_count..];
+
+        let policy = MergePolicy {
+            max_segment_size: min_size
+                .saturating_mul(SMALL_MERGE_FACTOR)
+                .min(self.config.max_segment_size),
+            is_bulk_loading: true,
+        };
+        if let Some(range) = policy.select(&describe_segments(small_segments, context)) {
+            context.run_task(self.config.dimension, &mut should_continue, |task| {
+                self.merge(&small_segments[range], context.query_sample, task)
+            })?;
         }
+        Ok(())
     }
 
     fn plan_rebuild<E>(&self, segments: &Segments, context: &MaintenanceContext<E>) -> Option<RebuildPlan> {
         if has_many_removed(segments.growing.live_count(), segments.growing.removed_count()) {
             return Some(RebuildPlan::Growing);
         }
-        let describe = |segment: &Arc<IvfSegment>| SegmentInfo {
-            live_count: segment.live_count(),
-            removed_count: segment.removed_count(),
-            has_outdated_sample: context.replaces_sample(segment.sample_digest),
-        };
-        let sealed: Vec<SegmentInfo> = segments.sealed.iter().map(describe).collect();
+        let sealed = describe_segments(&segments.sealed, context);
         let policy = MergePolicy {
             max_segment_size: self.config.max_segment_size.min(context.max_merge_size),
             is_bulk_loading: context.is_bulk_loading,
@@ -83,17 +126,19 @@ impl LiveIndex {
         policy.select(&sealed).map(RebuildPlan::Sealed)
     }
 
-    fn merge(&self, range: Range<usize>, query_sample: Option<&QuerySample>, task: &mut Task) -> Option<()> {
-        let inputs = self.segments().sealed[range.clone()].to_vec();
+    /// Replaces `inputs`, which are adjacent segments, with one new segment.
+    fn merge(&self, inputs: &[Arc<IvfSegment>], query_sample: Option<&QuerySample>, task: &mut Task) -> Option<()> {
         let source = BuildSource::new(inputs.iter().map(|input| &**input as &dyn Segment));
         let merged = IvfSegment::build(&source, query_sample, task)?;
 
         let _write_guard = self.write_lock.lock();
         source.replay_removals(&merged);
         let replacement = (merged.len() > 0).then(|| Arc::new(merged));
-        Arc::make_mut(&mut self.segments.write())
-            .sealed
-            .splice(range, replacement);
+        let mut segments = self.segments.write();
+        let sealed = &mut Arc::make_mut(&mut segments).sealed;
+        // A concurrent merge of earlier segments may have shifted the inputs.
+        let start = sealed.iter().position(|segment| Arc::ptr_eq(segment, &inputs[0]))?;
+        sealed.splice(start..start + inputs.len(), replacement);
         Some(())
     }
 
@@ -123,4 +168,13 @@ impl LiveIndex {
         Arc::make_mut(&mut self.segments.write()).growing = Arc::new(new_segment);
         Ok(true)
     }
+}
+
+fn describe_segments<E>(segments: &[Arc<IvfSegment>], context: &MaintenanceContext<E>) -> Vec<SegmentInfo> {
+    let describe = |segment: &Arc<IvfSegment>| SegmentInfo {
+        live_count: segment.live_count(),
+        removed_count: segment.removed_count(),
+        has_outdated_sample: context.replaces_sample(segment.sample_digest),
+    };
+    segments.iter().map(describe).collect()
 }

@@ -259,3 +259,25 @@ fn a_key_with_several_vectors_is_returned_once_and_removed_entirely() {
         }
     }
 }
+
+#[test]
+fn small_segments_are_merged_while_another_merge_runs() {
+    let vectors = clustered(&mut seeded_rng(1), 1_900, DIMENSION, 20);
+    let fixture = Fixture::empty(&vectors, ivf_config(DIMENSION));
+    fixture.load(0..100);
+    fixture.load(100..200);
+
+    let mut batch_starts = (200..1_900).step_by(25);
+    assert!(fixture.rebuild(|| {
+        for start in batch_starts.by_ref() {
+            fixture.load(start..start + 25);
+            fixture.merge_small_segments();
+            assert!(fixture.index.stats().sealed_segments <= 16);
+        }
+        fixture.remove([0, 150, 500]);
+        true
+    }));
+    // The outer merge left one segment. Of the 68 new ones, 64 were merged into one.
+    assert_eq!(fixture.index.stats().sealed_segments, 6);
+    fixture.assert_finds_only_live(0..1_900);
+}

@@ -94,6 +94,7 @@ impl StressTest<'_> {
             if self.fixture.is_rebuild_due() {
                 assert!(self.fixture.rebuild(|| {
                     self.fixture.index_pending(50);
+                    self.fixture.merge_small_segments();
                     true
                 }));
                 rebuild_count += 1;

@@ -7,7 +7,7 @@
 //! A *checkpoint* is a copy of a collection's indexes on disk. The saved result of a request is called its *outcome*.
 
 mod compaction;
-mod graphs;
+mod indexing;
 mod outcomes;
 
 use std::collections::HashSet;
@@ -181,7 +181,7 @@ fn run_round(replica: &Replica, state: &mut MaintenanceState) -> Result<bool, St
     let data = replica.data();
     // Remove the deleted embeddings that stayed in the indexes only for reads that have now finished.
     data.remove_retired();
-    let mut has_more_work = graphs::for_each_collection_fairly(&data, |collection| {
+    let mut has_more_work = indexing::for_each_collection_fairly(&data, |collection| {
         maintain_collection(replica, &data, collection, state)
     })?;
 
@@ -203,14 +203,14 @@ fn maintain_collection(
     collection: &Indexes,
     state: &mut MaintenanceState,
 ) -> Result<bool, StateError> {
-    let has_backlog = graphs::index_pending(data, collection)?;
+    let has_backlog = indexing::index_pending(data, collection)?;
 
     // Apply the queued updates to the attribute index. If a slow read holds the lock of that index, skip the remaining
     // steps, because they would block on the same lock.
     if !collection.try_apply_deferred(data.applied_index())? {
         return Ok(has_backlog);
     }
-    graphs::limit_change_lists(data, collection)?;
+    indexing::limit_change_lists(data, collection)?;
     attributes::compact(&collection.attributes);
 
     if Instant::now() < state.next_optimization_check {
@@ -230,7 +230,7 @@ fn maintain_collection(
 
 /// Removes all entries with a key prefix. This can take minutes, so indexing is interleaved with it.
 fn remove_prefix(data: &ReplicaData, prefix: &[u8]) -> Result<(), StateError> {
-    let mut keep_indexing = graphs::interleave_indexing(data, || true);
+    let mut keep_indexing = indexing::interleave_indexing(data, || true);
     data.table.remove_prefix(prefix, || {
         keep_indexing();
     })?;
@@ -283,7 +283,7 @@ fn optimize_index(
         tracing::debug!(collection_uid = uid, "rebuilding segments of a vector index");
         let removed_count = index.stats().removed;
         let should_continue = || state.should_continue(replica, data, uid, vector_index);
-        if !index.rebuild(context, graphs::interleave_indexing(data, should_continue))? {
+        if !index.rebuild(context, indexing::interleave_indexing(data, should_continue))? {
             return Ok(false);
         }
         REBUILDS.inc();
@@ -292,16 +292,16 @@ fn optimize_index(
             // A merge forces no checkpoint. But the vectors that it drops must not cancel out new ones, or a collection
             // that is being overwritten would never seem to need a checkpoint.
             let dropped_count = removed_count.saturating_sub(index.stats().removed);
-            graphs::discount_checkpoint(data, collection, dropped_count)?;
+            indexing::discount_checkpoint(data, collection, dropped_count)?;
         } else {
-            graphs::invalidate_checkpoint(data, collection)?;
+            indexing::invalidate_checkpoint(data, collection)?;
         }
         return Ok(true);
     }
 
     let target = data.config.recall_targets.get(uid);
     let should_continue = || state.should_continue(replica, data, uid, vector_index);
-    index.calibrate(context, target, graphs::interleave_indexing(data, should_continue))?;
+    index.calibrate(context, target, indexing::interleave_indexing(data, should_continue))?;
     Ok(false)
 }
 
@@ -356,7 +356,7 @@ fn optimize_and_checkpoint(
     let mut has_more_work = has_backlog;
     for (field, vector_index) in &vectors {
         // One merge often makes the next one due.
-        has_more_work |= graphs::with_context(data, collection.uid, *field, vector_index, |context| {
+        has_more_work |= indexing::with_context(data, collection.uid, *field, vector_index, |context| {
             optimize_index(replica, data, collection, vector_index, context, state)
         })?;
         if !state.should_continue(replica, data, collection.uid, vector_index) {
@@ -411,7 +411,7 @@ fn checkpoint_if_room(
     if permit.is_none() || state.must_wait("checkpoints", replica.group, disk_space.and(memory)) {
         return Ok(());
     }
-    graphs::write_checkpoint(replica, data, collection)
+    indexing::write_checkpoint(replica, data, collection)
 }
 
 /// Removes the data and the checkpoints of dropped collections.
@@ -440,7 +440,7 @@ fn clear_dropped_fields(data: &ReplicaData) -> Result<(), StateError> {
             remove_prefix(data, &prefix)?;
         }
         if let Some(collection) = data.collections.indexes(uid) {
-            graphs::invalidate_checkpoint(data, &collection)?;
+            indexing::invalidate_checkpoint(data, &collection)?;
         }
         data.table.remove(marker)?;
     }

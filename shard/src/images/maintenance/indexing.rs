@@ -76,7 +76,7 @@ pub(super) fn interleave_indexing(data: &ReplicaData, should_continue: impl Fn()
     move || {
         let started = Instant::now();
         if started >= next_indexing && should_continue() {
-            index_next_batches(data);
+            index_next_batches(data, &should_continue);
             // Give the caller's work at least as much time as the indexing just took.
             next_indexing = Instant::now() + started.elapsed().max(MIN_IDLE_WAIT);
         }
@@ -84,11 +84,17 @@ pub(super) fn interleave_indexing(data: &ReplicaData, should_continue: impl Fn()
     }
 }
 
-/// Indexes a batch of new images. Errors are ignored here, because the main loop of the maintenance thread makes the
-/// same calls, and reports their errors.
-fn index_next_batches(data: &ReplicaData) {
+/// Indexes a batch of new images, and merges small segments. Errors are ignored here, because the main loop of the
+/// maintenance thread does the same work, and reports its errors.
+fn index_next_batches(data: &ReplicaData, should_continue: &dyn Fn() -> bool) {
     let _ = for_each_collection_fairly(data, |collection| {
         collection.try_apply_deferred(data.applied_index())?;
+        let vectors = collection.vectors.read().clone();
+        for (field, vector_index) in &vectors {
+            let _ = with_context(data, collection.uid, *field, vector_index, |context| {
+                vector_index.index.merge_small_segments(context, should_continue)
+            });
+        }
         Ok(index_pending(data, collection).unwrap_or(false))
     });
 }
