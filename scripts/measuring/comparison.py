@@ -58,20 +58,29 @@ class Omma:
     def data_flags(self, query_file):
         return ["--vectors", self.base_file, "--query-vectors", query_file]
 
-    def measure_recall(self, setting, queries):
-        flags = [*self.data_flags(queries.file), *self.searches[setting], *single_pass_flags(len(queries.vectors))]
-        if setting == EMPTY_REQUEST:
-            flags += ["--count", 1]
-        return self.cluster.bench("search", *flags)["recall"]["mean"]
+    def find_hits(self, setting, queries):
+        """Returns the hit rows of each query."""
+        hits_file = self.cluster.folder / "hits.json"
+        self.search(setting, queries, *single_pass_flags(len(queries.vectors)), "--save-hits", hits_file)
+        return [[int(hit.removeprefix("v")) for hit in hits] for hits in json.loads(hits_file.read_text())]
 
-    def measure_cpu_ms(self, setting, queries, *schedule_flags):
+    def measure_recall(self, setting, queries):
+        if setting == EMPTY_REQUEST:
+            return 1.0
+        return queries.recall(self.find_hits(setting, queries), FILTER_PERCENTAGES.get(setting, 100))
+
+    def search(self, setting, queries, *schedule_flags):
+        """Returns the report of `omma-bench search`."""
         # Without ground truth, `omma-bench` does not need to read more than one vector of the data set.
         flags = [*self.data_flags(queries.file), *self.searches[setting], "--no-recall", "--count", 1]
-        report = self.cluster.bench("search", *flags, "--queries", len(queries.vectors), *schedule_flags)
+        return self.cluster.bench("search", *flags, *schedule_flags)
+
+    def measure_cpu_ms(self, setting, queries, *schedule_flags):
+        report = self.search(setting, queries, "--queries", len(queries.vectors), *schedule_flags)
         return report["server_cpu_ms_per_item"]
 
     def measure(self, setting, queries):
-        # Measure recall only once, because computing the ground truth takes longer than the searches.
+        # Measure recall only once, because a query always returns the same hits.
         key = (setting, queries.file)
         if key not in self.recalls:
             self.recalls[key] = self.measure_recall(setting, queries)
