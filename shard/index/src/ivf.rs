@@ -10,7 +10,8 @@
 //! |---|---|
 //! | Building | `build`, which reads a `source` and runs `kmeans` on a `projection` of the vectors |
 //! | Encoding | `transform` with its `rotation`, then `centroids`, `signatures`, and `rabitq` into `bit_planes` |
-//! | Searching | `search`, which asks `routing` for the next lists and applies the `filter` |
+//! | Searching | `search`, which scans the lists that `routing` selects by `centroids` and `signatures` |
+//! | Skipping vectors | `filter` for selective filters, and `tombstones` for removed vectors |
 //! | Persistence | `format` |
 
 mod bit_planes;

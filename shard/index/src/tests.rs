@@ -207,7 +207,7 @@ impl<'a> Fixture<'a> {
     }
 
     fn merge_small_segments(&self) {
-        self.with_context(|context| self.index.merge_small_segments(context, || true))
+        self.with_context(|context| self.index.merge_small_segments(context, |_| true, || true))
             .unwrap();
     }
 

@@ -37,11 +37,13 @@ impl LiveIndex {
         let segments = self.segments();
         Some(match self.plan_rebuild(&segments, context)? {
             RebuildPlan::Growing => HnswSegment::build_memory_bytes(&self.config, segments.growing.live_count()),
-            RebuildPlan::Sealed(inputs) => {
-                let count = segments.sealed[inputs].iter().map(|input| input.live_count()).sum();
-                IvfSegment::build_memory_bytes(self.config.dimension, count)
-            }
+            RebuildPlan::Sealed(inputs) => self.merge_memory_bytes(&segments.sealed[inputs]),
         })
+    }
+
+    fn merge_memory_bytes(&self, inputs: &[Arc<IvfSegment>]) -> usize {
+        let count = inputs.iter().map(|input| input.live_count()).sum();
+        IvfSegment::build_memory_bytes(self.config.dimension, count)
     }
 
     /// Runs the next merge or rebuild that is due, if any. Returns `false` if it was canceled.
@@ -80,7 +82,8 @@ impl LiveIndex {
         result
     }
 
-    /// Merges the newest segments if many small ones have accumulated. Takes a few seconds at most.
+    /// Merges the newest segments if many small ones have accumulated. Takes up to about ten seconds.
+    /// `has_memory_for` receives the additional bytes that the merge needs, and can veto it.
     ///
     /// A large rebuild or calibration takes minutes. Its `should_continue` callback should call this method, so that
     /// the vectors that arrive meanwhile do not form hundreds of segments, each of which slows down every search.
@@ -90,6 +93,7 @@ impl LiveIndex {
     pub fn merge_small_segments<E: From<IndexError>>(
         &self,
         context: &MaintenanceContext<E>,
+        has_memory_for: impl FnOnce(usize) -> bool,
         mut should_continue: impl FnMut() -> bool,
     ) -> Result<(), E> {
         let reserved_count = self.reserved_segment_count.lock();
@@ -106,9 +110,13 @@ impl LiveIndex {
                 .min(self.config.max_segment_size),
             is_bulk_loading: true,
         };
-        if let Some(range) = policy.select(&describe_segments(small_segments, context)) {
+        let Some(range) = policy.select(&describe_segments(small_segments, context)) else {
+            return Ok(());
+        };
+        let inputs = &small_segments[range];
+        if has_memory_for(self.merge_memory_bytes(inputs)) {
             context.run_task(self.config.dimension, &mut should_continue, |task| {
-                self.merge(&small_segments[range], context.query_sample, task)
+                self.merge(inputs, context.query_sample, task)
             })?;
         }
         Ok(())

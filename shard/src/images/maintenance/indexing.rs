@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use omma_common::ids::FieldId;
 use omma_index::{MaintenanceContext, attributes};
+use parking_lot::Mutex;
 use rand::seq::SliceRandom;
 
 use super::{BATCH_SIZE, MIN_IDLE_WAIT};
@@ -67,6 +68,26 @@ pub(super) fn index_pending(data: &ReplicaData, collection: &Indexes) -> Result<
     Ok(has_backlog)
 }
 
+/// Merges the newest small segments of an index, for use while its regular merges cannot run.
+///
+/// No new images are indexed meanwhile. That applies backpressure to a load that merging cannot keep up with.
+pub(super) fn merge_small_segments(
+    data: &ReplicaData,
+    vector_index: &VectorIndex,
+    context: &MaintenanceContext<StateError>,
+    should_continue: &dyn Fn() -> bool,
+) -> Result<(), StateError> {
+    /// A process runs one such merge at a time, so that several do not count on the same free memory.
+    static SMALL_MERGE_LOCK: Mutex<()> = Mutex::new(());
+
+    let Some(_guard) = SMALL_MERGE_LOCK.try_lock() else {
+        return Ok(());
+    };
+    let has_memory_for = |bytes| data.config.memory.check_room_for_maintenance(bytes).is_ok();
+    let index = &vector_index.index;
+    index.merge_small_segments(context, has_memory_for, should_continue)
+}
+
 /// Returns a callback for long-running work to call frequently.
 ///
 /// The callback indexes new images for up to about half of the elapsed time, so that the backlog does not grow
@@ -92,7 +113,7 @@ fn index_next_batches(data: &ReplicaData, should_continue: &dyn Fn() -> bool) {
         let vectors = collection.vectors.read().clone();
         for (field, vector_index) in &vectors {
             let _ = with_context(data, collection.uid, *field, vector_index, |context| {
-                vector_index.index.merge_small_segments(context, should_continue)
+                merge_small_segments(data, vector_index, context, should_continue)
             });
         }
         Ok(index_pending(data, collection).unwrap_or(false))

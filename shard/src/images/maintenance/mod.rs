@@ -301,6 +301,8 @@ fn optimize_index(
 
     let target = data.config.recall_targets.get(uid);
     let should_continue = || state.should_continue(replica, data, uid, vector_index);
+    // Another group's large rebuild may block this group's merges for minutes.
+    indexing::merge_small_segments(data, vector_index, context, &should_continue)?;
     index.calibrate(context, target, indexing::interleave_indexing(data, should_continue))?;
     Ok(false)
 }
