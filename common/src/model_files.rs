@@ -26,12 +26,12 @@ pub fn parse_digest(field: &str, bytes: &[u8]) -> Result<Digest, ApiError> {
 /// Fails if a field exceeds its limit, or the chunk extends past the end of the file.
 pub fn check_upload_chunk(chunk: &UploadModelFileRequest) -> Result<Digest, ApiError> {
     let length = chunk.data.len() as u64;
-    check_limit("data", length, "model part bytes", MAX_MODEL_CHUNK_BYTES as u64)?;
+    check_limit("data", length, "model chunk bytes", MAX_MODEL_CHUNK_BYTES as u64)?;
     check_limit("size_bytes", chunk.size_bytes, "model file bytes", MAX_MODEL_FILE_BYTES)?;
     if chunk.offset.saturating_add(length) > chunk.size_bytes {
         return Err(ApiError::invalid_field(
             "offset",
-            "and the data reach beyond size_bytes",
+            "plus the length of data exceeds size_bytes",
         ));
     }
     parse_digest("digest", &chunk.digest)
@@ -52,8 +52,8 @@ pub fn check_files(files: &[ModelFile]) -> Result<(), ApiError> {
             MAX_MODEL_PATH_BYTES as u64,
         )?;
         if !file.path.split('/').all(is_safe_segment) {
-            let problem = "must stay within the model's folder: each of its parts between '/' begins with a letter or \
-                           digit, and has only these and '-', '_', '.'";
+            let problem = "must stay within the model's folder: each path segment must start with a letter or \
+                           digit, and contain only letters, digits, '-', '_' and '.'";
             return Err(ApiError::invalid_field(field("path"), problem));
         }
 

@@ -157,7 +157,7 @@ pub fn uncropped_space(base: &VectorSpace) -> VectorSpace {
 }
 
 /// Returns the ID of a model's base vector space, given either that ID or the ID of its [`uncropped_space`].
-pub fn base_space_id(id: &str) -> &str {
+pub fn strip_uncropped_suffix(id: &str) -> &str {
     id.strip_suffix(UNCROPPED_SUFFIX).unwrap_or(id)
 }
 
@@ -192,7 +192,7 @@ pub fn supports_vector_space(model: &Model, space: &VectorSpace) -> bool {
     model
         .vector_space
         .as_ref()
-        .is_some_and(|base| base.id == base_space_id(&space.id) && base.dimension == space.dimension)
+        .is_some_and(|base| base.id == strip_uncropped_suffix(&space.id) && base.dimension == space.dimension)
 }
 
 #[cfg(test)]

@@ -107,7 +107,7 @@ impl Context {
     }
 
     /// Returns a context for one step of a long request. Memory that the step reserves is released with that context.
-    pub(crate) fn for_step(&self) -> Self {
+    pub(crate) fn with_own_memory_scope(&self) -> Self {
         Self {
             memory: RequestMemory::new(&self.coordinator.limiters, self.client),
             ..self.clone()

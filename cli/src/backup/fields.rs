@@ -9,7 +9,7 @@
 use omma_client::Omma;
 use omma_client::proto::{BackupMetadata, Collection, Field, FieldState, Model};
 use omma_common::error::Reason;
-use omma_common::models::{base_space_id, is_ocr_model, recommended, supports_vector_space};
+use omma_common::models::{is_ocr_model, recommended, strip_uncropped_suffix, supports_vector_space};
 use omma_common::schema::{Schema, source};
 
 use super::manifest::collection_or_empty;
@@ -114,7 +114,7 @@ async fn upload_field_model(omma: &Omma, field: &Field, cluster_models: &[Model]
     let name = &field.model;
     let vector_space = field.vector_space.clone().unwrap_or_default();
     let space_id = &vector_space.id;
-    let reason = match model_upload::upload_if_cached(omma, name, base_space_id(space_id)).await? {
+    let reason = match model_upload::upload_if_cached(omma, name, strip_uncropped_suffix(space_id)).await? {
         Some(model) if supports_vector_space(&model, &vector_space) => return Ok(model),
         Some(wrong_model) => {
             // The cluster reports a model's vector space only after the upload. This model has the wrong vector space,

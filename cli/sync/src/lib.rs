@@ -74,8 +74,9 @@ pub async fn run(
     observer: Arc<dyn Observer>,
     stop: impl FnOnce() -> Shutdown,
 ) -> Result<(), SyncError> {
-    // `trust` says whether files that look unchanged since the last run must still be read or looked up on the server.
-    let (mut job, mut listing, trust) = IndexJob::open(options, client, observer).await?;
+    // `sync_state_trust` says whether files that look unchanged since the last run must still be read or looked up
+    // on the server.
+    let (mut job, mut listing, sync_state_trust) = IndexJob::open(options, client, observer).await?;
     let stop = stop();
     // `listing` describes the whole source, and `inputs` are the files to index in this pass. In watch mode, files that
     // may still be being written are left for a later pass.
@@ -86,7 +87,7 @@ pub async fn run(
     }
 
     // A pass also prunes, if requested: it deletes the images whose files no longer exist.
-    let (results, prune_result) = job.run_pass(listing, inputs, trust, &stop).await;
+    let (results, prune_result) = job.run_pass(listing, inputs, sync_state_trust, &stop).await;
     job.report(&results)?;
     history.schedule_retries(&results);
 

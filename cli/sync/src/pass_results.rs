@@ -57,12 +57,12 @@ pub struct MissingImages {
     /// The IDs of the images that must be kept, by reason.
     pub kept: BTreeMap<NotPrunedReason, Vec<String>>,
     /// The number of missing files in `ids` whose content does not exist under any other name in the folder.
-    pub(crate) lost_file_count: usize,
+    pub(crate) missing_without_copy_count: usize,
     /// The IDs of missing files whose images have expired. Since the files may reappear, they stay in the sync state
     /// until `--prune` removes them.
     pub(crate) expired: Vec<String>,
     /// The IDs of the images on which the `missing` file attribute is not set yet.
-    pub(crate) unflagged_ids: HashSet<String>,
+    pub(crate) ids_to_mark_missing: HashSet<String>,
 }
 
 impl MissingImages {
@@ -102,7 +102,7 @@ pub struct PassResults {
     /// The IDs of the parts that were deleted because their container changed.
     pub deleted_parts: Vec<String>,
     /// Images that are no longer in their archives, but were kept because `--prune` is not set.
-    pub missing_members: CountWithExample,
+    pub missing_archive_parts: CountWithExample,
     /// The IDs of the files that were not stored because a different image, possibly from another folder, has that ID.
     pub conflicts: Vec<String>,
     /// The number of images that were already up to date.

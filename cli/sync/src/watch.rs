@@ -287,10 +287,10 @@ fn should_report(results: &PassResults) -> bool {
 
     let missing_images = &results.missing_images;
     let found_missing_files = missing_images.kept_count() > 0 || !missing_images.ids.is_empty();
-    let found_missing_archive_members = results.missing_members.count > 0;
+    let found_missing_archive_parts = results.missing_archive_parts.count > 0;
 
     let had_problem = results.interrupted || results.failure_count() > 0;
-    has_changed_collection || found_missing_files || found_missing_archive_members || had_problem
+    has_changed_collection || found_missing_files || found_missing_archive_parts || had_problem
 }
 
 #[cfg(test)]

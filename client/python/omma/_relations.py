@@ -105,7 +105,7 @@ class DuplicateImage:
     relation: Relation | None
     """How it relates to the representative. None for the representative."""
     keep: bool
-    """False if the image can be deleted without loss, or if the user has hidden it from searches."""
+    """False if `verdict` (Omma's recommendation) is `redundant`, or if `decision` (the user's choice) is `hidden`."""
     reason: str | None
     """Why the preferred copy (see `preferred_id`) is better than this image, if known. Examples are `more_pixels`,
     `more_metadata` and `not_cropped`. `first_id` means that both are equally good, and the ID broke the tie.
@@ -113,7 +113,7 @@ class DuplicateImage:
     decision: Literal["kept", "hidden"] | None
     """The user's choice, if any: keep the image, or hide it from searches. See `verdict` for Omma's recommendation."""
     identical_to: str | None = None
-    """The ID of a byte-identical member of the group, which is never the representative. If set, `kind` is `identical`."""
+    """The ID of another member with the same bytes (never the representative). If set, `kind` refers to that member."""
     file_attributes: dict[str, Value] = field(default_factory=dict, repr=False)
     """The available file metadata among `width`, `height`, `bytes`, `format`, `page`, `taken`, `camera` and `folder`."""
     verdict: Literal["keep", "redundant", "review"] = "keep"

@@ -46,7 +46,10 @@ pub fn find_extra_data<'a>(
         ("keywords", loses_keyword),
         ("rating", rating.is_some() && rating != kept.integer("rating")),
         // A document, such as a PDF, that contains a photo is no substitute for the photo's own file.
-        ("format", kept.has_trait("document") && !copy.has_trait("document")),
+        (
+            "format",
+            kept.has_detected_property("document") && !copy.has_detected_property("document"),
+        ),
         // Only one page was compared, so the other pages of a multi-page file may differ.
         ("pages", !is_identical && copy.integer("page").is_some()),
     ];
@@ -64,7 +67,11 @@ pub fn find_extra_data<'a>(
     // Two animations, for example, may share only their first frame. Such content therefore counts as lost even if the
     // kept file has the same trait.
     if !is_identical {
-        lost_names.extend(UNCOMPARED_CONTENT.into_iter().filter(|name| copy.has_trait(name)));
+        lost_names.extend(
+            UNCOMPARED_CONTENT
+                .into_iter()
+                .filter(|name| copy.has_detected_property(name)),
+        );
     }
 
     // Every other item of metadata is stored only as a hash of its value, in a string of the form `NAME=DIGEST`.

@@ -81,7 +81,7 @@ impl<'a> FileAttributesView<'a> {
     }
 
     /// Whether the attribute `traits`, which lists properties such as `animation` or `transparency`, contains `name`.
-    pub fn has_trait(self, name: &str) -> bool {
+    pub fn has_detected_property(self, name: &str) -> bool {
         self.string_list("traits").iter().any(|item| item == name)
     }
 

@@ -63,7 +63,7 @@ impl FileQuality {
         // The "evidence.*" attributes are internal measurements that serve to tell an original from its copies.
         // "evidence.upright" is present if the image needs its orientation tag to be displayed upright.
         Self {
-            is_intact: !file.flag(MISSING_FLAG) && !file.has_trait("damage"),
+            is_intact: !file.flag(MISSING_FLAG) && !file.has_detected_property("damage"),
             is_whole_file: file.integer("page").is_none() && !is_video_frame,
             pixel_count: side("width").saturating_mul(side("height")),
             has_camera_data: file.has_recorded_date() || file.string("camera").is_some(),

@@ -40,7 +40,7 @@ pub const SKIP_REASON_ATTRIBUTE: &str = "omma.duplicates.skipped";
 pub const MAX_UNEDITED_COPIES: usize = 8;
 
 /// Whether an attribute holds a result of the last duplicates job. Such results may refer to deleted images.
-pub fn is_job_result(attribute: &str) -> bool {
+pub fn is_duplicate_detection_attribute(attribute: &str) -> bool {
     attribute.starts_with("omma.duplicates.") && attribute != HIDDEN_ATTRIBUTE
 }
 

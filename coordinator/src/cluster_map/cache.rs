@@ -14,7 +14,7 @@ use futures::stream::FuturesUnordered;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP};
-use omma_common::models::base_space_id;
+use omma_common::models::strip_uncropped_suffix;
 use omma_common::retry::Backoff;
 use omma_common::schema::FieldView;
 use omma_proto::internal::v1::{Calibration, GetMetadataRequest, GetMetadataResponse, ModelTraits, ScoreScale};
@@ -130,7 +130,10 @@ impl ClusterCache {
         }
         // A vector space ID identifies a model and its preprocessing. Each model has a base ID, and a variant of that
         // ID for uncropped images. `traits` is keyed by the base ID.
-        self.traits.lock().get(base_space_id(field.space_id())).copied()
+        self.traits
+            .lock()
+            .get(strip_uncropped_suffix(field.space_id()))
+            .copied()
     }
 
     /// Returns the score calibration of a field, which is empty if it is unknown.

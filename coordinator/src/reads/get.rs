@@ -48,7 +48,7 @@ pub(crate) async fn embeddings(
         // Only the extracted embeddings count against the memory budget of the whole request.
         let images = images(
             GroupReader {
-                context: &reader.context.for_step(),
+                context: &reader.context.with_own_memory_scope(),
                 ..reader
             },
             batch,

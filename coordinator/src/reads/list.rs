@@ -174,7 +174,7 @@ pub(crate) async fn scan(
         // Each page gets its own context, so that memory reservations do not accumulate over the scan.
         let (images, next_key) = read_merged_page(
             GroupReader {
-                context: &reader.context.for_step(),
+                context: &reader.context.with_own_memory_scope(),
                 ..reader
             },
             &request,

@@ -14,7 +14,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
 use omma_common::ids::{InvalidName, check_request_id};
 use omma_common::limits::{MAX_COLLECTION_NAME_BYTES, MAX_DIMENSION};
-use omma_common::models::{base_space_id, is_ocr_model, is_uncropped_space, uncropped_space};
+use omma_common::models::{is_ocr_model, is_uncropped_space, strip_uncropped_suffix, uncropped_space};
 use omma_common::schema::{FieldView, Schema, built_in, source};
 use omma_proto::internal::v1::{FieldSource, Origin};
 use omma_proto::v1::{self as pb, Field, FieldKind, FieldState, Model, VectorSpace};
@@ -221,7 +221,7 @@ fn find_model<'a>(path: &str, requested: &Field, models: &'a [Model]) -> Result<
                 model
                     .vector_space
                     .as_ref()
-                    .is_some_and(|model_space| model_space.id == base_space_id(&space.id))
+                    .is_some_and(|model_space| model_space.id == strip_uncropped_suffix(&space.id))
             };
             models.iter().filter(|model| !is_ocr_model(model)).find(has_space)
         }
@@ -236,7 +236,7 @@ fn find_model<'a>(path: &str, requested: &Field, models: &'a [Model]) -> Result<
         model.and_then(|model| model.vector_space.as_ref()),
         &requested.vector_space,
     ) {
-        if model_space.id != base_space_id(&requested_space.id) {
+        if model_space.id != strip_uncropped_suffix(&requested_space.id) {
             let problem = format!(
                 "is {:?}, but the vector space of the model {} is {:?}",
                 requested_space.id, requested.model, model_space.id

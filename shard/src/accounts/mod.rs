@@ -57,9 +57,9 @@ impl TenantAccounts {
             .map(read)
     }
 
-    /// Returns the client ID for work on the collection `uid`. The node's work queues share their capacity fairly among
-    /// client IDs. All collections of a tenant use the tenant's ID, and an unknown collection uses its `uid`.
-    pub(crate) fn client_id_for_collection(&self, uid: u64) -> u64 {
+    /// Returns the ID of the tenant that owns the collection `uid`, or `uid` itself if the collection is unknown. The
+    /// node's work queues use this ID to share their capacity fairly among tenants.
+    pub(crate) fn tenant_id_for_collection(&self, uid: u64) -> u64 {
         self.with_collection(uid, |entry| tenant::id(tenant::for_collection(entry)))
             .unwrap_or(uid)
     }

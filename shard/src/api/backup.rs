@@ -27,7 +27,7 @@ impl ShardApi {
             self.node
                 .admission
                 .accounts
-                .client_id_for_collection(header.collection_uid)
+                .tenant_id_for_collection(header.collection_uid)
         })
     }
 

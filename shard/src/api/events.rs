@@ -38,7 +38,9 @@ impl ShardApi {
             last_subscription_id: Some(subscriptions.last_id),
             ..build_upsert(&header, Vec::new())
         };
-        replica.propose_internal(uid, Command::Upsert(upsert), deadline).await?;
+        replica
+            .propose_without_request_id(uid, Command::Upsert(upsert), deadline)
+            .await?;
         Ok(AnnounceSchemaResponse {})
     }
 

@@ -113,7 +113,7 @@ pub(crate) async fn serve(
         .add_service(with_message_limits!(MetadataServiceServer::from_arc(node.clone())))
         .add_service(with_message_limits!(PlacementServiceServer::from_arc(node.clone())))
         .add_service(with_message_limits!(RaftServiceServer::new(RaftApi(
-            node.replicas.storage.host.clone()
+            node.replicas.storage.raft_groups.clone()
         ))))
         .prepare();
 
@@ -201,7 +201,7 @@ impl ShardApi {
     async fn status(&self, request: GetNodeStatusRequest, _: Deadline) -> ApiResult<GetNodeStatusResponse> {
         let node = self.node.clone();
         if let Some(uid) = request.collection_uid {
-            let client = node.admission.accounts.client_id_for_collection(uid);
+            let client = node.admission.accounts.tenant_id_for_collection(uid);
             let permit = self.node.admission.limiters.collection_stats.acquire(client, 1).await;
             return Ok(blocking_with_permit(permit, move || node.collection_status(uid)).await);
         }

@@ -42,7 +42,7 @@ impl PlacementService for Node {
         let replica = self
             .replicas
             .storage
-            .host
+            .raft_groups
             .get(group_id)
             .ok_or_else(|| errors::unknown_group(group_id))?;
         let change = change.ok_or_else(|| errors::missing_field("change"))?;
@@ -65,7 +65,7 @@ impl PlacementService for Node {
             replica.raft.read_barrier(Barrier::Linearizable, deadline).await?;
         } else {
             match replica
-                .propose_internal(NO_COLLECTION, Command::AdvanceSlotMove(step), deadline)
+                .propose_without_request_id(NO_COLLECTION, Command::AdvanceSlotMove(step), deadline)
                 .await
             {
                 // The group rejects a step that is not the next one of the move. It reuses the reason `MembersChanged`
@@ -111,7 +111,7 @@ impl PlacementService for Node {
             .check_capacity(&replica, collection_uid, deadline)
             .await?;
         replica
-            .propose_internal(collection_uid, Command::Import(batch), deadline)
+            .propose_without_request_id(collection_uid, Command::Import(batch), deadline)
             .await?;
         let (slot_move, _) = replica.state.slot_move();
         let cursor = slot_move.and_then(|slot_move| slot_move.cursor);
@@ -142,7 +142,7 @@ impl PlacementService for Node {
 
         if !purge.ids.is_empty() {
             replica
-                .propose_internal(purge.uid, Command::Purge(PurgeRecords { ids: purge.ids }), deadline)
+                .propose_without_request_id(purge.uid, Command::Purge(PurgeRecords { ids: purge.ids }), deadline)
                 .await?;
         }
         let (collection_uid, key) = purge.resume_at;
@@ -181,7 +181,7 @@ impl PlacementService for Node {
         } = request.into_inner();
         let batch = batch.ok_or_else(|| errors::missing_field("batch"))?;
         local_replica(self, group_id)?
-            .propose_internal(collection_uid, Command::ImportEvents(batch), deadline)
+            .propose_without_request_id(collection_uid, Command::ImportEvents(batch), deadline)
             .await?;
         Ok(Response::new(ImportEventsResponse {}))
     }

@@ -37,7 +37,7 @@ impl ShardApi {
             .replicas
             .get(header.group_id)
             .ok_or_else(|| errors::unknown_group(header.group_id))?;
-        if self.node.replicas.storage.host.is_damaged(header.group_id) {
+        if self.node.replicas.storage.raft_groups.is_damaged(header.group_id) {
             let reason = "this replica is damaged and about to be rebuilt";
             return Err(GroupError::unavailable(header.group_id, reason).into());
         }

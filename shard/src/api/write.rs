@@ -177,7 +177,7 @@ impl ShardApi {
     ) -> ApiResult<DropCollectionResponse> {
         let (replica, header) = self.local_replica(request.header)?;
         replica
-            .propose_internal(header.collection_uid, Command::Drop(DropRecords {}), deadline)
+            .propose_without_request_id(header.collection_uid, Command::Drop(DropRecords {}), deadline)
             .await?;
         Ok(DropCollectionResponse {})
     }

@@ -94,7 +94,7 @@ async fn compare_group(
         && let Some(index) = diverged_at(&local_history, &histories, members.len())
     {
         let reason = format!("at applied index {index} its digest differs from that of most replicas of group {group}");
-        cluster.replicas.storage.host.record_damage(group, reason);
+        cluster.replicas.storage.raft_groups.record_damage(group, reason);
     }
 }
 

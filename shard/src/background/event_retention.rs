@@ -62,7 +62,7 @@ async fn remove_old_events(leader: &LocalReplica, uid: u64, metadata: &Arc<Metad
         }
 
         leader
-            .propose_internal(uid, Command::DeleteEvents(events), Deadline::after(PROPOSAL_TIMEOUT))
+            .propose_without_request_id(uid, Command::DeleteEvents(events), Deadline::after(PROPOSAL_TIMEOUT))
             .await?;
     }
     Ok(())

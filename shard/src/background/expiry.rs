@@ -50,7 +50,7 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, ad
                 let mut collections_by_tenant = BTreeMap::<u64, Vec<_>>::new();
                 for (uid, attribute) in expiring_collections(&metadata.current()) {
                     // The client ID, which is the key for fair queuing, is the ID of the collection's tenant.
-                    let tenant = admission.accounts.client_id_for_collection(uid);
+                    let tenant = admission.accounts.tenant_id_for_collection(uid);
                     collections_by_tenant.entry(tenant).or_default().push((uid, attribute));
                 }
                 for (tenant, collections) in collections_by_tenant {
@@ -121,7 +121,7 @@ async fn delete_in_group(replica: &LocalReplica, uid: u64, expiry: &Expiry) -> R
         // The command skips any image that has changed since it was found, because its expiry time may have changed
         // too.
         let (outcome, _) = replica
-            .propose_internal(uid, Command::Delete(deletion), Deadline::after(PROPOSAL_TIMEOUT))
+            .propose_without_request_id(uid, Command::Delete(deletion), Deadline::after(PROPOSAL_TIMEOUT))
             .await?;
         deleted_count += u64::from(outcome.deleted_count);
     }

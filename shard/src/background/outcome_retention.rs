@@ -56,7 +56,7 @@ async fn remove_outcomes(replica: LocalReplica, until_index: u64) -> Result<(), 
     if blocking(move || state.has_outcomes_up_to(until_index)).await? {
         let command = Command::ForgetOutcomes(ForgetOutcomes { until_index });
         replica
-            .propose_internal(NO_COLLECTION, command, Deadline::after(PROPOSAL_TIMEOUT))
+            .propose_without_request_id(NO_COLLECTION, command, Deadline::after(PROPOSAL_TIMEOUT))
             .await?;
     }
     Ok(())

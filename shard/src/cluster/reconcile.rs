@@ -70,7 +70,7 @@ async fn ensure_running(cluster: &Cluster, metadata: &Metadata, group: &Group, f
             cluster
                 .replicas
                 .storage
-                .host
+                .raft_groups
                 .record_damage(group.group_id, damage.to_string());
         }
         tracing::error!(group = group.group_id, %error, "cannot start a replica; trying again");
@@ -107,8 +107,8 @@ async fn start_and_initialize(
 /// Discards this node's damaged replicas, so that each is rebuilt from its group's leader on another node. Must not run
 /// while replicas are being started.
 async fn discard_damaged_replicas(cluster: &Cluster, metadata: &Metadata) {
-    let host = &cluster.replicas.storage.host;
-    let damaged_groups = host.damaged_groups();
+    let raft_groups = &cluster.replicas.storage.raft_groups;
+    let damaged_groups = raft_groups.damaged_groups();
     if damaged_groups.is_empty() {
         return;
     }
@@ -134,7 +134,7 @@ async fn discard_damaged_replicas(cluster: &Cluster, metadata: &Metadata) {
             continue;
         }
 
-        host.clear_damage(group);
+        raft_groups.clear_damage(group);
         REPLICAS_REBUILT.inc();
         tracing::error!(
             group,

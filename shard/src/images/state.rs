@@ -177,7 +177,12 @@ impl ImageState {
     /// Fails if the table cannot be read.
     pub fn has_outcomes_up_to(&self, log_index: u64) -> Result<bool, StateError> {
         let data = self.data();
-        let oldest = outcomes_between(&data.table, data.forgotten_index.load(Ordering::Relaxed), log_index).next();
+        let oldest = outcomes_between(
+            &data.table,
+            data.last_expired_log_index.load(Ordering::Relaxed),
+            log_index,
+        )
+        .next();
         Ok(oldest.transpose()?.is_some())
     }
 
@@ -254,10 +259,10 @@ impl ImageState {
 
     /// Applies the queued updates to a collection's attribute index, unless a read holds its lock. May perform blocking
     /// I/O.
-    pub(crate) fn try_apply_deferred(&self, uid: u64) -> Result<(), StateError> {
+    pub(crate) fn try_apply_deferred_index_updates(&self, uid: u64) -> Result<(), StateError> {
         let data = self.data();
         if let Some(indexes) = data.collections.indexes(uid) {
-            indexes.try_apply_deferred(data.applied_index())?;
+            indexes.try_apply_deferred_index_updates(data.applied_index())?;
         }
         Ok(())
     }

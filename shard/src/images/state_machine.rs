@@ -6,14 +6,14 @@ use bytes::Bytes;
 
 use super::ImageState;
 use super::apply::apply;
-use super::store::documents::read_entry_payload;
+use super::store::documents::read_stored_value;
 use super::store::keys;
 use super::transfer::snapshot;
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
 
 impl StateMachine for ImageState {
     fn raft_state(&self) -> Result<Option<Bytes>, StateError> {
-        read_entry_payload(&self.data().table, keys::RAFT_STATE, "Raft's state")
+        read_stored_value(&self.data().table, keys::RAFT_STATE, "Raft's state")
     }
 
     fn apply(&self, entries: Vec<CommittedEntry>, raft_state: Bytes) -> Result<Vec<Bytes>, StateError> {

@@ -251,7 +251,7 @@ async fn compute(
         .unwrap_or(0);
     // The flow tells the encoder's fair queue whose request this is, and which priority it has.
     let flow = Flow {
-        tenant: node.admission.accounts.client_id_for_collection(header.collection_uid),
+        tenant: node.admission.accounts.tenant_id_for_collection(header.collection_uid),
         is_urgent: false,
     };
     let mut context = ImageContext {

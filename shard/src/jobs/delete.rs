@@ -38,7 +38,7 @@ impl JobStep<'_> {
                 let deadline = Deadline::after(PROPOSAL_TIMEOUT);
                 let (outcome, index) = self
                     .replica
-                    .propose_internal(uid, Command::Delete(deletion), deadline)
+                    .propose_without_request_id(uid, Command::Delete(deletion), deadline)
                     .await?;
                 deleted_count = outcome.deleted_count as usize;
                 self.progress.applied_index = index;

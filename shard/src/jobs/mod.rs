@@ -143,7 +143,7 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
     while let Some(job) = job_with_work(node, job_id, group) {
         let requested_at = Instant::now();
         let uid = job.collection_uid;
-        let tenant = node.admission.accounts.client_id_for_collection(uid);
+        let tenant = node.admission.accounts.tenant_id_for_collection(uid);
         let permit = permits.acquire(&job, tenant).await;
 
         // The job may have been paused during that wait, and leadership may have moved.
@@ -324,7 +324,7 @@ impl JobStep<'_> {
         });
         let (outcome, index) = self
             .replica
-            .propose_internal(self.uid, command, Deadline::after(PROPOSAL_TIMEOUT))
+            .propose_without_request_id(self.uid, command, Deadline::after(PROPOSAL_TIMEOUT))
             .await?;
         self.progress.applied_index = index;
         Ok(outcome

@@ -28,7 +28,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::ids::check_collection_name;
 use omma_common::metrics::Scrape;
 use omma_common::model_files::{self, Digest};
-use omma_common::models::base_space_id;
+use omma_common::models::strip_uncropped_suffix;
 use omma_encoder::{Calibration, CropMode, LoadedModel, ScoreScale};
 use omma_proto::internal::v1::{self as internal, ImageParts, Metadata, ModelTraits};
 use omma_proto::v1::{BoundingBox, Model, ModelFile, ModelStatus, VectorSpace};
@@ -99,7 +99,7 @@ impl Models {
         parts: ImageParts,
         boxes: &[BoundingBox],
     ) -> Option<LoadedModel> {
-        let model_space_id = base_space_id(space_id);
+        let model_space_id = strip_uncropped_suffix(space_id);
         let crop_mode = match parts {
             ImageParts::Regions => CropMode::from_regions(boxes),
             // Each model has two vector spaces. Its base space (`model_space_id`) uses the model's own preprocessing,

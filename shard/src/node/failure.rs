@@ -37,7 +37,10 @@ impl Node {
     pub(crate) fn record_read_damage(&self, group: GroupId, error: &StateError) -> bool {
         let has_other_replicas = !self.is_only_copy(group);
         if has_other_replicas && matches!(error, StateError::Damaged { .. }) {
-            self.replicas.storage.host.record_damage(group, error.to_string());
+            self.replicas
+                .storage
+                .raft_groups
+                .record_damage(group, error.to_string());
         }
         has_other_replicas
     }
@@ -54,7 +57,7 @@ impl Node {
             }
             if let Some(error) = store_error(&self.replicas.storage.store)
                 .await
-                .or_else(|| self.replicas.storage.host.log_fatal_error())
+                .or_else(|| self.replicas.storage.raft_groups.log_fatal_error())
             {
                 return match error {
                     StoreError::Damaged { .. } => damaged_node_error(data_dir, error.to_string()).await,
@@ -62,7 +65,7 @@ impl Node {
                 };
             }
 
-            let damaged_groups = self.replicas.storage.host.damaged_groups();
+            let damaged_groups = self.replicas.storage.raft_groups.damaged_groups();
             for (group, damage) in &damaged_groups {
                 // These replicas cannot be rebuilt while the node runs. In particular, a replica that has lost its
                 // persisted Raft vote could vote twice in one term, so its node needs a new ID.
@@ -111,8 +114,8 @@ async fn store_error(store: &Store) -> Option<StoreError> {
 pub(super) async fn startup_error(data_dir: &Path, storage: &Storage, error: GroupError) -> NodeError {
     let fatal_error = store_error(&storage.store)
         .await
-        .or_else(|| storage.host.log_fatal_error());
-    let recorded_damage = storage.host.damaged_groups().remove(&METADATA_GROUP);
+        .or_else(|| storage.raft_groups.log_fatal_error());
+    let recorded_damage = storage.raft_groups.damaged_groups().remove(&METADATA_GROUP);
     let error = NodeError::Group(error);
     match damage_found_at_start(&error, fatal_error, recorded_damage) {
         Some(reason) => damaged_node_error(data_dir, reason).await,

@@ -174,7 +174,7 @@ impl Node {
 
     /// Stops all replicas and closes the stores.
     pub(crate) async fn close(&self) {
-        self.replicas.storage.host.shutdown().await;
+        self.replicas.storage.raft_groups.shutdown().await;
         // The recall sampler, which repeats some queries as exact searches, may be asleep and take a while to stop. It
         // is stopped after Raft, so that it does not delay Raft's shutdown.
         self.recall_sampler.stop().await;

@@ -94,7 +94,7 @@ impl HealthSource for Node {
         let queues = [
             ("encoder", self.inference.encoder.queue_occupancy()),
             ("proposals", (proposal_count, proposal_limit)),
-            ("log", self.replicas.storage.host.log_queue_usage()),
+            ("log", self.replicas.storage.raft_groups.log_queue_usage()),
             ("reads", self.admission.limiters.reads.queue_length_and_limit()),
         ];
         for (queue, (length, limit)) in queues {

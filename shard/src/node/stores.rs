@@ -70,7 +70,7 @@ pub(super) async fn open(
             let inventory = Arc::new(Inventory::open(&store)?);
 
             config.probes.set_startup_step("opening the Raft log");
-            let host = RaftHost::open(
+            let raft_groups = RaftHost::open(
                 data_dir,
                 node_id,
                 config.raft.clone(),
@@ -82,7 +82,11 @@ pub(super) async fn open(
             // The caller loads the model concurrently. With the stores open, startup is now waiting for the model.
             config.probes.set_startup_step("loading the encoder's model");
             Ok(Stores {
-                storage: Storage { host, store, inventory },
+                storage: Storage {
+                    raft_groups,
+                    store,
+                    inventory,
+                },
                 metadata,
             })
         })
@@ -104,7 +108,7 @@ pub(super) async fn open(
     // Starting the replica reads its log for the first time, and may find damage that opening the store did not.
     match stores
         .storage
-        .host
+        .raft_groups
         .start(METADATA_GROUP, Arc::new(stores.metadata.clone()))
         .await
     {

@@ -44,7 +44,7 @@ pub(crate) struct LocalReplica {
 /// The storage that all replicas on a node share.
 pub(crate) struct Storage {
     /// Owns the write-ahead log, and runs the Raft instances.
-    pub(crate) host: Arc<RaftHost>,
+    pub(crate) raft_groups: Arc<RaftHost>,
     pub(crate) store: Store,
     /// The durable list of the shard groups that have data on this node.
     pub(crate) inventory: Arc<Inventory>,
@@ -134,7 +134,7 @@ impl Replicas {
         let config = self.config.clone();
         let preload = self.checkpoint_preloader.take(group).await;
         let state = blocking(move || ImageState::open_preloaded(store, group, &config, preload)).await?;
-        let raft = self.storage.host.start(group, Arc::new(state.clone())).await?;
+        let raft = self.storage.raft_groups.start(group, Arc::new(state.clone())).await?;
 
         let replica = LocalReplica {
             raft,
@@ -156,7 +156,7 @@ impl Replicas {
     /// Stops a replica, and keeps its data.
     pub(crate) async fn stop(&self, group: GroupId) {
         let replica = self.shard_replicas.write().remove(&group);
-        self.storage.host.stop(group).await;
+        self.storage.raft_groups.stop(group).await;
         if let Some(replica) = replica {
             self.stopped_states.lock().insert(group, replica.state.downgrade());
             // Dropping the state joins its maintenance thread, which may be busy building a vector index.
@@ -167,7 +167,7 @@ impl Replicas {
     /// Removes the data of a stopped replica. Returns `false` if its state is still in use, and cannot be removed yet.
     pub(crate) async fn remove(&self, group: GroupId) -> Result<bool, NodeError> {
         self.update_inventory(group, Some(DiskState::Removing)).await?;
-        self.storage.host.erase_log(group).await?;
+        self.storage.raft_groups.erase_log(group).await?;
         if !self.wait_until_released(group).await {
             return Ok(false);
         }

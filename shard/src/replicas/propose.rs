@@ -85,17 +85,17 @@ impl LocalReplica {
     /// Replicates the schema in `header`. The group then rejects upserts that were prepared with an older schema.
     pub(crate) async fn replicate_schema(&self, header: &GroupRequestHeader) -> Result<(), ApiError> {
         let command = Command::Upsert(build_upsert(header, Vec::new()));
-        self.propose_internal(header.collection_uid, command, Deadline::after(SCHEMA_PROPOSAL_TIMEOUT))
+        self.propose_without_request_id(header.collection_uid, command, Deadline::after(SCHEMA_PROPOSAL_TIMEOUT))
             .await?;
         Ok(())
     }
 
     /// Waits until the collection's attribute index has caught up. While a slow read holds the index's lock, updates to
-    /// the index are queued in memory, and further writes would make that queue grow.
+    /// the index are blocked. They are deferred until the lock is free, and further writes would pile up in memory.
     async fn wait_for_attribute_index(&self, uid: u64) -> Result<(), StateError> {
         while self.state.has_blocked_index_updates(uid) {
             let state = self.state.clone();
-            blocking(move || state.try_apply_deferred(uid)).await?;
+            blocking(move || state.try_apply_deferred_index_updates(uid)).await?;
             tokio::time::sleep(INDEX_POLL_INTERVAL).await;
         }
         Ok(())
@@ -103,7 +103,7 @@ impl LocalReplica {
 
     /// Proposes a command that has no request ID, so retries are not deduplicated. Returns its outcome and its log
     /// index.
-    pub(crate) async fn propose_internal(
+    pub(crate) async fn propose_without_request_id(
         &self,
         uid: u64,
         command: Command,
@@ -174,8 +174,8 @@ impl LocalReplica {
 
         // The cost depends on the size of the stored images that the command changes, which is not known here. The
         // collection's mean sizes serve as an estimate, but are too low if the command changes a few large images
-        // among many small ones. Both means are therefore raised to at least `max_indexing_cost`: the work of indexing
-        // the collection's most expensive stored value, expressed as a number of bytes.
+        // among many small ones. Costs are measured in bytes. To be safe, charge each image at least as much as the
+        // stored value that is most expensive to index (`max_indexing_cost`).
         let (mean_attribute_bytes, mean_image_bytes) = self.state.mean_attribute_and_image_bytes(uid);
         let max_indexing_cost = self.state.max_indexing_cost(uid);
         let mut cost = write_cost::estimate(
@@ -201,7 +201,7 @@ impl LocalReplica {
         let permit = self
             .limiters
             .cost
-            .acquire(self.accounts.client_id_for_collection(uid), cost);
+            .acquire(self.accounts.tenant_id_for_collection(uid), cost);
         let permit = deadline.run("waiting for the tenant's earlier writes", permit).await?;
         if self.state.has_blocked_index_updates(uid) {
             deadline

@@ -87,7 +87,7 @@ impl LocalReplica {
         let _permit = self
             .limiters
             .size_estimates
-            .acquire(self.accounts.client_id_for_collection(uid), 1)
+            .acquire(self.accounts.tenant_id_for_collection(uid), 1)
             .await;
         blocking(move || {
             let snapshot = state.collection_snapshot(uid)?;

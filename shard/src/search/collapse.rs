@@ -1,8 +1,8 @@
 //! Field collapsing: limits the number of hits for each value of an attribute.
 //!
 //! The search is repeated until it has enough hits. Each repetition, or *round*, retrieves the best remaining
-//! candidates. An attribute value that has reached its limit of hits is *full*. Later rounds exclude the images with
-//! full values, so that one frequent value cannot take up all candidates.
+//! candidates. An attribute value that has reached its limit of hits is *saturated*. Later rounds exclude the images
+//! with saturated values, so that one frequent value cannot take up all candidates.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -19,9 +19,9 @@ use crate::group::state_machine::StateError;
 
 /// The maximum number of candidates in a round. The number doubles after each round that makes little progress.
 const MAX_CANDIDATES: usize = 4096;
-/// The approximate size limit of the filter by which one round excludes full values. If a value does not fit into the
-/// filter, its images are still retrieved, and are then rejected one by one.
-const MAX_FULL_VALUE_BYTES: usize = 256 << 10;
+/// The approximate size limit of the filter by which one round excludes saturated values. If a value does not fit into
+/// the filter, its images are still retrieved, and are then rejected one by one.
+const MAX_EXCLUSION_FILTER_BYTES: usize = 256 << 10;
 /// No new round starts after this time. A limit is needed because a running search cannot be cancelled.
 const COLLAPSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -38,8 +38,8 @@ impl Search<'_> {
         let mut scope = Cow::Borrowed(&self.filters.scope);
         let mut hits = Vec::new();
         let page_size = self.query.limit as usize;
-        // `self.limit` is the size of this page plus the number of hits on previous pages.
-        let mut candidate_limit = self.limit;
+        // `self.offset_plus_limit` is the size of this page plus the number of hits on previous pages.
+        let mut candidate_limit = self.offset_plus_limit;
         let started_at = Instant::now();
 
         while started_at.elapsed() < COLLAPSE_TIMEOUT {
@@ -47,18 +47,18 @@ impl Search<'_> {
             let previous_hit_count = hits.len();
             let candidate_docs: Vec<_> = candidates.iter().map(|candidate| candidate.doc).collect();
 
-            let mut full_values = HashMap::new();
-            let mut full_value_bytes = 0;
+            let mut saturated_values = HashMap::new();
+            let mut saturated_value_bytes = 0;
             for candidate in candidates {
                 let value = self.snapshot.attributes(candidate.doc)?.remove(attribute);
                 let collapse_fingerprints = value_fingerprints(value.as_ref());
                 let is_admitted =
                     !self.previous_hits.contains(&candidate.id) && collapser.try_admit_in_shard(&collapse_fingerprints);
-                if full_value_bytes < MAX_FULL_VALUE_BYTES {
-                    for full_value in collapser.values_at_limit(value.as_ref()) {
-                        if let Entry::Vacant(entry) = full_values.entry(value_key(&full_value)) {
-                            full_value_bytes += entry.key().len();
-                            entry.insert(full_value);
+                if saturated_value_bytes < MAX_EXCLUSION_FILTER_BYTES {
+                    for saturated_value in collapser.values_at_limit(value.as_ref()) {
+                        if let Entry::Vacant(entry) = saturated_values.entry(value_key(&saturated_value)) {
+                            saturated_value_bytes += entry.key().len();
+                            entry.insert(saturated_value);
                         }
                     }
                 }
@@ -76,8 +76,8 @@ impl Search<'_> {
                 return Ok(hits);
             }
 
-            // Exclude this round's candidates and the images with full values from the next round. Doing so requires
-            // an owned scope with an allow list, which is created after the first round.
+            // Exclude this round's candidates and the images with saturated values from the next round. Doing so
+            // requires an owned scope with an allow list, which is created after the first round.
             if let Cow::Borrowed(_) = scope {
                 scope = Cow::Owned(self.filters.scope_with_allow_list());
             }
@@ -85,9 +85,9 @@ impl Search<'_> {
                 allowed.remove_keys(candidate_docs.into_iter());
                 let previous_allowed_count = allowed.len();
                 // The filter is evaluated on the current index instead of the snapshot. That is harmless: an image that
-                // got a full value after the snapshot is excluded, just as it would be in a slightly later search.
-                let has_full_value = is_in(attribute, full_values.into_values());
-                if let Some(selection) = self.snapshot.select_from_latest_index(&has_full_value)? {
+                // got a saturated value after the snapshot is excluded, just as it would be in a slightly later search.
+                let has_saturated_value = is_in(attribute, saturated_values.into_values());
+                if let Some(selection) = self.snapshot.select_from_latest_index(&has_saturated_value)? {
                     allowed.remove_all(&selection);
                 }
 
@@ -96,7 +96,7 @@ impl Search<'_> {
                 candidate_limit = if made_little_progress {
                     (2 * candidate_limit).min(MAX_CANDIDATES).max(candidate_limit)
                 } else {
-                    self.limit
+                    self.offset_plus_limit
                 };
             }
         }

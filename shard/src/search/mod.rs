@@ -63,7 +63,8 @@ pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -
     let mut candidates = match &query.collapse {
         Some(collapse) => search.collapsed_hits(collapse)?,
         None => {
-            let candidates = search.top_candidates_above(&filters.scope, search.limit, options.min_score)?;
+            let candidates =
+                search.top_candidates_above(&filters.scope, search.offset_plus_limit, options.min_score)?;
             search.next_page(candidates, query.limit)
         }
     };

@@ -50,7 +50,7 @@ pub(super) struct Search<'a> {
     /// The hits of previous pages.
     pub(super) previous_hits: PreviousPageIds,
     /// The number of top images to retrieve: the size of this page plus the hits of previous pages.
-    pub(super) limit: usize,
+    pub(super) offset_plus_limit: usize,
     pub(super) query: &'a GroupQuery,
     fusion: Cow<'a, Fusion>,
     /// The field and the query embedding of each k-NN retriever, or `None` for other retrievers.
@@ -68,7 +68,7 @@ impl<'a> Search<'a> {
         Self {
             snapshot,
             filters,
-            limit: query.limit as usize + previous_hits.count(),
+            offset_plus_limit: query.limit as usize + previous_hits.count(),
             previous_hits,
             query,
             fusion,

@@ -151,7 +151,7 @@ impl Upserter {
             }
 
             // Evaluating an image costs about as much as a search, so it needs a read permit.
-            let client = self.admission.accounts.client_id_for_collection(uid);
+            let client = self.admission.accounts.tenant_id_for_collection(uid);
             let permit = self.admission.admit_read(client, deadline).await?;
             let evaluation = EvaluationInputs {
                 subscriptions,

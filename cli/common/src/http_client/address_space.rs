@@ -70,11 +70,11 @@ pub(super) struct Resolver(pub(super) AddressSpace);
 
 impl Resolve for Resolver {
     fn resolve(&self, name: Name) -> Resolving {
-        let min_space = self.0;
+        let most_private_allowed = self.0;
         Box::pin(async move {
             let resolved = tokio::net::lookup_host((name.as_str(), 0)).await?;
             let allowed: Vec<SocketAddr> = resolved
-                .filter(|address| AddressSpace::from_ip(address.ip()) >= min_space)
+                .filter(|address| AddressSpace::from_ip(address.ip()) >= most_private_allowed)
                 .collect();
             if allowed.is_empty() {
                 return Err(AddressBlocked.into());

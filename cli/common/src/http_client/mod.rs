@@ -152,8 +152,8 @@ impl HttpClient {
         self.restricted_client(url, AddressSpace::Local)
     }
 
-    /// Returns the client for a request that may not reach a more private address space than `min_space`.
-    fn restricted_client(&self, url: &Url, min_space: AddressSpace) -> Result<&Client, RequestError> {
+    /// Returns the client for a request that may not reach a more private address space than `most_private_allowed`.
+    fn restricted_client(&self, url: &Url, most_private_allowed: AddressSpace) -> Result<&Client, RequestError> {
         let address = format!("{}:{}", host(url), url.port_or_known_default().unwrap_or_default());
         match url.scheme() {
             "https" => {}
@@ -171,7 +171,7 @@ impl HttpClient {
         }
 
         // IP literals are checked here. Host names are checked by the resolver.
-        if AddressSpace::from_url_literal(url).is_some_and(|space| space < min_space) {
+        if AddressSpace::from_url_literal(url).is_some_and(|space| space < most_private_allowed) {
             return Err(redirect::blocked_error(url));
         }
 
@@ -183,12 +183,12 @@ impl HttpClient {
             return Err(error.clone());
         }
         // With a proxy, the client only connects to the proxy, which is allowed to have a local or private address.
-        let min_space = if proxy.is_some() {
+        let most_private_allowed = if proxy.is_some() {
             AddressSpace::Local
         } else {
-            min_space
+            most_private_allowed
         };
-        Ok(&self.clients[min_space as usize])
+        Ok(&self.clients[most_private_allowed as usize])
     }
 
     /// Sends a GET request and follows the redirects that are allowed. Cookies are kept only along this chain of
@@ -200,13 +200,13 @@ impl HttpClient {
     pub async fn get(&self, mut url: Url, headers: &HeaderMap) -> Result<Response, RequestError> {
         let cookies = Jar::default();
         // The most private address space that the next request may reach. The first request may go anywhere.
-        let mut min_space = AddressSpace::Local;
+        let mut most_private_allowed = AddressSpace::Local;
         for _ in 0..=MAX_REDIRECTS {
             let mut headers = headers.clone();
             if let Some(cookie) = cookies.cookies(&url) {
                 headers.insert(COOKIE, cookie);
             }
-            let response = self.send(&url, headers, min_space).await?;
+            let response = self.send(&url, headers, most_private_allowed).await?;
 
             if !response.status().is_redirection() {
                 return Ok(response);
@@ -225,16 +225,22 @@ impl HttpClient {
                     .remote_addr()
                     .map(|address| AddressSpace::from_ip(address.ip())),
             };
-            (url, min_space) = redirect::follow(&url, space.unwrap_or(AddressSpace::Public), location.as_bytes())?;
+            (url, most_private_allowed) =
+                redirect::follow(&url, space.unwrap_or(AddressSpace::Public), location.as_bytes())?;
         }
         Err(permanent_error(format!(
             "the server redirected more than {MAX_REDIRECTS} times"
         )))
     }
 
-    async fn send(&self, url: &Url, headers: HeaderMap, min_space: AddressSpace) -> Result<Response, RequestError> {
+    async fn send(
+        &self,
+        url: &Url,
+        headers: HeaderMap,
+        most_private_allowed: AddressSpace,
+    ) -> Result<Response, RequestError> {
         let request = self
-            .restricted_client(url, min_space)?
+            .restricted_client(url, most_private_allowed)?
             .get(url.clone())
             .headers(headers);
         if let Some(failures) = self.failures.lock().get(&url.origin())

@@ -7,6 +7,9 @@ use url::{Position, Url};
 use super::address_space::AddressSpace;
 use super::{RequestError, host, permanent_error};
 
+/// A placeholder for [`NoProxyEntry::matcher`]. No request is ever sent to this URL.
+const DUMMY_PROXY_URL: &str = "http://any";
+
 /// A proxy's URL, if one is set. An invalid URL is an error only for requests that need the proxy.
 type ProxySetting = Option<Result<Url, RequestError>>;
 
@@ -41,7 +44,7 @@ impl NoProxyEntry {
         };
         let name = host.trim_start_matches("*.").trim_matches(['[', ']']);
         Self {
-            matcher: (host != "*").then(|| Matcher::builder().all("http://any").no(name).build()),
+            matcher: (host != "*").then(|| Matcher::builder().all(DUMMY_PROXY_URL).no(name).build()),
             port,
         }
     }

@@ -31,12 +31,12 @@ pub(super) fn follow(
     }
 
     let is_same_server = (request_url.host(), request_url.port()) == (target_url.host(), target_url.port());
-    let min_space = if is_same_server {
+    let most_private_allowed = if is_same_server {
         space
     } else {
         space.max(AddressSpace::Private)
     };
-    Ok((target_url, min_space))
+    Ok((target_url, most_private_allowed))
 }
 
 /// Returns the error for a redirect to a blocked address. It omits the URL's credentials and query.
@@ -85,7 +85,7 @@ mod tests {
             assert_eq!(
                 redirect
                     .as_ref()
-                    .map(|(target_url, min_space)| (target_url.as_str(), *min_space)),
+                    .map(|(target_url, most_private_allowed)| (target_url.as_str(), *most_private_allowed)),
                 expected,
                 "{request_url} {location}"
             );

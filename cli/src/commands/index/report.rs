@@ -75,7 +75,7 @@ fn render_json(collection: &str, results: &PassResults) -> Value {
         "frames": frames,
         "archives": archives.count,
         "members": members,
-        "missing_members": results.missing_members.count,
+        "missing_members": results.missing_archive_parts.count,
         "extra_pages": extra_pages,
         "missing": results.missing_images.ids,
         "kept": results.missing_images.kept_count(),
@@ -192,7 +192,7 @@ impl Report {
         let label = "deleted, because their file no longer has them:";
         self.add(label, &count_with_example(results.deleted_parts.iter()), "image", "");
         let label = "no longer in their archives, but still stored:";
-        self.add(label, &results.missing_members, "image", PRUNE_HINT);
+        self.add(label, &results.missing_archive_parts, "image", PRUNE_HINT);
     }
 
     /// Reports the files that were not uploaded because their images have expired or their IDs are in use.

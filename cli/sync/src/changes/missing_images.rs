@@ -57,7 +57,7 @@ pub(crate) async fn find(
     let StoredImages {
         etags,
         digests_with_attributes,
-        unflagged_ids,
+        ids_to_mark_missing,
     } = look_up(omma, collection, sync_state, &unexpired_ids).await?;
 
     // Pruning must not lose attributes, so check whether the remaining copies of each missing file have any.
@@ -124,9 +124,9 @@ pub(crate) async fn find(
         }
     }
     Ok(MissingImages {
-        lost_file_count: lost_files.len(),
+        missing_without_copy_count: lost_files.len(),
         etags,
-        unflagged_ids,
+        ids_to_mark_missing,
         ..images
     })
 }
@@ -138,7 +138,7 @@ struct StoredImages {
     /// The content digests of the images that have attributes.
     digests_with_attributes: HashSet<blake3::Hash>,
     /// The IDs of the images on which the `missing` file attribute is not set yet.
-    unflagged_ids: HashSet<String>,
+    ids_to_mark_missing: HashSet<String>,
 }
 
 /// Fetches the images with these IDs, and ignores those whose content differs from the sync state.
@@ -163,7 +163,7 @@ async fn look_up(
                 result.digests_with_attributes.insert(file.digest);
             }
             if !image.file_attributes.contains_key(MISSING_FLAG) {
-                result.unflagged_ids.insert(image.id.clone());
+                result.ids_to_mark_missing.insert(image.id.clone());
             }
             result.etags.insert(image.id, image.etag);
         }
@@ -184,7 +184,7 @@ pub(crate) async fn flag_as_missing(
         .iter()
         .filter(|(reason, _)| **reason != NotPrunedReason::OtherFolder)
         .flat_map(|(_, ids)| ids);
-    let needs_flag = |id: &&String| images.unflagged_ids.contains(*id) && sync_state.indexed.contains_key(*id);
+    let needs_flag = |id: &&String| images.ids_to_mark_missing.contains(*id) && sync_state.indexed.contains_key(*id);
     let ids: Vec<_> = images.ids.iter().chain(kept_ids).filter(needs_flag).collect();
 
     for ids in ids.chunks(MAX_LOOKUP_IMAGES) {
@@ -278,7 +278,7 @@ pub(crate) async fn delete(
 
 /// Returns an error message if pruning would delete suspiciously many images.
 fn prune_rejection(prune: PruneMode, missing_images: &MissingImages, folder_content: &FolderContent) -> Option<String> {
-    let lost_file_count = missing_images.lost_file_count;
+    let missing_without_copy_count = missing_images.missing_without_copy_count;
     let remaining_file_count = folder_content.remaining_file_count;
     let question = if folder_content.has_excluded_files {
         "Does --exclude match too much, or is a disk missing?"
@@ -294,8 +294,8 @@ fn prune_rejection(prune: PruneMode, missing_images: &MissingImages, folder_cont
              images, or `omma collection delete` to delete the whole collection"
         ));
     }
-    (prune == PruneMode::Few && lost_file_count > remaining_file_count).then(|| {
-        let lost_images = format_count(lost_file_count as u64, "image", "images");
+    (prune == PruneMode::Few && missing_without_copy_count > remaining_file_count).then(|| {
+        let lost_images = format_count(missing_without_copy_count as u64, "image", "images");
         let remaining = format_count(remaining_file_count as u64, "image", "images");
         format!(
             "nothing was deleted: {lost_images} of this folder would be deleted, and only {remaining} would remain. \
@@ -311,7 +311,7 @@ mod tests {
 
     fn rejection_for(
         prune: PruneMode,
-        lost_file_count: usize,
+        missing_without_copy_count: usize,
         remaining_file_count: usize,
         files: usize,
     ) -> Option<String> {
@@ -324,8 +324,8 @@ mod tests {
         prune_rejection(
             prune,
             &MissingImages {
-                ids: vec!["b.jpg".into(); lost_file_count],
-                lost_file_count,
+                ids: vec!["b.jpg".into(); missing_without_copy_count],
+                missing_without_copy_count,
                 ..MissingImages::default()
             },
             &content,
@@ -334,9 +334,9 @@ mod tests {
 
     #[test]
     fn rejects_pruning_more_than_half_by_default() {
-        for (lost_file_count, remaining_file_count) in [(1, 1), (0, 0), (10, 1000)] {
+        for (missing_without_copy_count, remaining_file_count) in [(1, 1), (0, 0), (10, 1000)] {
             assert_eq!(
-                rejection_for(PruneMode::Few, lost_file_count, remaining_file_count, 1),
+                rejection_for(PruneMode::Few, missing_without_copy_count, remaining_file_count, 1),
                 None
             );
         }

@@ -22,12 +22,12 @@ impl IndexJob<'_> {
         &mut self,
         results: &mut PassResults,
         folder_content: &mut FolderContent,
-        trust: SyncStateTrust,
+        sync_state_trust: SyncStateTrust,
         is_full_pass: bool,
         stop: &Shutdown,
     ) -> Result<(), SyncError> {
         let has_no_new_entries =
-            trust == SyncStateTrust::Full && results.indexed.is_empty() && results.unacknowledged.is_empty();
+            sync_state_trust == SyncStateTrust::Full && results.indexed.is_empty() && results.unacknowledged.is_empty();
         // A container is a video, an archive or a multi-page file. `stat_when_decoded` is set if this pass decoded it.
         let is_unchanged = has_no_new_entries
             && results

@@ -154,7 +154,7 @@ impl<'a> IndexJob<'a> {
         // The collection's digest changes whenever its images change. If it still equals the digest in the sync state,
         // unchanged files need not be looked up on the server.
         let is_sync_state_current = job.sync_state.matches_collection_digest(&job.collection.digest);
-        let trust = if options.check_all || options.reencode {
+        let sync_state_trust = if options.check_all || options.reencode {
             SyncStateTrust::Untrusted
         } else if is_sync_state_current && !options.include_expired && job.last_checked_field.is_none() {
             SyncStateTrust::Full
@@ -162,7 +162,7 @@ impl<'a> IndexJob<'a> {
             // Reuse the recorded digests of unchanged files, but look their images up on the server.
             SyncStateTrust::DigestsOnly
         };
-        Ok((job, listing, trust))
+        Ok((job, listing, sync_state_trust))
     }
 
     /// Reloads the collection before a `--watch` pass. Returns whether all files must be looked up again, because the
@@ -271,7 +271,7 @@ impl<'a> IndexJob<'a> {
         &mut self,
         mut listing: Listing,
         mut inputs: InputFiles,
-        trust: SyncStateTrust,
+        sync_state_trust: SyncStateTrust,
         stop: &Shutdown,
     ) -> (PassResults, Result<(), SyncError>) {
         if let Err(error) = self.sync_state.begin_pass(&self.omma, &self.collection).await {
@@ -330,7 +330,7 @@ impl<'a> IndexJob<'a> {
             if_stored: IfStored::Update,
             include_expired: self.options.include_expired,
             sync_state: &self.sync_state,
-            trust,
+            sync_state_trust,
             reader: &self.reader,
             renames: &renames,
             ffmpeg: ffmpeg.unwrap_or_default(),
@@ -360,7 +360,7 @@ impl<'a> IndexJob<'a> {
 
         self.sync_state.mark_renamed(renames.completed_moves(&results.indexed));
         let prune_result = self
-            .finish_pass(&mut results, &mut folder_content, trust, is_full_pass, stop)
+            .finish_pass(&mut results, &mut folder_content, sync_state_trust, is_full_pass, stop)
             .await;
         results.elapsed = self.started_at.elapsed();
         (results, prune_result)

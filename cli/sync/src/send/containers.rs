@@ -260,7 +260,7 @@ impl Uploader<'_> {
     /// Returns whether all unexpired `parts` are stored with the expected attributes.
     async fn are_parts_stored(&self, file: &SourceFile, parts: &[(String, blake3::Hash)]) -> Result<bool, ClientError> {
         let user_attributes = self.settings.user_attributes.get(&file.id);
-        match self.settings.trust {
+        match self.settings.sync_state_trust {
             SyncStateTrust::Untrusted => return Ok(false),
             SyncStateTrust::Full if user_attributes.is_none() => return Ok(true),
             _ => {}
@@ -367,7 +367,7 @@ impl Uploader<'_> {
         // Like the files in a folder, archive members are only deleted with --prune.
         if kind == ContainerKind::Archive && !self.settings.prune {
             for image in &obsolete_parts {
-                self.results.lock().missing_members.add(&image.id);
+                self.results.lock().missing_archive_parts.add(&image.id);
             }
             return Ok(obsolete_parts.is_empty());
         }

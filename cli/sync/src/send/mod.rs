@@ -69,7 +69,7 @@ pub(crate) struct UploadSettings<'a> {
     /// Upload images again that the server has deleted at the end of their time to live.
     pub(crate) include_expired: bool,
     pub(crate) sync_state: &'a SyncState,
-    pub(crate) trust: SyncStateTrust,
+    pub(crate) sync_state_trust: SyncStateTrust,
     pub(crate) reader: &'a SourceReader,
     pub(crate) renames: &'a RenameDetector,
     pub(crate) ffmpeg: Ffmpeg,
@@ -255,7 +255,7 @@ pub(crate) async fn store_files(
         may_replace_any: if_stored == IfStored::Update,
         if_stored,
         include_expired: false,
-        trust: SyncStateTrust::Untrusted,
+        sync_state_trust: SyncStateTrust::Untrusted,
         reader: &SourceReader::Disk,
         renames: &RenameDetector::default(),
         ffmpeg,

@@ -483,10 +483,10 @@ impl Uploader<'_> {
         let UploadSettings {
             sync_state,
             user_attributes,
-            trust,
+            sync_state_trust,
             ..
         } = self.settings;
-        match (sync_state.digest_if_unchanged(&file), trust) {
+        match (sync_state.digest_if_unchanged(&file), sync_state_trust) {
             (_, SyncStateTrust::Untrusted) => self.read(file, None).await,
             (None, _) => {
                 let previous_entry = sync_state

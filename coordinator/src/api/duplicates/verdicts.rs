@@ -319,7 +319,7 @@ fn decide_verdict(
 
 /// Returns why the representative is preferred to an edited, cropped or damaged copy.
 fn reason_to_prefer_representative(candidate: &Candidate<'_>) -> KeepReason {
-    if candidate.file().has_trait("damage") {
+    if candidate.file().has_detected_property("damage") {
         return KeepReason::NotDamaged;
     }
     match &candidate.membership.relation {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use omma_common::duplicates::hidden::negates_hidden;
-use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, is_job_result};
+use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, is_duplicate_detection_attribute};
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, exists};
 use omma_common::retry::Backoff;
@@ -186,10 +186,10 @@ fn reject_unsafe_filter(schema: Schema, job_filter: &pb::Filter) -> Result<(), A
 
     // The attributes that duplicate detection writes are a snapshot of its last run. They still mark an image as a
     // duplicate after all other copies have been deleted, so the filter could match the only remaining copy.
-    // `is_job_result` recognizes the names of these attributes.
-    if let Some(name) = filter::find_attribute(job_filter, is_job_result) {
+    if let Some(name) = filter::find_attribute(job_filter, is_duplicate_detection_attribute) {
         let problem = format!(
-            "has {name}, which matches even the last image of a group: hide the copies, and filter by `{HIDDEN_ATTRIBUTE} = true`"
+            "uses {name}, which can match the only remaining copy of an image: \
+             hide the copies, and filter by `{HIDDEN_ATTRIBUTE} = true`"
         );
         return Err(ApiError::invalid_field("filter", problem));
     }
@@ -240,7 +240,7 @@ async fn check_negated_conditions(
         if count(&all_of([job_filter.clone(), type_mismatch])).await? > 0 {
             let problem = format!(
                 "negates a condition on {attribute:?}, so it matches all images whose value has another type: \
-                 add or remove the quotes, or list a value of each type"
+                 add or remove the quotes, or exclude both types, as in `year not in [2024, '2024']`"
             );
             return Err(ApiError::invalid_field("filter", problem).with_metadata("attribute", attribute));
         }

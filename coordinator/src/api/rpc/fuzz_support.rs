@@ -31,7 +31,7 @@ where
 }
 
 /// Wraps an RPC handler that also takes a collection. The handler always gets [`sample_collection`].
-pub(crate) fn in_collection<M, T, F>(handler: fn(Context, Arc<Collection>, Arc<M>) -> F) -> Handler
+pub(crate) fn wrap_collection_handler<M, T, F>(handler: fn(Context, Arc<Collection>, Arc<M>) -> F) -> Handler
 where
     M: Message + Default + 'static,
     F: Future<Output = Result<T, ApiError>> + 'static,

@@ -131,7 +131,7 @@ impl RpcTable {
             role,
             serve,
             #[cfg(any(test, fuzzing))]
-            fuzz_support::in_collection(handler),
+            fuzz_support::wrap_collection_handler(handler),
         )
     }
 
@@ -172,7 +172,7 @@ impl RpcTable {
                 idempotency::replay_or_run(context, message, run_handler)
             }),
             #[cfg(any(test, fuzzing))]
-            fuzz_support::in_collection(handler),
+            fuzz_support::wrap_collection_handler(handler),
         )
     }
 

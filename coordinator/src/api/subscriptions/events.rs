@@ -289,7 +289,7 @@ impl EventStream {
 
     /// Checks the credentials again, and returns a context with its own deadline and memory reservation for one page.
     fn next_page_context(&self) -> Result<Context, ApiError> {
-        let mut context = self.context.for_step();
+        let mut context = self.context.with_own_memory_scope();
         if context.coordinator.authenticator.requires_credentials() {
             context.caller = context.coordinator.authenticator.authenticate(&self.headers)?;
             context.caller.check_role(Role::Read)?;
@@ -314,6 +314,6 @@ pub(crate) fn add_stream(
         role,
         serve,
         #[cfg(any(test, fuzzing))]
-        crate::api::rpc::fuzz_support::in_collection(list),
+        crate::api::rpc::fuzz_support::wrap_collection_handler(list),
     )
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use futures::future::try_join_all;
-use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, is_job_result};
+use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, is_duplicate_detection_attribute};
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{all_of, decode};
 use omma_common::ids::GroupId;
@@ -130,7 +130,9 @@ async fn build_entry(
     // such as whether the image is hidden as a duplicate, or fields that are computed in the background.
     let is_computed_later = |name: &str| {
         let field = collection.schema().field_by_attribute(name);
-        name == HIDDEN_ATTRIBUTE || is_job_result(name) || field.is_some_and(|field| field.is_background())
+        name == HIDDEN_ATTRIBUTE
+            || is_duplicate_detection_attribute(name)
+            || field.is_some_and(|field| field.is_background())
     };
     if let Some(name) = client_filter
         .as_ref()

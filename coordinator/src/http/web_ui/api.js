@@ -383,14 +383,17 @@ export const listImages = (collection, options, signal) =>
 export const listImagesWithPost = (collection, body) => fetchJson(collectionPath(collection, '/list'), jsonPost(body));
 
 /**
- * Counts images. Unless `exact` is set, the count may come from a lagging replica.
+ * Counts images. Unless `linearizable` is set, the count may come from a lagging replica.
  * @param {string} collection
  * @param {object} body
- * @param {RequestOptions & { exact?: boolean }} [options]
+ * @param {RequestOptions & { linearizable?: boolean }} [options]
  * @returns {Promise<Rest.Counts>}
  */
 export const countImages = (collection, body, options) =>
-  fetchJson(collectionPath(collection, options?.exact ? '/count' : '/count?consistency=any'), jsonPost(body, options));
+  fetchJson(
+    collectionPath(collection, options?.linearizable ? '/count' : '/count?consistency=any'),
+    jsonPost(body, options),
+  );
 
 /**
  * Returns the most frequent values of each attribute among the images that match `filter`. Timestamps are grouped by

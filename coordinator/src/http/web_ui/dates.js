@@ -61,8 +61,8 @@ export async function fetchDateHistogram(collection, filter, unit, options) {
   const { image_count: count, attributes } = await countImages(
     collection,
     { filter, attributes: ['taken'], period: unit, max_values: 1000 },
-    // `exact` prevents the counts from coming from a lagging replica.
-    { ...options, exact: true },
+    // `linearizable` prevents the counts from coming from a lagging replica.
+    { ...options, linearizable: true },
   );
   const { values = [], truncated = false } = attributes.taken ?? {};
   return { filter, unit, count, truncated, periods: toPeriods(values, unit) };

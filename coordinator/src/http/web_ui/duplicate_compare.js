@@ -41,7 +41,7 @@ export class CompareDialog {
     /** @type {Record<string, () => void>} */
     this.shortcuts = {
       f: () => this.toggle(),
-      a: () => this.#swapAlignment(),
+      a: () => this.#changeReferenceImage(),
       k: () => onKeep(this.pair[this.visibleIndex]),
     };
     Object.assign(this.shortcuts, { arrowleft: this.shortcuts.f, arrowright: this.shortcuts.f });
@@ -56,8 +56,8 @@ export class CompareDialog {
         el(
           'p',
           { className: 'actions' },
-          shortcutButton('F', 'Switch', this.shortcuts.f, 'key primary'),
-          shortcutButton('A', 'Swap alignment', this.shortcuts.a),
+          shortcutButton('F', 'Show other', this.shortcuts.f, 'key primary'),
+          shortcutButton('A', 'Change reference', this.shortcuts.a),
           shortcutButton('K', 'Keep this', this.shortcuts.k),
         ),
       ),
@@ -89,7 +89,7 @@ export class CompareDialog {
   }
 
   /** Swaps which image stays fixed and which is transformed to align with it. The same image stays visible. */
-  #swapAlignment() {
+  #changeReferenceImage() {
     this.pair.reverse();
     this.previews.reverse();
     this.visibleIndex = 1 - this.visibleIndex;

@@ -18,7 +18,7 @@ import { groupByValue } from './map_colors.js';
 const CELL_PIXELS = 4;
 
 /** The candidate offsets of a thumbnail from its point, nearest first, in multiples of the thumbnail size. */
-const CALLOUT_OFFSETS = [0.8, 1.15, 1.5, 1.9, 2.4, 2.9].flatMap((distance) =>
+const THUMBNAIL_OFFSETS = [0.8, 1.15, 1.5, 1.9, 2.4, 2.9].flatMap((distance) =>
   Array.from({ length: 16 }, (_, i) => ({
     x: distance * Math.sin((i * Math.PI) / 8),
     y: -distance * Math.cos((i * Math.PI) / 8),
@@ -110,7 +110,7 @@ export class OccupancyGrid {
     const right = this.columns * CELL_PIXELS;
     const bottom = this.rows * CELL_PIXELS;
     if (position.x < 0 || position.y < 0 || position.x > right || position.y > bottom) return undefined;
-    return [...(preferredOffset ? [preferredOffset] : []), ...CALLOUT_OFFSETS].find((offset) => {
+    return [...(preferredOffset ? [preferredOffset] : []), ...THUMBNAIL_OFFSETS].find((offset) => {
       const x = position.x + offset.x * side;
       const y = position.y + offset.y * side;
       return (

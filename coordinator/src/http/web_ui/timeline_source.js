@@ -153,7 +153,7 @@ export class TimelineSource {
       to - from > DAY_MS ? (await fetchDateHistogram(this.collection, this.#rangeFilter(from, to), 'day')).periods : [];
     if (to - from <= DAY_MS) {
       const laterCount = (
-        await countImages(this.collection, { filter: this.#rangeFilter(middle, to) }, { exact: true })
+        await countImages(this.collection, { filter: this.#rangeFilter(middle, to) }, { linearizable: true })
       ).image_count;
       parts = [
         { from: middle, to, count: laterCount },

@@ -191,7 +191,7 @@ async fn compare_crop(browser: &mut Browser) -> Result<()> {
     let hidden_layer = "#compare [visibility=hidden]";
     browser.wait(&is_aligned(visible_layer, hidden_layer)).await?;
     accessibility::check(browser, "the compare dialog").await?;
-    // Switch to the other image, and then swap the alignment.
+    // Switch to the other image, and then change the reference image.
     for key in ["f", "a"] {
         browser.press(key).await?;
         browser.wait(&is_aligned(hidden_layer, visible_layer)).await?;

@@ -76,7 +76,7 @@ fn jpeg_quality(metadata: &FileMetadata) -> Option<u8> {
     metadata.get("quality")?.as_u64()?.try_into().ok()
 }
 
-/// Returns the JPEG quality whose noise is tolerated in a file, or `None` if the file is lossless.
+/// Returns the JPEG-equivalent quality from which the noise tolerance is computed, or `None` if the file is lossless.
 fn lossy_quality(metadata: &FileMetadata) -> Option<u8> {
     let recorded_quality = metadata.get("quality").and_then(Value::as_u64);
     let quality = recorded_quality

@@ -5,7 +5,7 @@
 use std::fmt;
 
 use omma_common::ids::FieldId;
-use omma_common::models::base_space_id;
+use omma_common::models::strip_uncropped_suffix;
 use omma_common::schema::{FieldView, Schema};
 use omma_proto::internal::v1::Metadata;
 use omma_proto::v1::Weights;
@@ -37,7 +37,7 @@ impl SampleSource {
         }
 
         // The variants of a vector space differ only in how they crop images, which does not affect text.
-        let space_id = base_space_id(field.space_id());
+        let space_id = strip_uncropped_suffix(field.space_id());
         Some(Self::Prompts {
             space_id: space_id.to_owned(),
             text_encoder_id: text_encoder_id(space_id)?,

@@ -32,7 +32,7 @@ pub(crate) async fn apply_changes(
     loop {
         let images = replica.state.clone();
         let changes = changes.clone();
-        let records = node.run_blocking_for_client(node.admission.accounts.client_id_for_collection(uid), move || {
+        let records = node.run_blocking_for_client(node.admission.accounts.tenant_id_for_collection(uid), move || {
             let snapshot = images.collection_snapshot(uid)?;
             changes
                 .iter()

@@ -165,7 +165,7 @@ impl<'a> DuplicateFinder<'a> {
                 .node
                 .admission
                 .accounts
-                .client_id_for_collection(self.collection.header.collection_uid),
+                .tenant_id_for_collection(self.collection.header.collection_uid),
         }
     }
 

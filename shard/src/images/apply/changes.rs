@@ -47,7 +47,7 @@ pub(super) struct PendingChanges<'a> {
     /// The state of each slot in this group after the batch, such as whether the slot is writable.
     pub(super) slots: Arc<Slots>,
     /// Outcomes at or before this log index are past their retry window, and are treated as deleted.
-    pub(super) forgotten_index: u64,
+    pub(super) last_expired_log_index: u64,
     /// Approximate size in bytes of the data that the batch removes.
     pub(super) removed_bytes: u64,
 }
@@ -61,7 +61,7 @@ impl<'a> PendingChanges<'a> {
             index_changes: BTreeMap::new(),
             subscriptions: HashSet::new(),
             slots: data.slots(),
-            forgotten_index: data.forgotten_index.load(Ordering::Relaxed),
+            last_expired_log_index: data.last_expired_log_index.load(Ordering::Relaxed),
             removed_bytes: 0,
         }
     }
@@ -177,7 +177,7 @@ impl<'a> PendingChanges<'a> {
 
         let mut outcome = retry::merge_outcomes(new_outcome, known_effects, is_delete);
         outcome.duplicates = duplicates;
-        outcome.details.extend(retry::record_details(earlier_outcomes));
+        outcome.details.extend(retry::merge_image_details(earlier_outcomes));
         // Report only on the images of this attempt. Otherwise each outcome would repeat all earlier ones.
         if let Some(ids) = retried_ids {
             outcome.details.retain(|id, _| ids.contains(id));
@@ -199,10 +199,10 @@ impl<'a> PendingChanges<'a> {
             Command::DeleteEvents(delete) => self.delete_events(uid, delete),
             Command::ImportEvents(import) => self.import_events(uid, import),
             Command::ForgetOutcomes(forget) => {
-                self.forgotten_index = self.forgotten_index.max(forget.until_index.min(log_index));
+                self.last_expired_log_index = self.last_expired_log_index.max(forget.until_index.min(log_index));
                 self.staged.batch.insert(
-                    keys::FORGOTTEN_INDEX,
-                    with_checksum(&self.forgotten_index.to_be_bytes()),
+                    keys::LAST_EXPIRED_LOG_INDEX,
+                    with_checksum(&self.last_expired_log_index.to_be_bytes()),
                 );
                 Ok(ImageOutcome::default())
             }
@@ -211,7 +211,7 @@ impl<'a> PendingChanges<'a> {
 
     /// Reads the stored outcomes of a request, including those added by this batch.
     pub(super) fn stored_outcomes(&self, scope: u64, request_id: &str) -> Result<Vec<StoredOutcome>, StateError> {
-        outcomes::find_by_request(&self.staged, self.forgotten_index, scope, request_id)
+        outcomes::find_by_request(&self.staged, self.last_expired_log_index, scope, request_id)
     }
 
     /// Whether a collection is dropped, taking this batch into account. `None` if this group has never seen the

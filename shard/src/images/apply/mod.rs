@@ -84,7 +84,7 @@ fn commit(
         index_changes,
         subscriptions,
         slots,
-        forgotten_index,
+        last_expired_log_index,
         removed_bytes,
         ..
     } = changes;
@@ -122,7 +122,8 @@ fn commit(
         index_changes,
     })?;
     // Outcomes are stored so that retries can be recognized. Those up to this log index have now expired.
-    data.forgotten_index.store(forgotten_index, Ordering::Relaxed);
+    data.last_expired_log_index
+        .store(last_expired_log_index, Ordering::Relaxed);
     Ok(())
 }
 

@@ -137,7 +137,7 @@ pub(in crate::images) fn merge_duplicates(
 }
 
 /// The per-image details in the `earlier_outcomes`, such as why an image was not written, by image ID.
-pub(in crate::images) fn record_details(earlier_outcomes: &[StoredOutcome]) -> BTreeMap<String, RecordDetails> {
+pub(in crate::images) fn merge_image_details(earlier_outcomes: &[StoredOutcome]) -> BTreeMap<String, RecordDetails> {
     earlier_outcomes
         .iter()
         .flat_map(|attempt| decode_outcome(&attempt.outcome).details)

@@ -154,7 +154,7 @@ impl Indexes {
 
     /// Applies the queued updates up to log index `applied_index`, unless the attribute index is locked. Returns
     /// whether the index is now up to date.
-    pub(in crate::images) fn try_apply_deferred(&self, applied_index: u64) -> Result<bool, StateError> {
+    pub(in crate::images) fn try_apply_deferred_index_updates(&self, applied_index: u64) -> Result<bool, StateError> {
         if !self.has_deferred_updates(applied_index) {
             return Ok(true);
         }

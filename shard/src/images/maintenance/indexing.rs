@@ -109,7 +109,7 @@ pub(super) fn interleave_indexing(data: &ReplicaData, should_continue: impl Fn()
 /// maintenance thread does the same work, and reports its errors.
 fn index_next_batches(data: &ReplicaData, should_continue: &dyn Fn() -> bool) {
     let _ = for_each_collection_fairly(data, |collection| {
-        collection.try_apply_deferred(data.applied_index())?;
+        collection.try_apply_deferred_index_updates(data.applied_index())?;
         let vectors = collection.vectors.read().clone();
         for (field, vector_index) in &vectors {
             let _ = with_context(data, collection.uid, *field, vector_index, |context| {

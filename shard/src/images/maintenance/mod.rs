@@ -207,7 +207,7 @@ fn maintain_collection(
 
     // Apply the queued updates to the attribute index. If a slow read holds the lock of that index, skip the remaining
     // steps, because they would block on the same lock.
-    if !collection.try_apply_deferred(data.applied_index())? {
+    if !collection.try_apply_deferred_index_updates(data.applied_index())? {
         return Ok(has_backlog);
     }
     indexing::limit_change_lists(data, collection)?;

@@ -22,8 +22,8 @@ const BATCH_SIZE: usize = 256;
 /// Scanning from the start instead would have to skip the tombstones of all earlier removals.
 pub(super) fn remove_forgotten(data: &ReplicaData, removed_through: &mut u64) -> Result<bool, StateError> {
     let _apply_lock = data.apply_lock.lock();
-    let forgotten_index = data.forgotten_index.load(Ordering::Relaxed);
-    let expired: Vec<_> = outcomes_between(&data.table, *removed_through, forgotten_index)
+    let last_expired_log_index = data.last_expired_log_index.load(Ordering::Relaxed);
+    let expired: Vec<_> = outcomes_between(&data.table, *removed_through, last_expired_log_index)
         .take(BATCH_SIZE)
         .collect::<Result<_, _>>()?;
 
@@ -33,7 +33,7 @@ pub(super) fn remove_forgotten(data: &ReplicaData, removed_through: &mut u64) ->
         // A second table entry maps the request ID, within its namespace (`scope`), to the request's outcomes. Keep
         // that entry if the request also has a newer outcome that is not forgotten.
         let scope = scope_of(outcome);
-        if find_by_request(&*data.table, forgotten_index, scope, &outcome.request_id)?.is_empty() {
+        if find_by_request(&*data.table, last_expired_log_index, scope, &outcome.request_id)?.is_empty() {
             batch.remove(keys::request(scope, &outcome.request_id));
         }
     }
@@ -42,10 +42,10 @@ pub(super) fn remove_forgotten(data: &ReplicaData, removed_through: &mut u64) ->
     }
 
     // A full batch may end in the middle of the outcomes of one log entry, so the next call must scan that log index
-    // again. A smaller batch has removed everything up to `forgotten_index`.
+    // again. A smaller batch has removed everything up to `last_expired_log_index`.
     *removed_through = expired
         .get(BATCH_SIZE - 1)
-        .map_or(forgotten_index, |last| last.log_index - 1);
+        .map_or(last_expired_log_index, |last| last.log_index - 1);
     Ok(expired.len() == BATCH_SIZE)
 }
 

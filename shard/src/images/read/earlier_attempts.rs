@@ -22,8 +22,8 @@ pub(crate) struct EarlierAttempts {
     /// For each record (image) in the request, what was done to it, as a value of the protobuf enum `WriteEffect`, or
     /// `None` if it was not written. Empty if the request is new.
     pub(crate) effects: Vec<Option<i32>>,
-    /// The duplicate images that earlier attempts found, and their per-image details, such as why an image was not
-    /// written. The other fields are unset.
+    /// The merged outcome of all attempts. Only its `duplicates` and its `details` (such as why an image was not
+    /// written) are set.
     pub(crate) outcome: ImageOutcome,
     /// The log index from which reads see the effects of all earlier attempts.
     pub(crate) index: u64,
@@ -48,12 +48,12 @@ impl ImageState {
         let data = self.data();
         let scope = outcomes::scope(header.request_scope, header.collection_uid);
 
-        // Outcomes up to `forgotten_index` have expired, and may be deleted at any time. Reading that index after
-        // taking the table snapshot guarantees that the snapshot has every outcome above it.
+        // Outcomes up to `last_expired_log_index` have expired, and may be deleted at any time. Reading that index
+        // after taking the table snapshot guarantees that the snapshot has every outcome above it.
         let applied_index = data.applied_index();
         let table = data.table.snapshot_view();
-        let forgotten_index = data.forgotten_index.load(Ordering::Relaxed);
-        let mut earlier_outcomes = outcomes::find_by_request(&table, forgotten_index, scope, request_id)?;
+        let last_expired_log_index = data.last_expired_log_index.load(Ordering::Relaxed);
+        let mut earlier_outcomes = outcomes::find_by_request(&table, last_expired_log_index, scope, request_id)?;
 
         // Ignore outcomes that describe the images of a collection that has since been dropped.
         let is_dropped = |uid| data.collections.get(uid).is_some_and(|collection| collection.dropped);
@@ -70,7 +70,7 @@ impl ImageState {
             effects: retry::known_effects(&earlier_outcomes, &image_fingerprints),
             outcome: ImageOutcome {
                 duplicates: retry::merge_duplicates(&earlier_outcomes, None),
-                details: retry::record_details(&earlier_outcomes),
+                details: retry::merge_image_details(&earlier_outcomes),
                 ..ImageOutcome::default()
             },
             index,

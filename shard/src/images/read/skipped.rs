@@ -33,7 +33,7 @@ impl ImageState {
     /// and only carries the sort key at which the next page starts.
     pub(crate) fn list_skipped(
         &self,
-        uid: u64,
+        collection_uid: u64,
         field: FieldId,
         cursor: DocId,
         options: &ListOptions<'_>,
@@ -42,7 +42,7 @@ impl ImageState {
             count: MAX_SCANNED_IMAGES,
             ..*options
         };
-        let (snapshot, candidates) = self.find_page_documents(uid, &scan_options)?;
+        let (snapshot, candidates) = self.find_page_documents(collection_uid, &scan_options)?;
         snapshot.ensure_field_not_dropped(field)?;
         // `find_page_documents` returns one candidate beyond the limit if more images follow.
         let scan_end = candidates.get(MAX_SCANNED_IMAGES).map(|(key, _)| key.clone());
@@ -86,7 +86,7 @@ impl ImageState {
     /// images. Otherwise the count may include them.
     pub(crate) fn count_unchecked_for_duplicates(
         &self,
-        uid: u64,
+        collection_uid: u64,
         slots: &SlotSet,
         exact: bool,
     ) -> Result<u64, StateError> {
@@ -95,17 +95,22 @@ impl ImageState {
             exists(SKIP_REASON_ATTRIBUTE),
             not(equals(SKIP_REASON_ATTRIBUTE, integer(SkipReason::NoThumbnail as i64))),
         ]);
-        let (snapshot, marked_count) = self.snapshot_and_select(uid, Some(slots), |evaluator| {
+        let (snapshot, marked_count) = self.snapshot_and_select(collection_uid, Some(slots), |evaluator| {
             evaluator.select(&skipped_with_thumbnail, None).len()
         })?;
         Ok(snapshot.count_missing(THUMBNAIL, slots, exact)? + marked_count as u64)
     }
 
     /// Returns the next documents in the range of `scan` that are marked for a retry.
-    pub(crate) fn scan_marked_for_retry(&self, uid: u64, scan: &BackfillScan) -> Result<ScanResult, StateError> {
-        let (snapshot, marked_for_retry) = self.snapshot_and_select(uid, Some(&scan.slots), |evaluator| {
-            evaluator.select(&exists(SKIP_REASON_ATTRIBUTE), None)
-        })?;
+    pub(crate) fn scan_marked_for_retry(
+        &self,
+        collection_uid: u64,
+        scan: &BackfillScan,
+    ) -> Result<ScanResult, StateError> {
+        let (snapshot, marked_for_retry) =
+            self.snapshot_and_select(collection_uid, Some(&scan.slots), |evaluator| {
+                evaluator.select(&exists(SKIP_REASON_ATTRIBUTE), None)
+            })?;
         snapshot.ensure_slots_writable(&scan.slots)?;
 
         let images = snapshot.images();

@@ -53,7 +53,7 @@ pub(in crate::images) struct ReplicaData {
     pub(in crate::images) removed_bytes: AtomicU64,
     /// The saved outcomes of requests at or before this log index are past their retry window, and are treated as
     /// deleted.
-    pub(in crate::images) forgotten_index: AtomicU64,
+    pub(in crate::images) last_expired_log_index: AtomicU64,
 }
 
 /// The state as of the last published batch.
@@ -113,7 +113,7 @@ impl ReplicaData {
             recent_events: Mutex::new(RecentEvents::new(applied_index)),
             cache: config.record_cache.new_namespace(),
             removed_bytes: AtomicU64::new(removed_bytes),
-            forgotten_index: AtomicU64::new(outcomes::initialize(&table)?),
+            last_expired_log_index: AtomicU64::new(outcomes::initialize(&table)?),
             table,
         };
 

@@ -315,7 +315,7 @@ pub(in crate::images) fn decode_embeddings(value: &Bytes) -> Result<Embeddings, 
 
 /// Reads the entry at `key`, verifies its checksum and returns its payload. `entry_name` names the entry in error
 /// messages.
-pub(in crate::images) fn read_entry_payload(
+pub(in crate::images) fn read_stored_value(
     table: &TableView,
     key: &[u8],
     entry_name: &str,

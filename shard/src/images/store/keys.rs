@@ -65,7 +65,7 @@ pub(in crate::images) const SLOTS: &[u8] = b"mslots";
 /// Key of the approximate number of bytes that were removed since the last compaction.
 pub(in crate::images) const REMOVED_BYTES: &[u8] = b"mremoved";
 /// Key of the log index up to which request outcomes have expired.
-pub(in crate::images) const FORGOTTEN_INDEX: &[u8] = b"mforgotten";
+pub(in crate::images) const LAST_EXPIRED_LOG_INDEX: &[u8] = b"mforgotten";
 /// Prefix of all [`move_log_entry`] keys.
 pub(in crate::images) const MOVE_LOG_PREFIX: &[u8] = b"d";
 /// Prefix of all collections.

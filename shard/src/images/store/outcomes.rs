@@ -28,12 +28,12 @@ pub(in crate::images) fn scope_of(outcome: &StoredOutcome) -> u64 {
     scope(outcome.request_scope, outcome.collection_uid)
 }
 
-/// Reads the outcomes of one request. Outcomes at or before log index `forgotten_index` have expired, and are ignored.
+/// Reads the outcomes of one request. Outcomes at or before `last_expired_log_index` have expired, and are ignored.
 ///
 /// A request can have several outcomes, for example if it was split across groups that resharding has since merged.
 pub(in crate::images) fn find_by_request(
     table: &impl Lookup,
-    forgotten_index: u64,
+    last_expired_log_index: u64,
     scope: u64,
     request_id: &str,
 ) -> Result<Vec<StoredOutcome>, StateError> {
@@ -52,7 +52,7 @@ pub(in crate::images) fn find_by_request(
         let location = u128::from_be_bytes(*location);
         let index = (location >> 64) as u64;
         let position = location as u32;
-        if index <= forgotten_index {
+        if index <= last_expired_log_index {
             continue;
         }
 
@@ -104,19 +104,27 @@ pub(in crate::images) fn outcomes_between(
 /// If the table does not record that log index, the table is new or was installed from a snapshot. Snapshots omit the
 /// entries keyed by request ID, so these entries are rebuilt here.
 pub(in crate::images) fn initialize(table: &Table) -> Result<u64, StateError> {
-    if let Some(value) = table.get(keys::FORGOTTEN_INDEX)? {
+    if let Some(value) = table.get(keys::LAST_EXPIRED_LOG_INDEX)? {
         return read_u64("index", &value);
     }
 
-    let forgotten_index: u64 = 0;
-    for outcome in outcomes_between(&table.snapshot_view(), forgotten_index, u64::MAX) {
+    let last_expired_log_index: u64 = 0;
+    for outcome in outcomes_between(&table.snapshot_view(), last_expired_log_index, u64::MAX) {
         let outcome = outcome?;
-        let request_outcomes = find_by_request(&**table, forgotten_index, scope_of(&outcome), &outcome.request_id)?;
+        let request_outcomes = find_by_request(
+            &**table,
+            last_expired_log_index,
+            scope_of(&outcome),
+            &outcome.request_id,
+        )?;
         let mut batch = Batch::default();
         add(&mut batch, request_outcomes, outcome);
         table.apply(batch)?;
     }
 
-    table.insert(keys::FORGOTTEN_INDEX, with_checksum(&forgotten_index.to_be_bytes()))?;
-    Ok(forgotten_index)
+    table.insert(
+        keys::LAST_EXPIRED_LOG_INDEX,
+        with_checksum(&last_expired_log_index.to_be_bytes()),
+    )?;
+    Ok(last_expired_log_index)
 }

@@ -62,8 +62,9 @@ pub(in crate::images) fn create(data: &ReplicaData) -> SnapshotChunks {
         .cloned()
         .collect();
 
-    // The outcomes up to the log index `forgotten_index` have expired, and are not sent.
-    let unexpired_outcomes = outcomes::outcomes_between(&table, data.forgotten_index.load(Ordering::Relaxed), u64::MAX);
+    // The outcomes up to the log index `last_expired_log_index` have expired, and are not sent.
+    let unexpired_outcomes =
+        outcomes::outcomes_between(&table, data.last_expired_log_index.load(Ordering::Relaxed), u64::MAX);
     let outcomes = unexpired_outcomes.map(|outcome| outcome.map(Item::Outcome));
     let changes = slots
         .current_move

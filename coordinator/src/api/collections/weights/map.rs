@@ -121,7 +121,7 @@ async fn sample_embeddings(reader: GroupReader<'_>, input: FieldView<'_>) -> Res
     while sample.len() < MAX_SAMPLE_SIZE && listed_count < MAX_LISTED_IMAGES {
         // Each page gets its own context, so that its memory reservation is released before the next page is read.
         let page_reader = GroupReader {
-            context: &reader.context.for_step(),
+            context: &reader.context.with_own_memory_scope(),
             ..reader
         };
         let (images, next_cursor) = list::read_merged_page(page_reader, &request).await?;

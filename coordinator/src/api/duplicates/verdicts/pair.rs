@@ -64,8 +64,9 @@ pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateIm
 /// Returns whether either image may be an edited version of the other.
 ///
 /// A difference in colors suggests an edit. So does a difference in the `software` metadata, provided that the copy
-/// still has its capture time. For `kept`, the software must be a known image editor. For `copy`, which might be
-/// deleted, any software counts, because the list of known editors is incomplete.
+/// still has its capture time: a copy that has lost this metadata was probably only re-exported. For `kept`, the
+/// software must be a known image editor. For `copy`, which might be deleted, any software counts, because the list of
+/// known editors is incomplete.
 fn may_be_edited(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
     let software = copy.file().string("software");
     let has_other_software =
@@ -76,7 +77,7 @@ fn may_be_edited(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
 
 /// Returns whether the image may have important details, such as text, that a comparison of thumbnails cannot see.
 fn has_fine_detail(file: FileAttributesView<'_>) -> bool {
-    file.has_trait("text") || file.string("format") == Some("DICOM")
+    file.has_detected_property("text") || file.string("format") == Some("DICOM")
 }
 
 /// Returns whether both images come from byte-identical files, and from the same page or frame of them.
@@ -90,7 +91,8 @@ fn has_identical_content(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
     let is_whole_file_covered =
         copy.file().string(FILE_DIGEST).is_some() || !(is_page_or_frame(copy) || is_page_or_frame(kept));
 
-    // A content key is a short hash that all images with the same bytes share.
+    // The content key is a short hash that duplicate detection recorded when it grouped the images. Short hashes can
+    // collide, so the current `content_digest` of both images must match as well.
     copy.content_key() == kept.content_key()
         && copy.image.content_digest == kept.image.content_digest
         && [FILE_DIGEST, "bytes", "page"].into_iter().all(is_equal)

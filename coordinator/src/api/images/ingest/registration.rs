@@ -21,6 +21,6 @@ pub(crate) fn add_stream(
         serve,
         // The fuzzer sends single messages instead of streams, so it calls the handler for one image.
         #[cfg(any(test, fuzzing))]
-        crate::api::rpc::fuzz_support::in_collection(super::image::ingest_one),
+        crate::api::rpc::fuzz_support::wrap_collection_handler(super::image::ingest_one),
     )
 }
