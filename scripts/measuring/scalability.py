@@ -17,6 +17,8 @@ from .table import print_header, print_row
 # The number of queries for measuring recall and cost. Each timed query runs only once, to avoid cache hits.
 RECALL_QUERIES = 500
 TIMED_QUERIES = 2_000
+# A stream writes one Raft entry per vector, which would cost more than indexing it.
+BULK_LOAD_FLAGS = ["--batch", 256, "--timeout", "10m"]
 SIZES = (100_000, 300_000, 1_000_000, 2_000_000, 3_000_000, 5_000_000, 10_000_000)
 OTHER_SEARCHES = {
     "accuracy 0.7": ["--accuracy", 0.7],
@@ -35,7 +37,7 @@ class SearchMetrics(NamedTuple):
 def store(cluster, data, *extra_flags):
     """Stores vectors, and returns the CPU seconds until the servers are idle again."""
     before = cluster.cpu_seconds()
-    cluster.bench("ingest", *data, *extra_flags, "--settle", f"{INDEXING_TIMEOUT}s")
+    cluster.bench("ingest", *data, *extra_flags, *BULK_LOAD_FLAGS, "--settle", f"{INDEXING_TIMEOUT}s")
     cluster.wait_idle()
     return cluster.cpu_seconds() - before
 
