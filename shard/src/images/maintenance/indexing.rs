@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::io::Write;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use omma_common::ids::FieldId;
 use omma_index::{MaintenanceContext, attributes};
@@ -25,6 +25,9 @@ use crate::images::schema_of;
 use crate::images::store::keys::{self, Version};
 use crate::metrics::CHECKPOINT_SECONDS;
 use crate::store::{Batch, Value};
+
+/// The longest time for which other work keeps new images from being indexed. Writes may be blocked meanwhile.
+const MAX_INDEXING_PAUSE: Duration = Duration::from_secs(4);
 
 /// Calls `work` with the context that sealing, merging and calibrating the index of `field` need.
 pub(super) fn with_context<T>(
@@ -69,8 +72,6 @@ pub(super) fn index_pending(data: &ReplicaData, collection: &Indexes) -> Result<
 }
 
 /// Merges the newest small segments of an index, for use while its regular merges cannot run.
-///
-/// No new images are indexed meanwhile. That applies backpressure to a load that merging cannot keep up with.
 pub(super) fn merge_small_segments(
     data: &ReplicaData,
     vector_index: &VectorIndex,
@@ -79,13 +80,22 @@ pub(super) fn merge_small_segments(
 ) -> Result<(), StateError> {
     /// A process runs one such merge at a time, so that several do not count on the same free memory.
     static SMALL_MERGE_LOCK: Mutex<()> = Mutex::new(());
+    /// During the merge, new vectors are sealed only once there are this many. Sealing sooner would create small
+    /// segments faster than they can be merged. Not sealing at all would make writes fail with `INDEX_BEHIND`.
+    const MAX_BACKLOG: usize = 30_000;
 
     let Some(_guard) = SMALL_MERGE_LOCK.try_lock() else {
         return Ok(());
     };
     let has_memory_for = |bytes| data.config.memory.check_room_for_maintenance(bytes).is_ok();
     let index = &vector_index.index;
-    index.merge_small_segments(context, has_memory_for, should_continue)
+    index.merge_small_segments(context, has_memory_for, || {
+        if index.stats().unindexed >= MAX_BACKLOG {
+            // After an error, the main loop of the maintenance thread tries again, and reports it.
+            let _ = index.seal_if_full(context);
+        }
+        should_continue()
+    })
 }
 
 /// Returns a callback for long-running work to call frequently.
@@ -98,8 +108,8 @@ pub(super) fn interleave_indexing(data: &ReplicaData, should_continue: impl Fn()
         let started = Instant::now();
         if started >= next_indexing && should_continue() {
             index_next_batches(data, &should_continue);
-            // Give the caller's work at least as much time as the indexing just took.
-            next_indexing = Instant::now() + started.elapsed().max(MIN_IDLE_WAIT);
+            // Give the caller's work as much time as the indexing just took.
+            next_indexing = Instant::now() + started.elapsed().clamp(MIN_IDLE_WAIT, MAX_INDEXING_PAUSE);
         }
         should_continue()
     }
