@@ -130,7 +130,7 @@ fn writes_during_merges_survive_restarts_and_the_loss_of_segments() {
     let check_and_close = |state: ImageState| {
         until("the index has no other images", || {
             let stats = state.stats();
-            stats.graph_image_count + stats.unindexed_count == items.len() as u64 + stats.tombstone_count
+            stats.indexed_image_count + stats.unindexed_count == items.len() as u64 + stats.tombstone_count
         });
         for (id, embedding) in &items[..500] {
             assert_eq!(state.search(embedding, 1).unwrap()[0].id, *id);
