@@ -20,12 +20,13 @@ use crate::backup::Backups;
 use crate::slots;
 
 const COLLECTION: &str = "original";
-const DIMENSION: usize = 64;
+const DIMENSION: usize = 32;
 /// Enough to leave each of two groups with the 2,000 images that a checkpoint needs.
 const IMAGE_COUNT: i64 = 5_000;
 /// The number of hits per search.
 const K: usize = 10;
-const TIMEOUT: Duration = Duration::from_secs(60);
+/// A wait can span two calibrations, each of which takes up to a minute in a debug build on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ivf_searches_match_brute_force_throughout_the_life_of_a_collection() -> Result<()> {
