@@ -57,7 +57,7 @@ async fn expect_detection(bug: &str, fragments: &[&str]) -> Result<()> {
     for seed in SEEDS {
         let chaos_options = ChaosOptions {
             seed,
-            lasts: Duration::from_secs(25),
+            duration: Duration::from_secs(25),
             clients: 6,
             only_kills: false,
         };

@@ -31,7 +31,7 @@ async fn count_elections_without_faults() -> Result<()> {
         writers: 8,
         seed: seed("elections"),
     };
-    let ingest = Ingest::begin(&client, &writers);
+    let ingest = Ingest::start(&client, &writers);
 
     let before = sum_of_terms(&cluster.status().await?);
     let count = ingest.count();

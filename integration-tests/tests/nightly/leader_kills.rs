@@ -18,7 +18,7 @@ use omma_integration_tests::folders::target_folder;
 use omma_integration_tests::ingest::{Ingest, IngestOptions};
 use omma_integration_tests::note;
 use omma_integration_tests::placement::group_of;
-use omma_integration_tests::replicas::metadata_of;
+use omma_integration_tests::replicas::node_metadata;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::internal::v1::Metadata;
 use omma_proto::v1::{Consistency, Query, SearchRequest, UpsertImagesRequest};
@@ -136,14 +136,14 @@ async fn writes_resume_after_the_leader_is_killed() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("leader_kills")).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
-    let metadata = metadata_of(&cluster, 0).await?;
+    let metadata = node_metadata(&cluster, 0).await?;
     let options = IngestOptions {
         collection: COLLECTION.to_owned(),
         dimension: DIMENSION,
         writers: 4,
         seed,
     };
-    let ingest = Ingest::begin(&client, &options);
+    let ingest = Ingest::start(&client, &options);
     let counts = Arc::new(SearchStats::default());
     let search_task = tokio::spawn(search(cluster.client()?, seed, counts.clone()));
 

@@ -56,7 +56,7 @@ impl SearchStats {
                 if searches.stop.load(Ordering::Relaxed) {
                     break;
                 }
-                let ready: Vec<_> = coordinators.iter().filter(|(kubelet, _)| kubelet.ready()).collect();
+                let ready: Vec<_> = coordinators.iter().filter(|(kubelet, _)| kubelet.is_ready()).collect();
                 let is_success = match ready.get(round % ready.len().max(1)) {
                     Some((_, client)) => search(client, unit_vector(&mut rng, DIMENSION)).await,
                     None => false,
@@ -117,8 +117,8 @@ impl ProbedCluster {
     ) -> Result<Vec<Vec<KubeletEvent>>> {
         self.watch();
         sleep(SETTLE_TIME).await;
-        let before: Vec<usize> = self.kubelets.iter().map(|kubelet| kubelet.seen().len()).collect();
-        let clients = (0..COORDINATORS).map(|i| self.cluster.client_of(i));
+        let before: Vec<usize> = self.kubelets.iter().map(|kubelet| kubelet.events().len()).collect();
+        let clients = (0..COORDINATORS).map(|i| self.cluster.coordinator_client(i));
         let coordinators = self.kubelets[NODES..]
             .iter()
             .cloned()
@@ -134,7 +134,7 @@ impl ProbedCluster {
             .kubelets
             .iter()
             .zip(&before)
-            .map(|(kubelet, count)| kubelet.seen().split_off(*count))
+            .map(|(kubelet, count)| kubelet.events().split_off(*count))
             .collect();
         let succeeded = searches.succeeded.load(Ordering::Relaxed);
         let failed = searches.failed.load(Ordering::Relaxed);
@@ -263,7 +263,7 @@ async fn test_startup(probed: &mut ProbedCluster, count: usize) -> Result<()> {
     probed.wait_recovered().await?;
     let elapsed = start.elapsed();
     sleep(SETTLE_TIME).await;
-    let events: Vec<Timeline> = probed.kubelets.iter().map(|kubelet| kubelet.seen()).collect();
+    let events: Vec<Timeline> = probed.kubelets.iter().map(|kubelet| kubelet.events()).collect();
     note!(
         "| all nodes start, with {count} vectors (converged after {elapsed:.1?}) | {} | |",
         describe(&events, Duration::ZERO)
@@ -384,7 +384,7 @@ async fn test_full_disk(probed: &mut ProbedCluster) -> Result<()> {
             }
             let image = vector_image(&format!("full{i}"), unit_vector(&mut rng, DIMENSION));
             // Fails while node 2 leads the image's group.
-            let _ = client.put(COLLECTION, vec![image]).await;
+            let _ = client.upsert(COLLECTION, vec![image]).await;
         }
         Ok(())
     };

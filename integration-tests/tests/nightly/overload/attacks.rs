@@ -43,7 +43,7 @@ async fn flood(name: &str, callers: usize, files: Vec<Bytes>, width: u32) -> Res
                         return None;
                     }
                     let id = format!("flood {n}");
-                    let response = client.put(COLLECTION, vec![image_with_content(&id, content)]).await;
+                    let response = client.upsert(COLLECTION, vec![image_with_content(&id, content)]).await;
                     response.is_ok_and(|response| is_acknowledged(&response)).then_some(id)
                 }
             });

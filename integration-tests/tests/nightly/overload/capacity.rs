@@ -62,7 +62,7 @@ async fn generate_load(clients: &[Client], content: &Bytes, rate: f64, time: Dur
             };
             let response = client
                 .searches()
-                .search(Deadline::after(MAX_P99).request(request))
+                .search(Deadline::after(MAX_P99).wrap_request(request))
                 .await;
             (response.err().map(|status| status.code()), start.elapsed())
         });

@@ -48,7 +48,9 @@ async fn run_workload(client: &Client, content: &Bytes, phase: &str) -> Result<M
             let id = format!("{phase} {}", stored_ids.len());
             let content = jpeg(&draw(stored_ids.len() as u64, 200, 200), 90)?;
             let start = Instant::now();
-            let response = client.put(COLLECTION, vec![image_with_content(&id, content)]).await?;
+            let response = client
+                .upsert(COLLECTION, vec![image_with_content(&id, content)])
+                .await?;
             ensure!(is_acknowledged(&response), "{response:?}");
             latencies.push(start.elapsed());
             stored_ids.push(id);
@@ -87,7 +89,7 @@ impl Attackers {
     /// Returns a client with a new connection, whose HTTP/2 flow control window is `window` bytes per stream.
     pub(super) fn client(&self, cluster: &Cluster, window: Option<u32>) -> Result<Client> {
         let _runtime = self.runtime.enter();
-        let secured = cluster.secured()?;
+        let secured = cluster.secrets()?;
         Client::with_key(
             secured.channel_with_window(cluster.address()?, window)?,
             secured.other_key(),
