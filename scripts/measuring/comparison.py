@@ -3,11 +3,12 @@
 import itertools
 import json
 import statistics
+from concurrent.futures import ThreadPoolExecutor
 
 from . import plot
 from .cluster import BENCH, WORK, Cluster, run
 from .engines import FILTER_PERCENTAGES, LIBRARIES, K, Measurement, QuerySet
-from .scalability import restart_seconds, single_pass_flags, store
+from .scalability import BULK_LOAD_FLAGS, restart_seconds, single_pass_flags, store
 from .table import print_header, print_row
 from .vectors import read_vectors, write_fvecs
 
@@ -91,6 +92,29 @@ class Omma:
         restart_seconds(self.cluster, [*self.data_flags(queries.file), "--count", 1])
         cpu_ms = self.measure_cpu_ms(DEFAULT_SETTING, queries, "--duration", "2s", "--warm-up", "0s")
         return Measurement(self.measure_recall(DEFAULT_SETTING, queries), cpu_ms)
+
+
+def measure_latency_during_load(omma, queries, stored_count):
+    """Prints the search latency while the data set grows by 15%: at a steady rate, and then as fast as possible."""
+
+    def print_latency(label):
+        schedule = ["--queries", len(queries.vectors), "--rate", 25, "--duration", "20s"]
+        latency = omma.search(DEFAULT_SETTING, queries, *schedule)["latency"]
+        print_row(label, f"{latency['p50'] * 1e3:.1f}", f"{latency['p99'] * 1e3:.1f}")
+
+    print_header("writes", "median ms", "p99 ms")
+    print_latency("none")
+    ingest = ["ingest", *omma.data_flags(queries.file), *BULK_LOAD_FLAGS, "--first-id", stored_count]
+    steady_count = stored_count // 40
+    loads = {
+        "1,000 per second": ["--count", steady_count, "--rate", 4],
+        "unlimited": ["--skip", steady_count, "--count", stored_count * 15 // 100],
+    }
+    with ThreadPoolExecutor() as executor:
+        for label, flags in loads.items():
+            load = executor.submit(omma.cluster.bench, *ingest, *flags)
+            print_latency(label)
+            load.result()
 
 
 def is_on_curve(setting):
@@ -203,3 +227,6 @@ def compare_engines(args):
         for queries in query_sets:
             measurement = omma.measure_after_restart(queries)
             print_row(queries.name, measurement.recall, f"{measurement.cpu_ms:.2f}")
+
+        print(f"\n## Omma's latency during a load: {query_sets[-1].name}")
+        measure_latency_during_load(omma, query_sets[-1], count)
