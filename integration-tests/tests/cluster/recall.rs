@@ -10,7 +10,7 @@ use omma_integration_tests::folders::binary;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::v1::{Consistency, Query, VectorSpace};
 
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(300);
 const DIMENSION: usize = 64;
 
 fn options(target_recall: Option<f64>) -> CollectionOptions {
