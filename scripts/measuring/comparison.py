@@ -228,5 +228,7 @@ def compare_engines(args):
             measurement = omma.measure_after_restart(queries)
             print_row(queries.name, measurement.recall, f"{measurement.cpu_ms:.2f}")
 
-        print(f"\n## Omma's latency during a load: {query_sets[-1].name}")
-        measure_latency_during_load(omma, query_sets[-1], count)
+        # With a smaller data set, the writes would end before the searches, and the latency would look too good.
+        if count >= 1_000_000:
+            print(f"\n## Omma's latency during a load: {query_sets[-1].name}")
+            measure_latency_during_load(omma, query_sets[-1], count)

@@ -82,11 +82,12 @@ impl LiveIndex {
         result
     }
 
-    /// Merges the newest segments if many small ones have accumulated. Takes up to about ten seconds.
+    /// Merges the newest segments if many small ones have accumulated. Can take tens of seconds.
     /// `has_memory_for` receives the additional bytes that the merge needs, and can veto it.
     ///
     /// A large rebuild or calibration takes minutes. Its `should_continue` callback should call this method, so that
     /// the vectors that arrive meanwhile do not form hundreds of segments, each of which slows down every search.
+    /// The callbacks of this method must not start a merge or a rebuild themselves, because that would deadlock.
     ///
     /// # Errors
     /// Fails if the exact vectors cannot be read.

@@ -83,6 +83,7 @@ impl Shortlist {
         self.first_products.clear();
         self.lists.clear();
     }
+
     /// Assigns the positions that were appended since the last call to `list`.
     fn finish_list(&mut self, list: usize) {
         let start = self.lists.last().map_or(0, |(_, range)| range.end);

@@ -26,7 +26,7 @@ use crate::images::store::keys::{self, Version};
 use crate::metrics::CHECKPOINT_SECONDS;
 use crate::store::{Batch, Value};
 
-/// The longest time for which other work keeps new images from being indexed. Writes may be blocked meanwhile.
+/// The longest pause that [`interleave_indexing`] leaves between two rounds of indexing.
 const MAX_INDEXING_PAUSE: Duration = Duration::from_secs(4);
 
 /// Calls `work` with the context that sealing, merging and calibrating the index of `field` need.
