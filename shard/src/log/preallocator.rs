@@ -74,8 +74,7 @@ impl SegmentPreallocator {
 
     /// Starts preallocating a file, unless one is ready or in progress.
     ///
-    /// If no thread can be spawned, nothing is preallocated, and the writer falls back to an empty file that grows
-    /// with each write.
+    /// If no thread can be spawned, nothing is preallocated, and the writer falls back to a sparse file.
     pub(super) fn preallocate_next(&mut self) {
         if self.is_ready() || self.preallocation_thread.is_some() {
             return;

@@ -3,7 +3,7 @@
 
 use std::fs::{File, TryLockError};
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -148,7 +148,7 @@ impl Replay {
         let bytes = std::fs::read(&path).map_err(io_error)?;
 
         let header = SegmentHeader::decode(&path, &bytes)?;
-        if bytes.len() < header.preallocated_bytes as usize {
+        if bytes.len() < header.initial_size as usize {
             return Err(damaged(&path, "the segment is truncated"));
         }
         if self.last_segment.is_some() && header.first_frame != self.next_frame {
@@ -184,6 +184,10 @@ impl Replay {
             discard_torn_write(&file, &bytes, frames.offset).map_err(io_error)?;
         }
 
+        // `stat` counts blocks of 512 bytes on every file system.
+        let allocated_bytes = 512 * file.metadata().map_err(io_error)?.blocks();
+        let is_sparse = allocated_bytes < u64::from(header.initial_size);
+
         let file = Arc::new(file);
         self.contents.segments.insert(number, file.clone());
         self.next_frame = frames.next_frame;
@@ -192,7 +196,8 @@ impl Replay {
             file,
             salt: header.salt,
             write_offset: frames.offset,
-            preallocated_bytes: header.preallocated_bytes,
+            is_preallocated: header.initial_size > 0 && !is_sparse,
+            appended_frames: 0,
         });
         Ok(())
     }

@@ -32,7 +32,7 @@ const EXTENSION: &str = ".log";
 /// | 4 | format version |
 /// | 4 | `salt` |
 /// | 8 | `first_frame` |
-/// | 4 | `preallocated_bytes` |
+/// | 4 | `initial_size` |
 /// | 4 | CRC-32 of the preceding fields |
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SegmentHeader {
@@ -40,8 +40,8 @@ pub(super) struct SegmentHeader {
     pub(super) salt: u32,
     /// Sequence number of the segment's first frame.
     pub(super) first_frame: u64,
-    /// Size to which the file was preallocated. A segment never shrinks, so a shorter file is damaged.
-    pub(super) preallocated_bytes: u32,
+    /// Size in bytes with which the file was created. A segment never shrinks, so a shorter file is damaged.
+    pub(super) initial_size: u32,
 }
 
 /// Returns the error for a damaged segment at `path`.
@@ -58,7 +58,7 @@ impl SegmentHeader {
         bytes.put_u32_le(FORMAT_VERSION);
         bytes.put_u32_le(self.salt);
         bytes.put_u64_le(self.first_frame);
-        bytes.put_u32_le(self.preallocated_bytes);
+        bytes.put_u32_le(self.initial_size);
         bytes.put_u32_le(crc32fast::hash(&bytes));
         bytes
     }
@@ -77,7 +77,7 @@ impl SegmentHeader {
         let version = fields.get_u32_le();
         let salt = fields.get_u32_le();
         let first_frame = fields.get_u64_le();
-        let preallocated_bytes = fields.get_u32_le();
+        let initial_size = fields.get_u32_le();
         let checksum = fields.get_u32_le();
 
         if !header.starts_with(MAGIC) || checksum != crc32fast::hash(&header[..CHECKSUM_OFFSET]) {
@@ -94,7 +94,7 @@ impl SegmentHeader {
         Ok(Self {
             salt,
             first_frame,
-            preallocated_bytes,
+            initial_size,
         })
     }
 }
@@ -141,7 +141,7 @@ mod tests {
         let header = SegmentHeader {
             salt: 7,
             first_frame: 1 << 40 | 3,
-            preallocated_bytes: 40,
+            initial_size: 40,
         };
         let path = Path::new("0000000a.log");
         let mut segment = header.encode();

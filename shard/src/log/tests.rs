@@ -10,6 +10,7 @@ use super::frame::FrameReader;
 use super::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
 use super::*;
 use crate::disk_space::DiskSpace;
+use crate::images::tests::until;
 use crate::store::StoreError;
 
 /// A tiny segment size, so that a few writes span several segments.
@@ -474,6 +475,27 @@ fn low_disk_space_stops_preallocation_but_not_writes() {
     assert!(used_bytes < 30 * 1000, "{used_bytes} bytes");
     drop(log);
 
+    reopen_and_compare(&model, dir.path()).unwrap();
+}
+
+#[test]
+fn segments_are_preallocated_for_small_writes_but_not_during_a_bulk_load() {
+    const SEGMENT_BYTES: usize = 1 << 20;
+
+    let dir = tempfile::tempdir().unwrap();
+    let mut model = Model::new();
+    let mut log = super::open(dir.path(), SEGMENT_BYTES, DiskSpace::unchecked()).unwrap();
+    let mut append = |length| {
+        write_step(&mut log.writer, &mut model, &Step::append(1, &[length])).unwrap();
+        log.writer.is_active_segment_preallocated()
+    };
+
+    until("the first preallocated segment is in use", || append(10));
+    let was_preallocated = [SEGMENT_BYTES / 5; 20].map(&mut append);
+    assert_eq!(was_preallocated[5..], [false; 15]);
+    until("small writes get a preallocated segment again", || append(10));
+
+    drop(log);
     reopen_and_compare(&model, dir.path()).unwrap();
 }
 

@@ -30,6 +30,9 @@ const SLACK_SEGMENTS: u64 = 4;
 /// rewritten for every half chunk of regular writes. A write therefore waits for at most one chunk, and an old segment
 /// is emptied before the copies and the regular writes together have filled two new segments.
 const REWRITE_CHUNKS_PER_SEGMENT: usize = 16;
+/// The next segment is preallocated only if the frames of the active segment are smaller than this on average.
+/// Preallocation writes every byte twice to save a write per fsync, which does not pay for the frames of a bulk load.
+const LARGE_FRAME_BYTES: usize = 64 << 10;
 /// Temporary name of a segment that was not preallocated, until its first frame is durable.
 const NEW_SEGMENT_NAME: &str = "new";
 
@@ -41,8 +44,10 @@ pub(super) struct ActiveSegment {
     pub(super) salt: u32,
     /// Byte offset of the next frame.
     pub(super) write_offset: usize,
-    /// Size to which the file was preallocated, or 0 if it grows with each write.
-    pub(super) preallocated_bytes: u32,
+    /// Whether the file was filled with zeros in advance, which makes its fsyncs faster.
+    pub(super) is_preallocated: bool,
+    /// Number of frames that this process has appended to the segment.
+    pub(super) appended_frames: usize,
 }
 
 /// Progress of rewriting the live entries of one segment.
@@ -85,7 +90,8 @@ impl Writer {
             Some(segment) => segment,
             None => {
                 let first_segment_number = 0;
-                let segment = create_segment(&reader, first_segment_number, next_frame, None)?;
+                let file = SegmentFile::create_sparse(&reader.0.dir, 0)?;
+                let segment = create_segment(&reader, first_segment_number, next_frame, file)?;
                 // `create_segment` has written one frame.
                 next_frame += 1;
                 segment
@@ -152,6 +158,11 @@ impl Writer {
         })
     }
 
+    #[cfg(test)]
+    pub(super) fn is_active_segment_preallocated(&self) -> bool {
+        self.active.is_preallocated
+    }
+
     /// Returns how many bytes of entries are rewritten in one frame.
     fn rewrite_chunk_bytes(&self) -> usize {
         self.segment_bytes / REWRITE_CHUNKS_PER_SEGMENT
@@ -176,10 +187,15 @@ impl Writer {
     /// Appends one frame, fsyncs it, and then applies it to the index.
     fn append_frame(&mut self, contents: &FrameContents) -> io::Result<()> {
         let is_full = self.active.write_offset + encoded_frame_len(contents) > self.segment_bytes;
-        // Fsyncing a growing file is slow, so such a segment is sealed as soon as a preallocated one is ready.
-        let is_growing = self.active.preallocated_bytes == 0;
-        if is_full || (is_growing && self.preallocator.is_ready()) {
+        // A segment that was not preallocated has slow fsyncs, so it is sealed as soon as a preallocated one is ready.
+        if is_full || (!self.active.is_preallocated && self.preallocator.is_ready()) {
             self.roll_over()?;
+        }
+        // Large frames would have filled the segment by this count. If it still has room, its frames are small, and the
+        // next segment is worth preallocating.
+        let large_frames_per_segment = self.segment_bytes / LARGE_FRAME_BYTES;
+        if self.active.appended_frames == large_frames_per_segment {
+            self.preallocator.preallocate_next();
         }
 
         let active = &mut self.active;
@@ -203,6 +219,7 @@ impl Writer {
         }
 
         active.write_offset = align_up(active.write_offset + bytes.len());
+        active.appended_frames += 1;
         self.next_frame += 1;
         self.bytes_since_rewrite += bytes.len();
         Ok(())
@@ -210,13 +227,17 @@ impl Writer {
 
     /// Seals the active segment and starts the next one.
     fn roll_over(&mut self) -> io::Result<()> {
-        let preallocated = self.preallocator.take();
-        let segment = create_segment(&self.reader, self.active.number + 1, self.next_frame, preallocated)?;
+        let file = match self.preallocator.take() {
+            Some((file, temporary_path)) => SegmentFile {
+                file,
+                temporary_path,
+                is_preallocated: true,
+            },
+            None => SegmentFile::create_sparse(&self.reader.0.dir, self.segment_bytes)?,
+        };
+        self.active = create_segment(&self.reader, self.active.number + 1, self.next_frame, file)?;
         // `create_segment` has written one frame.
         self.next_frame += 1;
-
-        self.preallocator.preallocate_next();
-        self.active = segment;
         Ok(())
     }
 
@@ -310,28 +331,49 @@ impl Writer {
     }
 }
 
-/// Creates segment `number`, from the `preallocated` file if there is one.
+/// A file that is about to become a segment.
+struct SegmentFile {
+    file: File,
+    temporary_path: PathBuf,
+    is_preallocated: bool,
+}
+
+impl SegmentFile {
+    /// Creates a file of `size` bytes without writing them. Recovery uses the size to detect a truncated segment.
+    fn create_sparse(dir: &Path, size: usize) -> io::Result<Self> {
+        let temporary_path = dir.join(NEW_SEGMENT_NAME);
+        let file = File::options()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .open(&temporary_path)?;
+        file.set_len(size as u64)?;
+        Ok(Self {
+            file,
+            temporary_path,
+            is_preallocated: false,
+        })
+    }
+}
+
+/// Turns `file` into segment `number`.
 ///
 /// The segment's first frame repeats the metadata of all Raft groups, such as their votes, so that older segments can
 /// be deleted. That frame gets the sequence number `first_frame`. The file is renamed to its final name only after the
 /// frame is durable, so recovery never sees a partially created segment.
-fn create_segment(
-    reader: &Reader,
-    number: u32,
-    first_frame: u64,
-    preallocated: Option<(File, PathBuf)>,
-) -> io::Result<ActiveSegment> {
+fn create_segment(reader: &Reader, number: u32, first_frame: u64, file: SegmentFile) -> io::Result<ActiveSegment> {
     let dir = &reader.0.dir;
-    let (file, temporary_path) = match preallocated {
-        Some(preallocated) => preallocated,
-        None => create_empty_file(dir)?,
-    };
+    let SegmentFile {
+        file,
+        temporary_path,
+        is_preallocated,
+    } = file;
 
-    let preallocated_bytes = file.metadata()?.len() as u32;
     let header = SegmentHeader {
         salt: rand::random(),
         first_frame,
-        preallocated_bytes,
+        initial_size: file.metadata()?.len() as u32,
     };
     let metadata = reader.index().metadata_snapshot();
     let mut bytes = header.encode();
@@ -349,18 +391,7 @@ fn create_segment(
         file,
         salt: header.salt,
         write_offset: align_up(bytes.len()),
-        preallocated_bytes,
+        is_preallocated,
+        appended_frames: 0,
     })
-}
-
-/// Creates the file for a segment that is not preallocated, and returns it with its temporary path.
-fn create_empty_file(dir: &Path) -> io::Result<(File, PathBuf)> {
-    let path = dir.join(NEW_SEGMENT_NAME);
-    let file = File::options()
-        .read(true)
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .open(&path)?;
-    Ok((file, path))
 }
