@@ -101,6 +101,10 @@ pub struct ShardArgs {
     /// Maximum indexing backlog per collection and shard group. Above it, writes are delayed and then rejected.
     #[arg(long, default_value_t = 75_000, value_name = "IMAGES")]
     pub max_unindexed: usize,
+    /// While the node serves searches, upserts to a collection are slowed to this many images per second and CPU core,
+    /// to protect search latency. 0 disables the limit.
+    #[arg(long, default_value_t = 500, value_name = "IMAGES")]
+    pub bulk_rate_per_core: u32,
     /// Maximum memory of the whole process including indexes, in MiB. The node rejects new images as it approaches this
     /// limit. Defaults to the memory of the container or machine. Linux only.
     #[arg(long, env = "OMMA_MAX_MEMORY_MIB", value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..1 << 40))]

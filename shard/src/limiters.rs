@@ -4,11 +4,14 @@
 //! A [`FairSemaphore`] shares one pool of permits among all clients, whereas [`ClientSemaphores`] gives each client a
 //! separate pool. A *client* is the unit of fair queuing: a tenant, or otherwise an API key or a network address.
 
+mod bulk_pacer;
+
 use std::sync::Arc;
 
 use omma_common::fair::{ClientSemaphores, FairQuota, FairSemaphore};
 use tokio::sync::Semaphore;
 
+use self::bulk_pacer::BulkPacer;
 use crate::runtime::core_count;
 
 /// The maximum number of queued reads. Further reads are rejected.
@@ -24,6 +27,8 @@ pub(crate) const MAX_REMOTE_ENCODERS: usize = 512;
 pub(crate) struct NodeLimiters {
     /// Concurrent reads. More than two per core would only compete for CPU time.
     pub(crate) reads: FairSemaphore,
+    /// The rate of bulk upserts while the node serves searches.
+    pub(crate) bulk_upserts: BulkPacer,
     /// The memory of read responses that have not been sent yet, in bytes.
     pub(crate) response_memory: Arc<FairQuota>,
     /// The blocking threads that each client can use for short computations.
@@ -40,9 +45,10 @@ pub(crate) struct NodeLimiters {
 }
 
 impl NodeLimiters {
-    pub(crate) fn new(response_memory_bytes: usize) -> Self {
+    pub(crate) fn new(response_memory_bytes: usize, bulk_rate_per_core: u32) -> Self {
         Self {
             reads: FairSemaphore::new(core_count() * 2, MAX_WAITING_READS),
+            bulk_upserts: BulkPacer::new(bulk_rate_per_core.saturating_mul(core_count() as u32)),
             response_memory: FairQuota::new(response_memory_bytes),
             computations: ClientSemaphores::new(core_count() as u32),
             collection_stats: ClientSemaphores::new(1),

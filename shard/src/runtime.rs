@@ -9,10 +9,11 @@ pub(crate) fn core_count() -> usize {
     std::thread::available_parallelism().map_or(2, usize::from)
 }
 
-/// Builds a runtime with one worker for every two cores.
+/// Builds a runtime with one worker for every two cores, but at least two.
 ///
 /// Async tasks only pass messages: decoding, inference, searches, indexing and the Raft log run on dedicated threads.
-/// More workers would only cause needless wakeups.
+/// More workers would only cause needless wakeups. With a single worker, searches would wait while it deserializes a
+/// large upsert.
 ///
 /// # Errors
 /// Fails if the operating system cannot provide the runtime's resources.
@@ -20,7 +21,7 @@ pub fn runtime() -> io::Result<Runtime> {
     let mut builder = Builder::new_multi_thread();
     // Tokio's environment variable takes precedence.
     if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
-        builder.worker_threads(core_count().div_ceil(2));
+        builder.worker_threads(core_count().div_ceil(2).max(2));
     }
     builder.enable_all().build()
 }

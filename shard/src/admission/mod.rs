@@ -7,7 +7,7 @@ mod metadata_changes;
 mod peer_pressure;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
@@ -23,9 +23,9 @@ use crate::limiters::NodeLimiters;
 use crate::metrics::REJECTED;
 use crate::replicas::LocalReplica;
 
-/// The longest time that a write waits for indexing to catch up. Waiting is cheap backpressure for a bulk load, whereas
-/// a rejected request must be sent again.
-const MAX_INDEX_WAIT: Duration = Duration::from_secs(3);
+/// The longest time that a write waits for indexing to catch up, or for its turn in a paced bulk load. Waiting is cheap
+/// backpressure, whereas a rejected request must be sent again.
+const MAX_WRITE_DELAY: Duration = Duration::from_secs(3);
 const INDEX_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Decides whether a request may run.
@@ -41,7 +41,10 @@ pub(crate) struct Admission {
 impl Admission {
     pub(crate) fn new(cluster: Arc<Cluster>, accounts: Arc<TenantAccounts>) -> Self {
         Self {
-            limiters: NodeLimiters::new(cluster.config.response_memory_bytes),
+            limiters: NodeLimiters::new(
+                cluster.config.response_memory_bytes,
+                cluster.config.flags.bulk_rate_per_core,
+            ),
             accounts,
             peer_pressure: PeerPressure::default(),
             cluster,
@@ -70,6 +73,17 @@ impl Admission {
         self.check_disk_and_memory(replica)?;
         let max_unindexed = self.cluster.config.flags.max_unindexed;
         wait_for_index(|| replica.state.indexing_backlog(uid), max_unindexed, deadline).await
+    }
+
+    /// Delays an upsert of `image_count` images if the node is serving searches, and the collection is being loaded
+    /// faster than `--bulk-rate-per-core` allows.
+    pub(crate) async fn pace_upsert(&self, uid: u64, image_count: usize, deadline: Deadline) {
+        let pacer = &self.limiters.bulk_upserts;
+        let delay = pacer.reserve(uid, image_count, Instant::now(), max_write_delay(deadline));
+        if !delay.is_zero() {
+            let span = telemetry::child_span_if_traced(|| tracing::debug_span!("pace a bulk load"));
+            tokio::time::sleep(delay).instrument(span).await;
+        }
     }
 
     /// Checks that this node leads the group, and that the group's members have enough disk space and memory.
@@ -141,11 +155,15 @@ impl Admission {
     }
 }
 
+/// The limit for each of a write's two delays. Together, they leave more than half of its time for the write itself.
+fn max_write_delay(deadline: Deadline) -> Duration {
+    MAX_WRITE_DELAY.min(deadline.remaining() / 4)
+}
+
 /// Waits briefly for `backlog` to fall to `limit`. Searches scan all unindexed images, so an unbounded backlog would
 /// mean unbounded latency.
 async fn wait_for_index(backlog: impl Fn() -> usize, limit: usize, deadline: Deadline) -> Result<(), ApiError> {
-    // Wait for at most a quarter of the remaining time, and leave the rest for the write itself.
-    let wait_deadline = Deadline::after(MAX_INDEX_WAIT.min(deadline.remaining() / 4));
+    let wait_deadline = Deadline::after(max_write_delay(deadline));
     let mut unindexed = backlog();
     while unindexed > limit && !wait_deadline.has_passed() {
         tokio::time::sleep(INDEX_POLL_INTERVAL.min(wait_deadline.remaining())).await;

@@ -62,6 +62,8 @@ impl GroupRead {
     ) -> ApiResult<SearchGroupResponse> {
         let _span =
             telemetry::child_span_if_traced(|| tracing::debug_span!("search", group = self.header.group_id)).entered();
+        self.node.admission.limiters.bulk_upserts.record_search(Instant::now());
+
         // A request that lists no slots searches all slots of the group.
         let slots = slot_set(slots);
         let slots = if slots.is_empty() { None } else { Some(slots) };

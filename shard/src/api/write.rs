@@ -41,7 +41,6 @@ impl ShardApi {
                 format!("must have at most {MAX_RECORDS_PER_COMMAND} entries"),
             ));
         }
-
         let ids: Vec<String> = request.images.iter().map(|image| image.id.clone()).collect();
         // Fail early if resharding is moving, or has moved, the hash slot of one of these IDs to another shard group.
         if !replica.state.are_ids_writable(&ids) {
@@ -56,6 +55,10 @@ impl ShardApi {
         {
             return Err(rejection_error(ImageRejection::StaleSchema, header.collection_uid));
         }
+        self.node
+            .admission
+            .pace_upsert(header.collection_uid, ids.len(), deadline)
+            .await;
 
         // The encoder, which computes embeddings, queues work by *flow*: a client and a priority. Writes are not
         // urgent, unlike the client's search queries.
