@@ -26,6 +26,10 @@ omma_common::metrics! {
     );
     SEARCH_SECONDS: Histogram =
         Histogram::new("omma_search_seconds", "Time to run one query on one group, excluding queuing.", DURATION_BUCKETS);
+    COMPARED_VECTORS: Counter =
+        Counter::new("omma_search_compared_vectors_total", "Quantized vectors that approximate searches have scored.");
+    RESCORED_IMAGES: Counter =
+        Counter::new("omma_search_rescored_images_total", "Stored embeddings that approximate searches have read.");
     CHECKPOINT_SECONDS: Histogram =
         Histogram::new("omma_checkpoint_seconds", "Time to write one index checkpoint.", DURATION_BUCKETS);
     REBUILDS: Counter = Counter::new("omma_index_rebuilds_total", "Merges and rebuilds of vector index segments.");

@@ -23,6 +23,7 @@ use crate::group::state_machine::StateError;
 use crate::images::DocId;
 use crate::images::store::documents::{decode_embeddings, read_field_value};
 use crate::images::store::keys::{self, Version};
+use crate::metrics::{COMPARED_VECTORS, RESCORED_IMAGES};
 use crate::store::TableView;
 
 /// A two-way map between documents and versions. It covers only values that were written after their document was
@@ -148,7 +149,14 @@ impl VectorIndex {
             None => selection.map(|docs| docs as &dyn AllowList),
         };
         let options = SearchOptions { allowed, ..options };
-        Ok(self.index.search(query, &options, rescore)?.hits)
+        let result = self.index.search(query, &options, rescore)?;
+
+        // The exact searches that measure recall would dominate the counts.
+        if options.accuracy < SearchOptions::EXACT {
+            COMPARED_VECTORS.add(result.work.compared_vectors as u64);
+            RESCORED_IMAGES.add(result.work.rescored_keys as u64);
+        }
+        Ok(result.hits)
     }
 
     /// Reads the exact vectors of `version` from `table`. Returns none if that version has been replaced or removed.
