@@ -19,7 +19,6 @@ use omma_sandbox::{Failure, Sandbox, Task};
 use tokio::sync::oneshot;
 
 use crate::error::{deadline_exceeded, spawn_error};
-use crate::os;
 use crate::pipeline::capacity::{QueueCapacity, Reservation};
 use crate::pipeline::fair_queue::{FairQueue, Flow};
 use crate::pipeline::job_share;
@@ -200,7 +199,7 @@ impl Drop for Comparer {
 /// The main loop of a thread: runs queued requests in the thread's child process until the queue is closed.
 fn serve(queue: &FairQueue<Batch>, is_background: bool) {
     if is_background {
-        os::lower_priority(job_share::NICENESS);
+        job_share::lower_to_job_priority();
     }
     let mut sandbox = Sandbox::new();
     queue.serve(|flow, batch| {

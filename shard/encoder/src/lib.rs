@@ -86,6 +86,7 @@ pub use omma_decode::MAX_DECODE_BYTES_PER_PIXEL;
 pub use os::return_free_memory;
 pub use pipeline::budget::max_image_memory;
 pub use pipeline::fair_queue::Flow;
+pub use pipeline::job_share::lower_to_job_priority;
 pub use pipeline::offloaded_task::{InferenceRequest, OffloadedTask};
 pub use pipeline::placement::Load;
 pub use pipeline::remote_encoders::RemoteEncoderHandle;

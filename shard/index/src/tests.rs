@@ -1,5 +1,6 @@
 //! Tests of the vector index as a whole, and their shared fixture.
 
+pub(crate) mod allocator;
 mod changes;
 pub(crate) mod data;
 mod edge_cases;

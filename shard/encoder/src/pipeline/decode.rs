@@ -17,10 +17,10 @@ use super::latest_start::LatestStart;
 use super::model_queue::Counters;
 use super::task::{DecodeTask, InferenceTask, RequestContext, TenantPermit};
 use super::{EncodedImage, Workload, job_share};
+use crate::EncoderConfig;
 use crate::error::spawn_error;
 use crate::metrics::DECODE_SECONDS;
 use crate::prepare::decoder::{Decoder, ModelInput, Request};
-use crate::{EncoderConfig, os};
 
 /// State that the threads of a pipeline share.
 pub(super) struct PipelineState {
@@ -37,7 +37,7 @@ impl PipelineState {
     /// Decodes until the queue closes.
     pub(super) fn decode_loop(self: &Arc<Self>) {
         if self.workload == Workload::Jobs {
-            os::lower_priority(job_share::NICENESS);
+            job_share::lower_to_job_priority();
         }
 
         let mut decoder = Decoder::new(self.config.decode_timeout);

@@ -18,6 +18,11 @@ pub(crate) const NICENESS: i32 = 3;
 /// The cores for background jobs, shared by all decoding, inference and thumbnail comparison in this process.
 static CORES: LazyLock<Budget> = LazyLock::new(|| Budget::single_pool(crate::core_count() as u64));
 
+/// Lowers the scheduling priority of the calling thread, and of the threads that it starts, to that of background jobs.
+pub fn lower_to_job_priority() {
+    crate::os::lower_priority(NICENESS);
+}
+
 /// Blocks until a job of `tenant` may use `threads` cores.
 pub(crate) fn acquire_cores(
     tenant: u64,

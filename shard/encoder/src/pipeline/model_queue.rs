@@ -23,7 +23,6 @@ use super::task::InferenceTask;
 use super::wait_estimate::WaitEstimate;
 use super::{EncoderCounters, Infer, Pipeline, Workload, job_share};
 use crate::metrics::{BATCH_IMAGES, ENCODER_QUEUE_SECONDS, INFERENCE_SECONDS};
-use crate::os;
 use crate::prepare::preprocess::Preprocessing;
 
 /// How long a GPU worker waits for a full batch.
@@ -222,7 +221,7 @@ impl ModelQueue {
     fn infer_loop(&self, mut session: Box<dyn Infer>) {
         let is_for_jobs = self.is_for_jobs();
         if is_for_jobs {
-            os::lower_priority(job_share::NICENESS);
+            job_share::lower_to_job_priority();
         }
         let batch_wait = if self.setup.runs_on_cpu {
             Duration::ZERO

@@ -1,7 +1,6 @@
 //! Compares the index with a linear scan, for random records, changes and filters.
 
 mod measure;
-#[allow(unsafe_code)]
 mod memory;
 mod updates;
 

@@ -44,8 +44,10 @@ impl<const LANES: usize, const FACTORS: usize> BitPlane<LANES, FACTORS> {
     const FACTOR_BYTES: usize = FACTORS * size_of::<f32>();
 
     pub(super) fn zeroed(dimension: usize, count: usize) -> Self {
-        let bytes = vec![0; count.next_multiple_of(LANES) * Self::bytes_per_vector(dimension)];
+        let mut bytes = vec![0; count.next_multiple_of(LANES) * Self::bytes_per_vector(dimension)];
         request_huge_pages(&bytes);
+        // The kernel counts a page as used only once it is written. `black_box` keeps the compiler from removing this.
+        std::hint::black_box(&mut bytes).fill(0);
         Self {
             bytes,
             code_len: padded_dimension(dimension) / 8,

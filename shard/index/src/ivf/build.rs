@@ -39,6 +39,10 @@ impl IvfSegment {
         let queries = query_sample.map(|sample| &sample.training);
         let rng = &mut SmallRng::seed_from_u64(SEED);
 
+        // Take the memory for the codes now, right after the caller has checked that it is free. Clustering can take
+        // minutes, during which new writes could otherwise use it up.
+        let mut codes = Codes::zeroed(dimension, count);
+
         let vector_sample = source.read(sample_rows(count, pca_sample_size(count), rng).into_iter(), task)?;
         let mean_query = queries.map_or_else(|| vec![0.0; dimension], Matrix::mean_row);
         let transform = Transform::from_means(&vector_sample.mean_row(), &mean_query);
@@ -55,7 +59,6 @@ impl IvfSegment {
         drop(means);
 
         let lists = PostingLists::new(&assignments, centroids.len());
-        let mut codes = Codes::zeroed(dimension, count);
         let mut signatures = Vec::with_capacity(count);
         let mut distances = vec![0.0; count];
         for rows in batches(count) {
@@ -92,11 +95,12 @@ impl IvfSegment {
         /// The key, list, distance and signature of each vector are temporarily held a second time.
         const TEMPORARY_BYTES_PER_VECTOR: usize = 24;
 
-        // The training set is freed before the codes are allocated.
+        let segment_bytes = count * Self::bytes_per_vector(dimension);
+        // The training set is freed before the other temporary data is allocated.
         let training_values = list_count(count) * TRAINING_VECTORS_PER_LIST * dimension.min(MAX_PROJECTED_DIMENSION);
-        let segment_bytes = count * (Self::bytes_per_vector(dimension) + TEMPORARY_BYTES_PER_VECTOR);
+        let temporary_bytes = (training_values * size_of::<f32>()).max(count * TEMPORARY_BYTES_PER_VECTOR);
         let buffered_vectors = list_count(count) + 2 * count.min(BATCH_SIZE.max(pca_sample_size(count)));
-        segment_bytes.max(training_values * size_of::<f32>()) + buffered_vectors * dimension * size_of::<f32>()
+        segment_bytes + temporary_bytes + buffered_vectors * dimension * size_of::<f32>()
     }
 }
 

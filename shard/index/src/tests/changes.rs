@@ -281,3 +281,31 @@ fn small_segments_are_merged_while_another_merge_runs() {
     assert_eq!(fixture.index.stats().sealed_segments, 6);
     fixture.assert_finds_only_live(0..1_900);
 }
+
+#[test]
+fn a_merge_takes_the_memory_for_its_result_before_writes_can_use_it() {
+    const DIMENSION: usize = 512;
+
+    let vectors = data::clustered(&mut seeded_rng(40), 2_000, DIMENSION, 10);
+    let fixture = Fixture::empty(&vectors, ivf_config(DIMENSION));
+    fixture.load(0..1_000);
+    fixture.load(1_000..2_000);
+    let estimated_bytes = fixture
+        .with_context(|context| fixture.index.rebuild_memory_bytes(context))
+        .unwrap();
+
+    let baseline = allocator::ALLOCATED.get();
+    let mut bytes_at_each_yield = Vec::new();
+    assert!(fixture.rebuild(|| {
+        bytes_at_each_yield.push((allocator::ALLOCATED.get() - baseline) as usize);
+        true
+    }));
+
+    let code_bytes = vectors.len() * DIMENSION / 4;
+    for bytes in bytes_at_each_yield {
+        assert!(
+            (code_bytes..estimated_bytes).contains(&bytes),
+            "{bytes} of {estimated_bytes} bytes"
+        );
+    }
+}

@@ -42,6 +42,9 @@ const MAX_IDLE_WAIT: Duration = Duration::from_secs(1);
 const RETRY_WAIT: Duration = Duration::from_secs(5);
 /// How long after a restart merges and calibration wait for a field's query sample.
 const QUERY_SAMPLE_TIMEOUT: Duration = Duration::from_secs(120);
+/// A merge may use the node's memory reserve only if the group has received no writes for this long, because the node
+/// rejects new images until such a merge ends.
+const IDLE_TIME_BEFORE_USING_RESERVE: Duration = Duration::from_secs(30);
 /// Minimum interval between attempts to free memory while the node is at its memory limit.
 const MEMORY_RELEASE_INTERVAL: Duration = Duration::from_secs(10);
 /// A *layout checkpoint* is written only to save new segments or a new calibration. The next one waits for this many
@@ -86,6 +89,8 @@ impl Drop for Maintenance {
 
 /// Runs maintenance rounds until the sender of `stop_receiver` is dropped.
 fn run(replica: &Replica, stop_receiver: mpsc::Receiver<()>) {
+    omma_encoder::lower_to_job_priority();
+
     let mut state = MaintenanceState {
         stop_receiver,
         started: Instant::now(),
@@ -275,7 +280,16 @@ fn optimize_index(
         return Ok(false);
     }
 
-    let context = &limit_merge_size(index, context, |bytes| memory.check_room_for_maintenance(bytes).is_ok());
+    let may_use_reserve = state.last_applied.index == data.applied_index()
+        && state.last_applied.time.elapsed() >= IDLE_TIME_BEFORE_USING_RESERVE;
+    let context = &limit_merge_size(index, context, |bytes| {
+        if may_use_reserve {
+            memory.check_room_for_maintenance(bytes).is_ok()
+        } else {
+            // A bulk load adds about as many vectors during a merge as the merge has, and the reserve grows with both.
+            memory.check_room_for_job(3 * bytes).is_ok()
+        }
+    });
     if let Some(bytes) = index.rebuild_memory_bytes(context)
         && let Some(_permit) = try_acquire(&LARGE_REBUILD_LOCK, bytes)
         && !state.must_wait("rebuilds", replica.group, memory.check_room_for_maintenance(bytes))
@@ -308,7 +322,7 @@ fn optimize_index(
 }
 
 /// Halves the maximum merge size until the next rebuild fits into memory, so that a merge that is too large does not
-/// block smaller ones. If no rebuild fits, returns a copy of `context`.
+/// block smaller ones. If none fits, the size ends at 0, which still allows rebuilding single segments.
 fn limit_merge_size<'a>(
     index: &LiveIndex,
     context: &MaintenanceContext<'a, StateError>,
@@ -320,13 +334,11 @@ fn limit_merge_size<'a>(
     };
     while limited.max_merge_size > 0
         && let Some(bytes) = index.rebuild_memory_bytes(&limited)
+        && !fits_into_memory(bytes)
     {
-        if fits_into_memory(bytes) {
-            return limited;
-        }
         limited.max_merge_size /= 2;
     }
-    MaintenanceContext { ..*context }
+    limited
 }
 
 /// Permission to run memory-intensive work, which lasts until it is dropped.

@@ -1,38 +1,9 @@
 //! Tenant quotas are based on [`AttributeIndex::memory_bytes`], so it must be accurate for every pattern of attributes.
 
-use std::alloc::{GlobalAlloc, Layout, System};
-use std::cell::Cell;
-
 use omma_proto::attributes::{integer, string, strings};
 
 use crate::attributes::*;
-
-thread_local!(static ALLOCATED: Cell<isize> = const { Cell::new(0) });
-
-/// Counts what each thread has allocated, with the header and the rounding of glibc's allocator.
-struct CountingAllocator;
-
-#[global_allocator]
-static ALLOCATOR: CountingAllocator = CountingAllocator;
-
-fn count(size: usize, sign: isize) {
-    ALLOCATED.set(ALLOCATED.get() + sign * (size + 8).next_multiple_of(16).max(32) as isize);
-}
-
-// SAFETY: all calls are passed on unchanged, and counting allocates nothing.
-unsafe impl GlobalAlloc for CountingAllocator {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        count(layout.size(), 1);
-        // SAFETY: the caller upholds the same contract that `System` requires.
-        unsafe { System.alloc(layout) }
-    }
-
-    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        count(layout.size(), -1);
-        // SAFETY: the caller upholds the same contract that `System` requires.
-        unsafe { System.dealloc(pointer, layout) }
-    }
-}
+use crate::tests::allocator::ALLOCATED;
 
 type Attributes = BTreeMap<String, AttributeValue>;
 
