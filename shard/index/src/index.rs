@@ -170,7 +170,12 @@ impl LiveIndex {
 
         let segments = self.segments();
         let margin = self.search_margin(&segments);
-        let request = Request::new(query, *options, margin, self.config.full_scan_threshold);
+        let mut options = *options;
+        // A small HNSW segment is scanned in full anyway. IVF segments also need the wide margins of an exact search.
+        if self.is_searched_exactly(&segments) && !segments.sealed.is_empty() {
+            options.accuracy = SearchOptions::EXACT;
+        }
+        let request = Request::new(query, options, margin, self.config.full_scan_threshold);
         let mut failure = None;
         let result = segments.search(&request, &mut |keys| match rescore(keys) {
             Ok(scores) => Some(scores),
@@ -185,6 +190,12 @@ impl LiveIndex {
         }
     }
 
+    /// Whether the index has so few vectors that every search is exact. After many removals, such an index may still
+    /// have a graph or IVF segments.
+    fn is_searched_exactly(&self, segments: &Segments) -> bool {
+        segments.live_count() < self.config.full_scan_threshold
+    }
+
     /// Whether `key` has been removed but is still in a segment, and would therefore be part of an export.
     pub fn is_removed(&self, key: u64) -> bool {
         self.segments().is_removed(key)
@@ -193,6 +204,12 @@ impl LiveIndex {
     /// Whether the index has IVF segments. Their scores are less precise, so a search rescores more candidates.
     pub fn has_sealed_segments(&self) -> bool {
         !self.segments().sealed.is_empty()
+    }
+
+    /// Whether the index has IVF segments, or is an HNSW index of at least [`IndexConfig::ivf_threshold`] vectors.
+    pub fn is_large(&self) -> bool {
+        let segments = self.segments();
+        !segments.sealed.is_empty() || segments.len() >= self.config.ivf_threshold
     }
 
     /// Whether any IVF segment was built with a query sample.

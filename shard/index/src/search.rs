@@ -69,7 +69,8 @@ impl Threshold {
     /// Whether a vector with the given estimate may become a hit.
     ///
     /// An estimate that is too low usually loses only one of the last hits. If the hits' scores are closer together
-    /// than the error of the estimates, all hits are at risk, so the bound is widened by up to one standard error.
+    /// than the error of the estimates, all hits are at risk, so a vector is also admitted if one more standard error
+    /// would lift it to the median hit.
     #[inline(always)]
     pub(crate) fn admits(&self, upper_bound: f32, standard_error: f32) -> bool {
         upper_bound >= self.score || upper_bound + standard_error >= self.median_score

@@ -75,7 +75,7 @@ impl LiveIndex {
     /// target, it is the lower of the two. An index that is small enough for every search to be exact reports 1.
     pub fn recall(&self) -> Option<f32> {
         let segments = self.segments();
-        if segments.sealed.is_empty() && segments.len() < self.config.full_scan_threshold {
+        if self.is_searched_exactly(&segments) {
             return Some(1.0);
         }
         let calibration = self.calibration.read().clone()?;

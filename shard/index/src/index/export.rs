@@ -101,13 +101,15 @@ impl LiveIndex {
         self.segments().growing.write_memory_bytes(&self.config)
     }
 
-    /// A hash of the IVF segments' IDs and the calibration. If it has changed since the last export, a restart would
-    /// have to repeat background work, and could return different search results.
+    /// A hash of the IVF segments' IDs, the size of the HNSW graph, and the calibration. If it has changed since the
+    /// last export, a restart would have to repeat background work, and could return different search results.
     pub fn layout_digest(&self) -> u64 {
+        let segments = self.segments();
         let mut hasher = Xxh3::new();
-        for id in segment_ids(&self.segments()) {
+        for id in segment_ids(&segments) {
             hasher.update(&id.to_le_bytes());
         }
+        hasher.update(&segments.growing.graph_len().to_le_bytes());
         hasher.update(format!("{:?}", *self.calibration.read()).as_bytes());
         hasher.digest()
     }

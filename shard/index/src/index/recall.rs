@@ -21,6 +21,8 @@ const MAX_QUERIES: usize = 300;
 /// Among near-duplicates, a single exact search can read thousands.
 const MAX_READS: usize = 1_000_000;
 const MIN_QUERIES: usize = 30;
+/// Limits the reads among copies of one vector. Recall compares scores, so it does not matter which copies are found.
+const MAX_TIES: usize = 200;
 /// Real queries are assumed to miss up to this fraction more neighbors than the calibration queries.
 const EXTRA_MISS_FRACTION: f32 = 0.67;
 /// Scores that differ by less than this count as a tie.
@@ -202,6 +204,7 @@ impl Searcher<'_> {
         let options = SearchOptions {
             accuracy: if margin.is_some() { 1.0 } else { SearchOptions::EXACT },
             held_out_key: query.held_out_key,
+            max_ties: MAX_TIES,
             ..SearchOptions::new(K)
         };
         let request = Request::new(

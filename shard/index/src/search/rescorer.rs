@@ -95,6 +95,7 @@ impl<'a> Rescorer<'a> {
         while keys.len() < size
             && let Some(&ByEstimate(best)) = self.candidates.peek()
         {
+            // Clamp an estimate of negative infinity, so that a `min_estimate` of `f32::MIN` admits every candidate.
             if best.estimate.max(f32::MIN) < min_estimate {
                 break;
             }

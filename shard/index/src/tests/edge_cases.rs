@@ -1,5 +1,7 @@
 //! Degenerate data and invalid input.
 
+use std::cell::Cell;
+
 use proptest::{prop_assert_eq, proptest};
 
 use super::data::{clustered, random_directions};
@@ -132,6 +134,48 @@ proptest! {
             for guess in [0, guessed_row, usize::MAX] {
                 prop_assert_eq!(segment.find_near(wanted, guess), start..end);
             }
+        }
+    }
+}
+
+#[test]
+fn calibration_does_not_read_every_copy_of_a_vector() {
+    const COPIES: usize = 3_000;
+
+    let vectors = vec![random_directions(&mut seeded_rng(37), 2, 8); COPIES].concat();
+    let fixture = Fixture::loaded(&vectors, ivf_config(8));
+    let reads = Cell::new(0);
+    let read_vectors = |key| {
+        reads.set(reads.get() + 1);
+        fixture.read_vectors(key)
+    };
+    // The calibration calls this before each of its searches.
+    let check_reads = || {
+        assert!(reads.replace(0) < COPIES / 3);
+        true
+    };
+
+    let context = MaintenanceContext::new(&read_vectors);
+    assert_eq!(fixture.index.calibrate(&context, TARGET_RECALL, check_reads), Ok(true));
+    assert_eq!(fixture.index.recall(), Some(1.0));
+}
+
+#[test]
+fn an_index_that_shrinks_is_searched_exactly_again() {
+    let mut vectors = random_directions(&mut seeded_rng(38), 1_100, 32);
+    let queries = vectors.split_off(1_000);
+    for config in both_configs(32, 4) {
+        let config = IndexConfig {
+            full_scan_threshold: 500,
+            ..config
+        };
+        let fixture = Fixture::loaded(&vectors, config);
+        assert!(fixture.calibrate(0.5));
+        fixture.remove(0..600);
+
+        assert_eq!(fixture.index.recall(), Some(1.0));
+        for (query, result) in queries.iter().zip(fixture.search_all(&queries)) {
+            assert_eq!(result.hits, fixture.search(query, &exact_options()).hits);
         }
     }
 }

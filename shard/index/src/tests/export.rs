@@ -172,3 +172,17 @@ fn corrupt_exports_are_rejected_or_usable() {
         );
     }
 }
+
+#[test]
+fn the_layout_digest_changes_when_more_vectors_are_indexed() {
+    let vectors = data::clustered(&mut seeded_rng(39), 540, 16, 5);
+    for config in both_configs(16, 4) {
+        let fixture = Fixture::empty(&vectors, config);
+        fixture.load(0..500);
+        let old_digest = fixture.index.layout_digest();
+
+        fixture.load(500..540);
+        assert_ne!(fixture.index.layout_digest(), old_digest);
+        assert_eq!(fixture.restarted().index.layout_digest(), fixture.index.layout_digest());
+    }
+}

@@ -208,13 +208,7 @@ fn thousands_of_near_duplicates_just_behind_the_hits_hide_none_of_them() {
         .collect();
     let mut report = Report::default();
     for config in all_quantizations(128) {
-        let fixture = Fixture::loaded(
-            &vectors,
-            IndexConfig {
-                full_scan_threshold: 5_000,
-                ..config
-            },
-        );
+        let fixture = Fixture::loaded(&vectors, with_full_scans(config, vectors.len()));
         report.check_recall(&fixture, "full scan", fixture.measure(&queries), 0.98);
         report.check_recall(
             &fixture,
@@ -224,6 +218,20 @@ fn thousands_of_near_duplicates_just_behind_the_hits_hide_none_of_them() {
         );
     }
     report.check_queries(&Fixture::loaded(&vectors, ivf_config(128)), "with routing", &queries);
+}
+
+/// Makes searches scan all vectors, so that only quantization can lose hits. An IVF index must keep at least
+/// `min_vector_count` vectors, or its searches would be exact.
+fn with_full_scans(config: IndexConfig, min_vector_count: usize) -> IndexConfig {
+    let full_scan_threshold = match config.kind {
+        IndexKind::Hnsw => usize::MAX,
+        IndexKind::Auto => min_vector_count,
+    };
+    IndexConfig {
+        full_scan_threshold,
+        max_segment_size: min_vector_count * 3 / 4,
+        ..config
+    }
 }
 
 #[test]
@@ -239,12 +247,7 @@ fn rebuilt_segments_are_as_precise_as_new_ones() {
         .collect();
     let mut report = Report::default();
     for config in both_configs(256, 16) {
-        let config = IndexConfig {
-            full_scan_threshold: 5_000,
-            max_segment_size: 800,
-            ..config
-        };
-        let fixture = Fixture::loaded(&vectors, config);
+        let fixture = Fixture::loaded(&vectors, with_full_scans(config, frames.len()));
         for label in ["new", "rebuilt"] {
             report.check_recall(&fixture, label, fixture.measure(queries), 0.97);
             report.check_recall(&fixture, label, fixture.measure_with(queries, &exact_options()), 1.0);

@@ -37,8 +37,8 @@ pub(super) fn with_context<T>(
     vector_index: &VectorIndex,
     work: impl FnOnce(&MaintenanceContext<StateError>) -> T,
 ) -> T {
-    // Requesting a query sample may load a text encoder, which is worthwhile only for an IVF index.
-    let query_sample = if vector_index.index.has_sealed_segments() {
+    // Requesting a query sample may load a text encoder, which is worthwhile only for a large index.
+    let query_sample = if vector_index.index.is_large() {
         data.config.query_samples.get(uid, field)
     } else {
         None

@@ -28,17 +28,19 @@ fn recall_is_high_for_image_and_text_queries() {
     let items: Vec<_> = (0..4_000)
         .map(|i| (format!("i{i}"), near(rng, &centers, 1.0, |x, _| x)))
         .collect();
-    // Scan all posting lists. Other tests measure the hits that are lost by skipping lists.
+    // Every segment is small enough to be scanned in full, but the index is too large for exact search. Other tests
+    // measure the hits that are lost by skipping posting lists.
     let config = ImagesConfig {
         ivf_threshold: 200,
-        full_scan_threshold: usize::MAX,
+        max_segment_size: 2_000,
+        full_scan_threshold: 3_000,
         ..ImagesConfig::default()
     };
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
     for (index, chunk) in (1..).zip(items.chunks(1_000)) {
         upsert_in_eight_bits(&state, index, chunk);
+        until("the new images are sealed", || state.stats().unindexed_count == 0);
     }
-    wait_until_sealed(&state);
 
     // Text queries are out of distribution: they are far from all images, so many images have nearly the same score.
     for (kind, is_image_query) in [("image queries", true), ("text queries", false)] {
