@@ -284,7 +284,8 @@ fn optimize_index(
         && state.last_applied.time.elapsed() >= IDLE_TIME_BEFORE_USING_RESERVE;
     let context = &limit_merge_size(index, context, |bytes| {
         if may_use_reserve {
-            memory.check_room_for_maintenance(bytes).is_ok()
+            // The extra quarter covers freed memory that the allocator retains, and searches during the merge.
+            memory.check_room_for_maintenance(bytes + bytes / 4).is_ok()
         } else {
             // A bulk load adds about as many vectors during a merge as the merge has, and the reserve grows with both.
             memory.check_room_for_job(3 * bytes).is_ok()
