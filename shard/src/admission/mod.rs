@@ -155,7 +155,8 @@ impl Admission {
     }
 }
 
-/// The limit for each of a write's two delays. Together, they leave more than half of its time for the write itself.
+/// Returns how long a write may wait for indexing, or for pacing. Even a write that waits for both keeps more than half
+/// of its timeout.
 fn max_write_delay(deadline: Deadline) -> Duration {
     MAX_WRITE_DELAY.min(deadline.remaining() / 4)
 }

@@ -287,7 +287,8 @@ fn optimize_index(
             // The extra quarter covers freed memory that the allocator retains, and searches during the merge.
             memory.check_room_for_maintenance(bytes + bytes / 4).is_ok()
         } else {
-            // A bulk load adds about as many vectors during a merge as the merge has, and the reserve grows with both.
+            // Leave room for the merge, for about as many new vectors that a bulk load adds in the meantime, and for
+            // the growth of the reserve, which is a fixed fraction of the memory in use.
             memory.check_room_for_job(3 * bytes).is_ok()
         }
     });
