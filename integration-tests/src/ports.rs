@@ -2,11 +2,12 @@
 //! kernel could assign an ephemeral port to an outgoing connection.
 
 use std::collections::HashSet;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::Ipv4Addr;
 use std::sync::Mutex;
 
 use anyhow::{Context, Result};
 use rand::RngExt;
+use tokio::net::TcpSocket;
 
 const FIRST_PORT: u16 = 12_000;
 const LAST_PORT: u16 = 31_999;
@@ -31,12 +32,30 @@ pub fn free_port() -> Result<u16> {
 }
 
 fn is_free(port: u16) -> bool {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
+    bind_probe(port).is_ok()
+}
+
+/// Binds `port` without listening on it. If another test spawns a process at this moment, the child holds a copy of the
+/// socket until it calls `exec`. A listening socket would block the port during that time, but this one does not.
+fn bind_probe(port: u16) -> std::io::Result<TcpSocket> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv4Addr::LOCALHOST, port).into())?;
+    Ok(socket)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::net::TcpListener;
+
     use super::*;
+
+    #[test]
+    fn a_probe_that_is_still_open_does_not_block_its_port() {
+        let port = free_port().unwrap();
+        let _inherited_probe = bind_probe(port).unwrap();
+        TcpListener::bind((Ipv4Addr::LOCALHOST, port)).unwrap();
+    }
 
     #[test]
     fn never_hands_out_a_port_twice() {
