@@ -80,7 +80,9 @@ class WordNet:
                 1, len(gloss_words)
             )
 
-        return max({n for name in query_names for n in self.meanings.get(name, ())}, key=similarity)
+        # Sort the candidates, so that every run breaks ties in the same way.
+        candidates = sorted({synset for name in query_names for synset in self.meanings.get(name, ())})
+        return max(candidates, key=similarity)
 
 
 def classes(wheel):

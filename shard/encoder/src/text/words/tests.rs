@@ -80,6 +80,7 @@ fn similar_words_are_near_each_other() {
         ("space shuttle", "a rocket", "a school bus"),
         ("portrait", "a woman's face", "a bridge"),
         ("a woman's hat", "hat", "woman"),
+        ("a cow in a field", "cow", "field"),
     ] {
         let near = cosine(word, similar);
         let far = cosine(word, other);
@@ -88,10 +89,21 @@ fn similar_words_are_near_each_other() {
 }
 
 #[test]
+fn a_broad_category_has_a_direction_of_its_own() {
+    let components = |word: &str| WORDS.table.vectors[word].components;
+    for category in ["dog", "bird", "vehicle", "furniture"] {
+        assert_eq!(components(category).len(), 1, "{category}");
+    }
+    assert_eq!(components("puppy"), components("dog"));
+    assert!(cosine("bird", "toucan") > cosine("bird", "airliner") + 0.1);
+}
+
+#[test]
 fn case_plurals_punctuation_and_articles_have_no_effect() {
     for (text, same) in [
         ("a photo of the Fire Engines!", "fire engine"),
         ("DOG'S", "dog"),
+        ("four dogs wearing hats", "dog hat"),
         ("two men’s", "man"),
         ("strawberries", "strawberry"),
         ("wolves", "wolf"),
