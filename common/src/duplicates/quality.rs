@@ -42,8 +42,9 @@ pub struct FileQuality {
     /// The file has an Exif orientation tag. That suggests an original, because programs that rotate the pixels remove
     /// the tag.
     pub has_orientation: bool,
-    /// The JPEG quality from 1 to 100. It is 100 for lossless formats, and `None` for other lossy formats.
-    pub jpeg_quality: Option<u8>,
+    /// The JPEG quality from 1 to 100. It is 100 for lossless formats. Other lossy formats are assumed to have a medium
+    /// quality, so that they rank above a heavily compressed JPEG.
+    pub jpeg_quality: u8,
     /// A hash of the format and the pixels.
     pixel_hash: Option<i64>,
     /// Measurements of the image's fine detail, which reveal whether it was upscaled or downscaled.
@@ -59,6 +60,7 @@ impl FileQuality {
         let side = |name| file.integer(name).map_or(0, i64::unsigned_abs);
         // The ID of a video frame ends in its time, as in "clip.mp4#t=2.0".
         let is_video_frame = id.contains("#t=");
+        let recorded_quality = file.integer("quality").and_then(|quality| u8::try_from(quality).ok());
 
         // The "evidence.*" attributes are internal measurements that serve to tell an original from its copies.
         // "evidence.upright" is present if the image needs its orientation tag to be displayed upright.
@@ -69,7 +71,7 @@ impl FileQuality {
             has_camera_data: file.has_recorded_date() || file.string("camera").is_some(),
             is_unedited: !file.was_saved_by_editor(),
             has_orientation: file.integer("evidence.upright").is_some(),
-            jpeg_quality: file.integer("quality").and_then(|quality| quality.try_into().ok()),
+            jpeg_quality: recorded_quality.unwrap_or(ASSUMED_QUALITY),
             pixel_hash: file.integer("evidence.pixels"),
             detail: Detail::from_file(file),
             mean_color: file.integer("evidence.tint"),
@@ -129,8 +131,8 @@ impl FileQuality {
         let [left_rgb @ .., left_saturation] = unpack_means(left);
         let [right_rgb @ .., right_saturation] = unpack_means(right);
 
-        let quality = |file: &Self| file.jpeg_quality.unwrap_or(ASSUMED_QUALITY).max(1);
-        let tolerance = 1.0 + COMPRESSION_COLOR_SHIFT / f32::from(quality(self).min(quality(other)));
+        let lower_quality = self.jpeg_quality.min(other.jpeg_quality).max(1);
+        let tolerance = 1.0 + COMPRESSION_COLOR_SHIFT / f32::from(lower_quality);
         let saturation_tolerance = tolerance + RELATIVE_SATURATION_TOLERANCE * left_saturation.max(right_saturation);
 
         let channel_differs = (0..3).any(|channel| (left_rgb[channel] - right_rgb[channel]).abs() > tolerance);

@@ -11,6 +11,7 @@ mod file_name;
 mod pair;
 #[cfg(test)]
 mod tests;
+mod ties;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -270,6 +271,8 @@ pub(super) fn assign_verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Ca
         }
         results.push((candidate, image));
     }
+
+    ties::mark_for_review(&mut results);
     results
 }
 

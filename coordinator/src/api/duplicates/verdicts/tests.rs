@@ -148,6 +148,47 @@ fn other_attributes_and_alterations_need_a_review() {
 }
 
 #[test]
+fn no_encoding_is_recommended_unless_the_other_is_heavily_compressed() {
+    // Lossy WebP, HEIC and AVIF files record no quality.
+    for (first, second, expected) in [
+        (Some(25), None, ["a: Ambiguous", "b: Keep"]),
+        (None, Some(25), ["a: Keep", "b: Ambiguous"]),
+        (Some(90), None, ["a: Ambiguous", "b: Ambiguous"]),
+        (Some(99), Some(80), ["a: Ambiguous", "b: Ambiguous"]),
+    ] {
+        let members = [
+            member("a", 1, json!({ "quality": first })),
+            member("b", 2, json!({ "width": 1200, "height": 1200, "quality": second })),
+        ];
+        assert_eq!(summary(&members), expected, "{first:?} and {second:?}");
+    }
+}
+
+#[test]
+fn an_image_is_preferred_to_its_mirrored_version_only_for_a_reason() {
+    let plain = member("a", 1, json!({}));
+    let mut mirrored = member("b", 2, json!({ "width": 1200, "height": 1200 }));
+    let membership = mirrored.duplicate_state.membership.as_mut().unwrap();
+    let relation = membership.relation.as_mut().unwrap();
+    relation.push_differences(Difference::Mirrored);
+
+    let tie = [plain.clone(), mirrored.clone()];
+    assert_eq!(summary(&tie), ["a: Ambiguous", "b: Edited"]);
+    assert!(group(&tie).images.iter().all(|image| image.preferred_id.is_empty()));
+
+    let mut chosen = plain.clone();
+    chosen.duplicate_state.set_decision(Decision::Kept);
+    for preferred in [chosen, member("a", 1, json!({ "camera": "X" }))] {
+        assert_eq!(summary(&[preferred, mirrored.clone()]), ["a: Keep", "b: Edited"]);
+    }
+
+    assert_eq!(
+        summary(&[plain, mirrored, member("c", 3, json!({}))]),
+        ["a: Keep", "b: Edited", "c: Redundant with a"]
+    );
+}
+
+#[test]
 fn the_existing_file_with_the_most_metadata_is_kept() {
     for (first, second) in [
         (json!({ "missing": true }), json!({})),
