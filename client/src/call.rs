@@ -195,7 +195,7 @@ impl Omma {
     }
 
     /// Returns the timeout of each request, including its retries.
-    pub(crate) fn timeout(&self) -> Duration {
+    pub fn timeout(&self) -> Duration {
         self.settings.timeout
     }
 

@@ -81,6 +81,8 @@ pub struct UpsertOutcome {
     /// The fields that lost their values because the upsert replaced the image file. For example, a client-supplied
     /// embedding describes the old file, and the server cannot recompute it.
     pub dropped_fields: Vec<String>,
+    /// What could not be rendered or read in full, and why. The image is stored nonetheless.
+    pub warnings: Vec<String>,
 }
 
 impl UpsertOutcome {
@@ -95,6 +97,7 @@ impl UpsertOutcome {
             duplicates: result.duplicates,
             duplicates_incomplete: result.duplicates_incomplete,
             dropped_fields: result.dropped_fields,
+            warnings: result.warnings,
         }
     }
 }

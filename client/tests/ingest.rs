@@ -155,6 +155,17 @@ async fn an_unknown_collection_ends_the_ingest_at_once() {
 }
 
 #[tokio::test]
+async fn the_image_timeout_reaches_the_server() {
+    let (server, omma) = start(Faults::default()).await;
+    let options = IngestOptions {
+        image_timeout: Duration::from_secs(200),
+        ..IngestOptions::default()
+    };
+    ingest(&omma, images(1), options).await;
+    assert_eq!(server.state.lock().last_timeout.as_deref(), Some("200000"));
+}
+
+#[tokio::test]
 async fn an_empty_source_has_no_outcomes() {
     let (server, omma) = start(Faults::default()).await;
     let (outcomes, error) = ingest(&omma, vec![], IngestOptions::default()).await;

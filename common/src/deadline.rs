@@ -11,6 +11,10 @@ use crate::limits::DEFAULT_DEADLINE_SECONDS;
 /// The gRPC header that carries the caller's timeout.
 pub const TIMEOUT_HEADER: &str = "grpc-timeout";
 
+/// The header that carries the caller's timeout for each message of a stream, in milliseconds. [`TIMEOUT_HEADER`]
+/// cannot express this, because it limits the whole stream.
+pub const MESSAGE_TIMEOUT_HEADER: &str = "omma-message-timeout-ms";
+
 /// Longer timeouts are shortened to this value, one year, so that adding them to an `Instant` cannot overflow.
 const MAX_TIMEOUT: Duration = Duration::from_secs(366 * 24 * 3600);
 

@@ -25,11 +25,15 @@ use crate::limits::{MAX_BOXES, MAX_EXTRACTED_TEXT_BYTES};
 pub type Attributes = BTreeMap<String, AttributeValue>;
 
 /// An upper bound on the total size of file attributes that pass [`check`].
-pub const MAX_BYTES: usize = 32 << 10;
+pub const MAX_BYTES: usize = 40 << 10;
 /// The capture time.
 pub const TAKEN_ATTRIBUTE: &str = "taken";
 /// The text layer of a PDF page or an SVG.
 pub const PAGE_TEXT: &str = "page_text";
+/// A document page has large raster images that its text layer does not cover, such as a scan.
+pub const HAS_RASTER_CONTENT: &str = "has_raster_content";
+/// What the decoder could not render or read in full, and why.
+pub const WARNINGS: &str = "warnings";
 const YEAR: &str = "year";
 /// The bounding boxes of objects in the image, as sent by the client. Region search embeds each box separately.
 pub const BOXES: &str = "boxes";
@@ -71,7 +75,7 @@ enum Type {
     Boxes,
 }
 
-const ATTRIBUTE_TYPES: [(&str, Type); 39] = [
+const ATTRIBUTE_TYPES: [(&str, Type); 41] = [
     // `body_part`, `modality` and `series` come from medical images in the DICOM format.
     ("body_part", Type::String),
     (BOXES, Type::Boxes),
@@ -98,6 +102,7 @@ const ATTRIBUTE_TYPES: [(&str, Type); 39] = [
     ("format", Type::String),
     // The file has a GPS location, even if the collection does not store it.
     ("has_place", Type::Flag),
+    (HAS_RASTER_CONTENT, Type::Flag),
     ("height", Type::Integer),
     ("keywords", Type::StringList),
     (SYMLINK_FLAG, Type::Flag),
@@ -118,6 +123,7 @@ const ATTRIBUTE_TYPES: [(&str, Type); 39] = [
     ("title", Type::String),
     // Special properties of the file, such as `animation` or `transparency`.
     ("traits", Type::StringList),
+    (WARNINGS, Type::StringList),
     ("width", Type::Integer),
     (YEAR, Type::Integer),
 ];
@@ -172,7 +178,7 @@ pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
         ),
         (Type::PageText, kind) => (
             matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_EXTRACTED_TEXT_BYTES),
-            "a string of at most 8 KiB",
+            "a string of at most 16 KiB",
         ),
         (Type::Flag, kind) => (matches!(kind, Some(Kind::BoolValue(_))), "true or false"),
         (Type::StringList, kind) => (

@@ -99,7 +99,7 @@ pub const MAX_TARGETS: usize = 16;
 /// The maximum number of keywords in a query or a filter condition.
 pub const MAX_WORDS: usize = 32;
 /// Maximum size of the text that is kept from a document page or from OCR, in bytes.
-pub const MAX_EXTRACTED_TEXT_BYTES: usize = 8 << 10;
+pub const MAX_EXTRACTED_TEXT_BYTES: usize = 16 << 10;
 /// The maximum number of OCR lines that are stored per image.
 pub const MAX_TEXT_LINES: usize = 512;
 /// The maximum length of the prefix in a `begins with` condition.

@@ -13,10 +13,10 @@ use omma_proto::v1::{Model, VectorSpace};
 use crate::cache;
 use crate::limits::MAX_COLLECTION_NAME_BYTES;
 
-/// The advice that is shown if a text query has words outside the vocabulary of Omma's built-in model. It is inserted
+/// The advice that is shown if a text search with Omma's built-in model has poor results. It is inserted
 /// into other messages, so it has no final period.
 pub const ADD_TEXT_MODEL_HINT: &str =
-    "`omma collection add-model COLLECTION siglip2` adds a model that understands whole sentences, in many languages";
+    "`omma collection add-model -c COLLECTION siglip2` adds a model that understands sentences in many languages";
 
 /// A recommended model, which can be downloaded by a short name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +39,8 @@ pub struct RecommendedModel {
     pub input_size: Option<u32>,
 }
 
-const SIGLIP2: RecommendedModel = RecommendedModel {
+/// The model that is recommended for text search.
+pub const SIGLIP2: RecommendedModel = RecommendedModel {
     name: "siglip2",
     repository: "google/siglip2-base-patch16-224",
     commit: "75de2d55ec2d0b4efc50b3e9ad70dba96a7b2fa2",

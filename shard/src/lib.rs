@@ -57,6 +57,7 @@ use std::time::Duration;
 
 pub use config::{EncoderArgs, ShardArgs, ShardConfig};
 pub use error::NodeError;
+pub use memory::free_memory_bytes;
 pub use offload::encoder_node::{EncoderNodeArgs, run_encoder_node};
 use omma_common::admin::HealthSource;
 use omma_common::shutdown::{self, Shutdown};

@@ -605,7 +605,7 @@ func (x *TagSettings) GetMinScore() float32 {
 type MapSettings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The names of the map's clusters: up to 256 distinct strings of at most 64 bytes. In a request without a layout,
-	// these are the candidates from which the server chooses, and the default is a list of everyday words.
+	// these are the candidates from which the server chooses. The default is the images' labels, or everyday words.
 	ClusterNames []string `protobuf:"bytes,1,rep,name=cluster_names,json=clusterNames,proto3" json:"cluster_names,omitempty"`
 	// A projection of shape [1 + 64, input dimensions], whose first row is the center, followed by the sampled images as
 	// a matrix of shape [images, 67]: 64 projected values, x, y, and an index into cluster_names. If AddField omits it,
@@ -944,10 +944,12 @@ func (x *AttributesValue) GetPayload() []byte {
 // The stored form of a TEXT value. It is wire-compatible with AttributeValue.
 type TextValue struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The lines, separated by line feeds: up to 8 KiB. Always present.
+	// The lines, separated by line feeds: up to 16 KiB. Always present.
 	Text *string `protobuf:"bytes,1,opt,name=text,proto3,oneof" json:"text,omitempty"`
 	// One for each line.
-	Boxes         []*BoundingBox `protobuf:"bytes,16,rep,name=boxes,proto3" json:"boxes,omitempty"`
+	Boxes []*BoundingBox `protobuf:"bytes,16,rep,name=boxes,proto3" json:"boxes,omitempty"`
+	// The image has more text than was recognized or stored.
+	Truncated     bool `protobuf:"varint,17,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -994,6 +996,13 @@ func (x *TextValue) GetBoxes() []*BoundingBox {
 		return x.Boxes
 	}
 	return nil
+}
+
+func (x *TextValue) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
 }
 
 var File_omma_v1_field_proto protoreflect.FileDescriptor
@@ -1071,10 +1080,11 @@ const file_omma_v1_field_proto_rawDesc = "" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x1aV\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
-	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\"Y\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\"w\n" +
 	"\tTextValue\x12\x17\n" +
 	"\x04text\x18\x01 \x01(\tH\x00R\x04text\x88\x01\x01\x12*\n" +
-	"\x05boxes\x18\x10 \x03(\v2\x14.omma.v1.BoundingBoxR\x05boxesB\a\n" +
+	"\x05boxes\x18\x10 \x03(\v2\x14.omma.v1.BoundingBoxR\x05boxes\x12\x1c\n" +
+	"\ttruncated\x18\x11 \x01(\bR\ttruncatedB\a\n" +
 	"\x05_text*\xd1\x01\n" +
 	"\tFieldKind\x12\x1a\n" +
 	"\x16FIELD_KIND_UNSPECIFIED\x10\x00\x12\x15\n" +

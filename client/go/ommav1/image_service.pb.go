@@ -353,8 +353,10 @@ type WriteResult struct {
 	DroppedFields []string `protobuf:"bytes,5,rep,name=dropped_fields,json=droppedFields,proto3" json:"dropped_fields,omitempty"`
 	// With find_duplicates: see SearchDuplicatesResponse.incomplete.
 	DuplicatesIncomplete bool `protobuf:"varint,6,opt,name=duplicates_incomplete,json=duplicatesIncomplete,proto3" json:"duplicates_incomplete,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// For an upsert: what could not be rendered or read in full, and why. The image is stored nonetheless.
+	Warnings      []string `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WriteResult) Reset() {
@@ -427,6 +429,13 @@ func (x *WriteResult) GetDuplicatesIncomplete() bool {
 		return x.DuplicatesIncomplete
 	}
 	return false
+}
+
+func (x *WriteResult) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type UpsertImagesRequest struct {
@@ -2282,7 +2291,7 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x13FileAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01B\x06\n" +
-	"\x04data\"\x82\x02\n" +
+	"\x04data\"\x9e\x02\n" +
 	"\vWriteResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12,\n" +
 	"\x06effect\x18\x02 \x01(\x0e2\x14.omma.v1.WriteEffectR\x06effect\x12%\n" +
@@ -2291,7 +2300,8 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"duplicates\x18\x04 \x03(\v2\x12.omma.v1.DuplicateR\n" +
 	"duplicates\x12%\n" +
 	"\x0edropped_fields\x18\x05 \x03(\tR\rdroppedFields\x123\n" +
-	"\x15duplicates_incomplete\x18\x06 \x01(\bR\x14duplicatesIncomplete\"\x7f\n" +
+	"\x15duplicates_incomplete\x18\x06 \x01(\bR\x14duplicatesIncomplete\x12\x1a\n" +
+	"\bwarnings\x18\a \x03(\tR\bwarnings\"\x7f\n" +
 	"\x13UpsertImagesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +

@@ -417,7 +417,7 @@ type Image struct {
 	//   - All formats: taken, taken_source, year, camera, exposure, software, width, height, format, bytes, quality,
 	//     traits, title, caption, keywords, rating, has_place, page and pages. `taken` is the capture time, `traits` lists
 	//     properties such as animation or transparency, and `has_place` says whether the file has a GPS location.
-	//   - PDF and SVG: page_text.
+	//   - PDF and SVG: page_text, and warnings (what could not be rendered or read in full).
 	//   - DICOM: modality, body_part and series.
 	//   - With Collection.keep_gps: place.latitude and place.longitude.
 	//   - If the client sent them: folder, boxes, link (the file is a symbolic link), missing (the file was absent when its

@@ -23,7 +23,6 @@ pub(super) fn advice_for_reason(reason: Reason) -> Option<&'static str> {
         Reason::JobNotFound => "`omma jobs` lists the jobs",
         Reason::NotCalibrated => "use a minimum score instead, or add a calibration.json to the model",
         Reason::NoEncoder => "send embeddings, or add a model that can encode this",
-        Reason::UnsupportedImage => "convert it to JPEG or PNG",
         Reason::ImageTooLarge | Reason::MessageTooLarge => "reduce its size, or split it into smaller requests",
         Reason::NotLeader | Reason::UnknownGroup | Reason::GroupUnavailable | Reason::NodeUnreachable => {
             "the cluster may be electing a leader; try again shortly"

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use omma_common::deadline::MESSAGE_TIMEOUT_HEADER;
 use omma_common::error::Reason;
 use omma_common::retry::Backoff;
 use omma_common::rpc_span::RpcSpan;
-use omma_proto::v1::{IngestImagesRequest, IngestImagesResponse, NewImage, WriteEffect};
+use omma_proto::v1::{IngestImagesRequest, IngestImagesResponse, NewImage, WriteEffect, WriteResult};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
@@ -116,8 +117,9 @@ impl Driver {
 
         self.last_activity = Instant::now();
         let mut client = self.omma.image_service();
-        #[cfg_attr(not(feature = "trace"), allow(unused_mut))]
         let mut request = tonic::Request::new(ReceiverStream::new(outgoing));
+        let timeout_ms = u64::try_from(self.options.image_timeout.as_millis()).unwrap_or(u64::MAX);
+        request.metadata_mut().insert(MESSAGE_TIMEOUT_HEADER, timeout_ms.into());
         #[cfg(feature = "trace")]
         omma_common::telemetry::inject(request.metadata_mut());
         let result = tokio::time::timeout(self.options.response_timeout, client.ingest_images(request)).await;
@@ -164,11 +166,7 @@ impl Driver {
         let Some(pending) = self.window.get_mut(response.sequence) else {
             return;
         };
-        let dropped_fields = response
-            .result
-            .as_ref()
-            .map(|result| result.dropped_fields.clone())
-            .unwrap_or_default();
+        let details = response.result.clone().unwrap_or_default();
         let outcome = match response.result {
             Some(result) => UpsertOutcome::from_result(result).result,
             None => Err(ClientError::missing_in_response("result for an image")),
@@ -186,16 +184,11 @@ impl Driver {
 
         self.omma.record_session_token(response.session_token.as_ref());
         if let Some(pending) = self.window.remove(response.sequence) {
-            self.deliver(pending, outcome, dropped_fields).await;
+            self.deliver(pending, outcome, details).await;
         }
     }
 
-    async fn deliver(
-        &self,
-        pending: PendingImage,
-        result: Result<WriteEffect, ClientError>,
-        dropped_fields: Vec<String>,
-    ) {
+    async fn deliver(&self, pending: PendingImage, result: Result<WriteEffect, ClientError>, details: WriteResult) {
         // Sequence numbers start at 1.
         let position = pending.request.sequence - 1;
         let id = pending.request.image.map(|image| image.id).unwrap_or_default();
@@ -206,7 +199,8 @@ impl Driver {
                 position,
                 id,
                 result,
-                dropped_fields,
+                dropped_fields: details.dropped_fields,
+                warnings: details.warnings,
             }))
             .await;
     }
@@ -214,7 +208,7 @@ impl Driver {
     /// Reports `error` as the outcome of every pending image, and then as the final item of the stream.
     async fn give_up(mut self, error: ClientError) {
         for pending in self.window.drain() {
-            self.deliver(pending, Err(error.clone()), Vec::new()).await;
+            self.deliver(pending, Err(error.clone()), WriteResult::default()).await;
         }
         let _ = self.outcomes.send(Err(error)).await;
     }

@@ -11,6 +11,7 @@ mod window;
 use std::time::Duration;
 
 use futures::Stream;
+use omma_common::limits::DEFAULT_DEADLINE_SECONDS;
 use omma_proto::v1::{NewImage, WriteEffect};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -29,6 +30,8 @@ pub struct IngestOptions {
     pub window_bytes: usize,
     /// The maximum number of consecutive reconnection attempts without any response.
     pub reconnects: u32,
+    /// The time that the server may spend on each image. If you raise it, also raise `response_timeout`.
+    pub image_timeout: Duration,
     /// The time without a response after which the stream is considered broken. It also limits how long one image is
     /// retried after transient errors.
     pub response_timeout: Duration,
@@ -42,6 +45,7 @@ impl Default for IngestOptions {
             window_images: 256,
             window_bytes: 32 << 20,
             reconnects: 20,
+            image_timeout: Duration::from_secs(DEFAULT_DEADLINE_SECONDS),
             response_timeout: Duration::from_secs(30),
             retry_when_full: true,
         }
@@ -59,6 +63,8 @@ pub struct IngestOutcome {
     pub result: Result<WriteEffect, ClientError>,
     /// The fields that lost their values because the image file was replaced, such as client-supplied embeddings.
     pub dropped_fields: Vec<String>,
+    /// What could not be rendered or read in full, and why. The image is stored nonetheless.
+    pub warnings: Vec<String>,
 }
 
 impl Omma {

@@ -62,7 +62,7 @@ pub struct State {
     pub streams_opened: usize,
     /// The number of ingest streams that the client closed gracefully.
     pub streams_finished: usize,
-    /// `grpc-timeout` of the last search.
+    /// The `grpc-timeout` of the last search, or the message timeout of the last ingest stream.
     pub last_timeout: Option<String>,
     /// The node that is being drained, and whether it is drained.
     pub draining: Option<(u64, bool)>,

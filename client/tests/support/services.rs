@@ -279,6 +279,11 @@ impl ImageService for Shared {
         &self,
         request: Request<Streaming<IngestImagesRequest>>,
     ) -> Result<Response<Self::IngestImagesStream>, Status> {
+        self.lock().last_timeout = request
+            .metadata()
+            .get("omma-message-timeout-ms")
+            .and_then(|value| value.to_str().ok())
+            .map(str::to_owned);
         let mut requests = request.into_inner();
         // Like some real servers, do not respond until the first message arrives.
         let Some(first) = requests.message().await? else {

@@ -14,6 +14,7 @@ pub mod inheritance;
 pub mod stored;
 pub mod update;
 pub mod values;
+pub mod warnings;
 
 pub use field::{FieldView, source};
 use omma_proto::internal::v1::GroupRequestHeader;

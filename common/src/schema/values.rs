@@ -39,25 +39,45 @@ pub fn decode_attributes(values: &Values, field: FieldId) -> AttributesValue {
         .unwrap_or_default()
 }
 
-/// Encodes lines of OCR text as a `TEXT` value, dropping the lines beyond the size limits. The result is never empty,
-/// so that an image without text can be told from an image that OCR has not processed yet.
-pub fn encode_lines(lines: impl IntoIterator<Item = TextLine>) -> Bytes {
-    let mut texts = Vec::new();
-    let mut boxes = Vec::new();
-    let mut total_bytes = 0;
-    for TextLine { text, r#box } in lines.into_iter().take(MAX_TEXT_LINES) {
-        total_bytes += text.len() + "\n".len();
-        if total_bytes <= MAX_EXTRACTED_TEXT_BYTES {
-            texts.push(text.replace('\n', " "));
-            boxes.push(r#box.unwrap_or_default());
+/// The text that OCR has found in an image.
+#[derive(Debug, Default)]
+pub struct RecognizedText {
+    /// The lines, in reading order.
+    pub lines: Vec<TextLine>,
+    /// Whether the image has more text than `lines`.
+    pub is_truncated: bool,
+}
+
+impl RecognizedText {
+    /// Encodes the text as a `TEXT` value, dropping the lines beyond the size limits. The result is never empty, so
+    /// that an image without text can be told from an image that OCR has not processed yet.
+    pub fn encode(self) -> Bytes {
+        let line_count = self.lines.len();
+        let mut texts = Vec::new();
+        let mut boxes = Vec::new();
+        let mut total_bytes = 0;
+        for TextLine { text, r#box } in self.lines.into_iter().take(MAX_TEXT_LINES) {
+            total_bytes += text.len() + "\n".len();
+            if total_bytes <= MAX_EXTRACTED_TEXT_BYTES {
+                texts.push(text.replace('\n', " "));
+                boxes.push(r#box.unwrap_or_default());
+            }
         }
+
+        let value = TextValue {
+            text: Some(texts.join("\n")),
+            boxes,
+            truncated: self.is_truncated || texts.len() < line_count,
+        };
+        value.encode_to_vec().into()
     }
-    TextValue {
-        text: Some(texts.join("\n")),
-        boxes,
-    }
-    .encode_to_vec()
-    .into()
+}
+
+/// Whether the value of a `TEXT` field lacks some of the text in the image.
+pub fn is_text_truncated(values: &Values, field: FieldId) -> bool {
+    values
+        .get(&field)
+        .is_some_and(|value| TextValue::decode(value.clone()).is_ok_and(|text| text.truncated))
 }
 
 /// Decodes the value of a `TEXT` field.

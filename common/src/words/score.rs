@@ -9,6 +9,7 @@ use omma_proto::internal::v1::{Word, Words};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, TextMatch, TextMatchKind};
 
+use super::split::split_into_parts;
 use super::{FOLDER, ID_ATTRIBUTE, is_unspaced_script, match_word, parse_integer, string_values, tokenize_document};
 use crate::file_attributes::Attributes;
 
@@ -82,10 +83,7 @@ fn best_parts<'a>(words: &'a [Word], value: &'a AttributeValue) -> Vec<Option<(T
     }
     let mut best = vec![None; words.len()];
     let mut fitting = Vec::new();
-    for part in string_values(value)
-        .iter()
-        .flat_map(|text| text.split(|c: char| c.is_whitespace() || c == '/'))
-    {
+    for part in string_values(value).iter().flat_map(|text| split_into_parts(text)) {
         tokenize_document(part, |word| {
             fitting.extend(
                 words
@@ -128,9 +126,12 @@ pub fn score_image(query: &Words, id: &str, attributes: &Attributes) -> Option<(
             let Some((fit, part)) = found else { continue };
             *best = match_points(asked, fit, is_casual).max(*best);
             own.kind = own.kind.max(fit.into());
-            let part = part[..part.floor_char_boundary(MOST_SHOWN.1)].to_owned();
-            if !own.words.contains(&part) && own.words.len() < MOST_SHOWN.0 {
-                own.words.push(part);
+            // A hyphenated word is reported as it is written: one piece for each line.
+            for piece in part.lines() {
+                let piece = piece[..piece.floor_char_boundary(MOST_SHOWN.1)].to_owned();
+                if !own.words.contains(&piece) && own.words.len() < MOST_SHOWN.0 {
+                    own.words.push(piece);
+                }
             }
         }
         // An id usually has its folder.

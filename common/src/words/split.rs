@@ -3,9 +3,14 @@
 use std::borrow::Cow;
 
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
+use icu_properties::CodePointMapData;
+use icu_properties::props::GeneralCategory;
 
 /// Longer words are truncated to this length.
 pub const MAX_WORD_BYTES: usize = 48;
+/// The characters that can hyphenate a word at the end of a line: the ASCII, Unicode, non-breaking, soft and Fraktur
+/// hyphens, and the sign that some OCR programs write instead.
+const HYPHENS: [char; 6] = ['-', '\u{2010}', '\u{2011}', '\u{ad}', '\u{2e17}', '¬'];
 
 /// Whether a text is being indexed or searched for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,10 +39,41 @@ pub fn is_unspaced_script(c: char) -> bool {
 fn class(c: char) -> Class {
     match c {
         _ if c.is_numeric() && !is_unspaced_script(c) => Class::Digit,
-        _ if !c.is_alphanumeric() => Class::Separator,
+        _ if !c.is_alphanumeric() && !is_combining_mark(c) => Class::Separator,
         _ if is_unspaced_script(c) => Class::Unspaced,
         _ => Class::Letter,
     }
+}
+
+/// Whether `c` modifies the preceding letter, as a Thai tone mark or a Devanagari virama does.
+#[inline]
+fn is_combining_mark(c: char) -> bool {
+    !c.is_ascii()
+        && matches!(
+            CodePointMapData::<GeneralCategory>::new().get(c),
+            GeneralCategory::NonspacingMark | GeneralCategory::SpacingMark
+        )
+}
+
+/// Whether two runs of letters with `separator` between them are also indexed as one word. That applies to a word that
+/// is hyphenated at the end of a line, and to a prefix of up to two bytes, as in "T-shirt".
+fn is_hyphenated(prefix: &str, separator: &str) -> bool {
+    match separator.strip_prefix(HYPHENS) {
+        Some("\n") => true,
+        Some("") => prefix.len() <= 2,
+        _ => false,
+    }
+}
+
+/// Splits `text` at whitespace and slashes, but not inside a word that is hyphenated at the end of a line. The parts
+/// yield the same words as the whole text.
+pub(super) fn split_into_parts(text: &str) -> impl Iterator<Item = &str> {
+    let mut previous = ' ';
+    text.split(move |c: char| {
+        let continues_word = c == '\n' && HYPHENS.contains(&previous);
+        previous = c;
+        (c.is_whitespace() || c == '/') && !continues_word
+    })
 }
 
 /// Calls `on_word` for each word under which `text` is indexed. Words may repeat.
@@ -77,11 +113,9 @@ fn split(text: &str, kind: TextKind, mut on_word: impl FnMut(&str)) {
             Class::Separator => {}
             Class::Letter => {
                 emit(run);
-                // Join a prefix of up to two bytes across a hyphen, so that "T-shirt" is also indexed as "tshirt". Always
-                // join across U+2010, which marks a word that was hyphenated at the end of a line.
                 if let Some((from, to)) = previous_letters.replace((start, end))
                     && is_document
-                    && matches!((&text[to..start], to - from), ("-", ..=2) | ("\u{2010}", _))
+                    && is_hyphenated(&text[from..to], &text[to..start])
                 {
                     emit(&[&text[from..to], run].concat());
                 }
@@ -126,15 +160,19 @@ fn fold(text: &str) -> Cow<'_, str> {
 }
 
 fn fold_unicode(text: &str) -> String {
+    // A soft hyphen is only visible at the end of a line.
+    let text = text.replace("\u{ad}\n", "-\n");
     let mut folded = String::with_capacity(text.len());
     for c in DecomposingNormalizerBorrowed::new_nfkd()
-        .normalize(text)
+        .normalize(&text)
         .chars()
         .flat_map(char::to_lowercase)
     {
         match c {
             // Accents, the vowel points of Hebrew and Arabic, and the soft hyphen.
             '\u{300}'..='\u{36f}' | '\u{5b0}'..='\u{5bd}' | '\u{64b}'..='\u{655}' | '\u{ad}' => {}
+            // The zero-width joiner and variation selectors only choose among the shapes of a character.
+            '\u{200d}' | '\u{fe00}'..='\u{fe0f}' | '\u{e0100}'..='\u{e01ef}' => {}
             'ß' => folded.push_str("ss"),
             'æ' => folded.push_str("ae"),
             'œ' => folded.push_str("oe"),
@@ -176,11 +214,29 @@ mod tests {
     #[test]
     fn joined_words_and_parts_of_an_unspaced_text_are_found() {
         assert!(contains_all_words(
-            ["A T-Shirt", "photo\u{2010}synthesis"].into_iter(),
+            ["A T-Shirt", "photo-\nsynthesis"].into_iter(),
             "tshirt photosynthesis synthesis"
         ));
         let has = |query| contains_all_words(["我的猫在睡觉"].into_iter(), query);
         assert!(has("猫") && has("睡觉") && has("猫在睡") && !has("觉睡") && !has("狗") && !has("!"));
+    }
+
+    #[test]
+    fn words_that_are_hyphenated_at_a_line_end_are_joined() {
+        for hyphen in HYPHENS {
+            let text = format!("the photo{hyphen}\nsynthesis of\nplants");
+            assert!(contains_all_words([text.as_str()].into_iter(), "photosynthesis"));
+            assert!(contains_all_words(split_into_parts(&text), "photosynthesis synthesis"));
+            assert!(!contains_all_words([text.as_str()].into_iter(), "ofplants"));
+        }
+    }
+
+    #[test]
+    fn combining_marks_are_part_of_a_word() {
+        assert_eq!(tokenize_query("हिन्दी தமிழ்நாடு ❤\u{fe0f}"), ["हिन्दी", "தமிழ்நாடு"]);
+        let [rice, news, white] = ["ข้าว", "ข่าว", "ขาว"];
+        let has = |query| contains_all_words(["กินข้าวผัด"].into_iter(), query);
+        assert!(has(rice) && !has(news) && !has(white));
     }
 
     proptest! {

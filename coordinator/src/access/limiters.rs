@@ -49,7 +49,7 @@ pub(crate) struct Limiters {
     /// Requests that train on embeddings: they learn a linear projection from labels, or lay images out on a 2D map.
     /// Each uses a core for seconds, and hundreds of megabytes.
     pub(crate) training: FairSemaphore,
-    /// Requests that decode and resize an original image file.
+    /// Requests that verify or render an original image file.
     pub(crate) renders: FairSemaphore,
     /// Requests that upload a weight matrix or read all cluster metadata. Each client can run one at a time.
     large_transfers: ClientSemaphores,

@@ -1,8 +1,8 @@
-//! The timeout of a request: the client's `grpc-timeout`, capped at `--max-request-seconds`.
+//! The timeout of a request: the client's `grpc-timeout` or message timeout, capped at `--max-request-seconds`.
 
 use std::time::Duration;
 
-use omma_common::deadline::{Deadline, TIMEOUT_HEADER, parse_timeout};
+use omma_common::deadline::{Deadline, MESSAGE_TIMEOUT_HEADER, TIMEOUT_HEADER, parse_timeout};
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::DEFAULT_DEADLINE_SECONDS;
 use tonic::codegen::http::HeaderMap;
@@ -13,6 +13,8 @@ use tonic::codegen::http::HeaderMap;
 pub(crate) struct RequestTimeout {
     started_at: tokio::time::Instant,
     client_timeout: Option<Duration>,
+    /// The client's timeout for each message of a stream.
+    message_timeout: Option<Duration>,
     max_timeout: Duration,
 }
 
@@ -21,9 +23,14 @@ impl RequestTimeout {
         let client_timeout = headers
             .get(TIMEOUT_HEADER)
             .and_then(|value| parse_timeout(value.to_str().ok()?));
+        let message_timeout = headers
+            .get(MESSAGE_TIMEOUT_HEADER)
+            .and_then(|value| value.to_str().ok()?.parse().ok())
+            .map(Duration::from_millis);
         Self {
             started_at: tokio::time::Instant::now(),
             client_timeout,
+            message_timeout,
             max_timeout,
         }
     }
@@ -37,9 +44,14 @@ impl RequestTimeout {
             .unwrap_or_else(|| Self::new(&HeaderMap::new(), Duration::MAX))
     }
 
+    /// Returns the shortest timeout that the client has set, if any.
+    fn requested_duration(self) -> Option<Duration> {
+        self.client_timeout.into_iter().chain(self.message_timeout).min()
+    }
+
     /// Returns the total time that the request may take.
     pub(super) fn duration(self) -> Duration {
-        self.client_timeout
+        self.requested_duration()
             .unwrap_or(Duration::from_secs(DEFAULT_DEADLINE_SECONDS))
             .min(self.max_timeout)
     }
@@ -52,8 +64,8 @@ impl RequestTimeout {
         Deadline::after(self.duration().saturating_sub(self.started_at.elapsed() + margin))
     }
 
-    /// Returns the deadline for a stream message that arrives now. The server's limits apply to each message, whereas
-    /// the client's timeout applies to the whole stream.
+    /// Returns the deadline for a stream message that arrives now. The server's limits and the message timeout apply to
+    /// each message, whereas `grpc-timeout` applies to the whole stream.
     pub(crate) fn message_deadline(self) -> Deadline {
         let client_timeout = self
             .client_timeout
@@ -68,7 +80,7 @@ impl RequestTimeout {
 
     /// Adds the server's limit to a `DEADLINE_EXCEEDED` error, unless it was the client's timeout that expired.
     pub(crate) fn add_limit_to_error(self, error: ApiError) -> ApiError {
-        if error.reason != Reason::DeadlineExceeded || self.client_timeout == Some(self.duration()) {
+        if error.reason != Reason::DeadlineExceeded || self.requested_duration() == Some(self.duration()) {
             return error;
         }
 
@@ -95,6 +107,19 @@ impl RequestTimeout {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_message_timeout_restarts_for_each_message_and_is_capped() {
+        for (milliseconds, expected_seconds) in [("200000", 200), ("900000", 600), ("invalid", 30)] {
+            let mut headers = HeaderMap::new();
+            headers.insert(MESSAGE_TIMEOUT_HEADER, milliseconds.parse().unwrap());
+            let mut timeout = RequestTimeout::new(&headers, Duration::from_secs(600));
+            timeout.started_at -= Duration::from_secs(20);
+
+            let seconds = timeout.message_deadline().remaining().as_secs();
+            assert_eq!(seconds.next_multiple_of(10), expected_seconds);
+        }
+    }
 
     #[test]
     fn errors_mention_the_server_limit_that_shortened_the_deadline() {

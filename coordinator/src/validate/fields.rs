@@ -293,7 +293,7 @@ fn regions_field(path: &str, requested: Field, schema: Schema) -> Result<Field, 
 fn ocr_field(path: &str, requested: Field, source: &FieldSource, ocr_model: Option<&Model>) -> Result<Field, ApiError> {
     if ocr_model.is_none() && !(requested.model.is_empty() && requested.kind == source.kind) {
         let problem = format!(
-            "must be one of the cluster's OCR models: upload one with `omma collection add-model COLLECTION {}`",
+            "must be one of the cluster's OCR models: upload one with `omma collection add-model -c COLLECTION {}`",
             source.name
         );
         return Err(ApiError::invalid_field_with_reason(

@@ -122,7 +122,7 @@ fn check_boxes(path: &str, image: &NewImage, collection: &Collection) -> Result<
             let name = &collection.entry.name;
             Err(ApiError::invalid_field(
                 path,
-                format!("need regions: `omma collection update {name} --regions on` adds them"),
+                format!("need regions: `omma collection update -c {name} --regions on` adds them"),
             ))
         }
         _ => Err(ApiError::invalid_field(path, "can only be set together with content")),

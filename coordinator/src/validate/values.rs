@@ -196,9 +196,12 @@ fn check_stored_value(path: &str, field: FieldView, value: &Bytes, limits: &Limi
         FieldKind::Text => {
             bytes_at_most(path, value.len(), "value bytes", MAX_TEXT_VALUE_BYTES)?;
             // Only accept the canonical encoding, which is what OCR produces.
-            let canonical_value =
-                values::encode_lines(values::decode_lines(&[(field.id, value.clone())].into(), field.id));
-            if canonical_value == value {
+            let stored_values = values::Values::from([(field.id, value.clone())]);
+            let text = values::RecognizedText {
+                lines: values::decode_lines(&stored_values, field.id),
+                is_truncated: values::is_text_truncated(&stored_values, field.id),
+            };
+            if text.encode() == value {
                 Ok(())
             } else {
                 Err(invalid_value())

@@ -113,7 +113,7 @@ fn field_attributes(message: &str, field: &FieldDescriptorProto, is_in_request: 
             Some("crate::json::is_default")
         }
         "attributes" | "image_deleted" if message == "Event" => Some("crate::json::is_default"),
-        "duplicates" | "duplicates_incomplete" | "dropped_fields" if message == "WriteResult" => {
+        "duplicates" | "duplicates_incomplete" | "dropped_fields" | "warnings" if message == "WriteResult" => {
             Some("crate::json::is_default")
         }
         "incomplete" if message.contains("Duplicates") => Some("crate::json::is_default"),

@@ -3038,6 +3038,9 @@ pub struct RecordDetails {
     /// See omma.v1.WriteResult.dropped_fields.
     #[prost(uint32, repeated, tag = "2")]
     pub dropped_field_ids: ::prost::alloc::vec::Vec<u32>,
+    /// See omma.v1.WriteResult.warnings.
+    #[prost(string, repeated, tag = "3")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for RecordDetails {
     const NAME: &'static str = "RecordDetails";

@@ -149,7 +149,7 @@ pub struct Image {
     /// - All formats: taken, taken_source, year, camera, exposure, software, width, height, format, bytes, quality,
     ///    traits, title, caption, keywords, rating, has_place, page and pages. `taken` is the capture time, `traits` lists
     ///    properties such as animation or transparency, and `has_place` says whether the file has a GPS location.
-    /// - PDF and SVG: page_text.
+    /// - PDF and SVG: page_text, and warnings (what could not be rendered or read in full).
     /// - DICOM: modality, body_part and series.
     /// - With Collection.keep_gps: place.latitude and place.longitude.
     /// - If the client sent them: folder, boxes, link (the file is a symbolic link), missing (the file was absent when its
@@ -3119,7 +3119,7 @@ impl ::prost::Name for TagSettings {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MapSettings {
     /// The names of the map's clusters: up to 256 distinct strings of at most 64 bytes. In a request without a layout,
-    /// these are the candidates from which the server chooses, and the default is a list of everyday words.
+    /// these are the candidates from which the server chooses. The default is the images' labels, or everyday words.
     #[prost(string, repeated, tag = "1")]
     #[serde(deserialize_with = "crate::json::list")]
     pub cluster_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -3258,12 +3258,15 @@ impl ::prost::Name for AttributesValue {
 /// The stored form of a TEXT value. It is wire-compatible with AttributeValue.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TextValue {
-    /// The lines, separated by line feeds: up to 8 KiB. Always present.
+    /// The lines, separated by line feeds: up to 16 KiB. Always present.
     #[prost(string, optional, tag = "1")]
     pub text: ::core::option::Option<::prost::alloc::string::String>,
     /// One for each line.
     #[prost(message, repeated, tag = "16")]
     pub boxes: ::prost::alloc::vec::Vec<BoundingBox>,
+    /// The image has more text than was recognized or stored.
+    #[prost(bool, tag = "17")]
+    pub truncated: bool,
 }
 impl ::prost::Name for TextValue {
     const NAME: &'static str = "TextValue";
@@ -8754,6 +8757,10 @@ pub struct WriteResult {
     #[prost(bool, tag = "6")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub duplicates_incomplete: bool,
+    /// For an upsert: what could not be rendered or read in full, and why. The image is stored nonetheless.
+    #[prost(string, repeated, tag = "7")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for WriteResult {
     const NAME: &'static str = "WriteResult";

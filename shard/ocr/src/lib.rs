@@ -21,7 +21,7 @@
 //!     };
 //!     let engine = OcrEngine::load(graph_loader, files)?;
 //!
-//!     for line in engine.read_text(image, Deadline::after(Duration::from_secs(30)))? {
+//!     for line in engine.read_text(image, Deadline::after(Duration::from_secs(30)))?.lines {
 //!         println!("{}", line.text);
 //!     }
 //!     Ok(())
@@ -42,6 +42,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::fair::{FairSemaphore, Permits};
 use omma_common::limits::MAX_TEXT_LINES;
 use omma_common::models::ocr_space;
+use omma_common::schema::values::RecognizedText;
 use omma_encoder::{Graph, GraphLoader, RgbImage};
 use omma_proto::v1::{TextLine, VectorSpace};
 use parking_lot::Mutex;
@@ -165,12 +166,13 @@ impl OcrEngine {
     ///
     /// # Errors
     /// Fails if the model cannot be opened or run, or if the deadline passes.
-    pub fn read_text(&self, image: &RgbImage, deadline: Deadline) -> Result<Vec<TextLine>, ApiError> {
+    pub fn read_text(&self, image: &RgbImage, deadline: Deadline) -> Result<RecognizedText, ApiError> {
         self.with_sessions(|Sessions { detector, recognizer }| {
             // The recognizer is reused, and counts the width of all lines that it has ever processed. The work for this
             // image is the increase of that counter.
             let initial_width = recognizer.total_input_width;
             let mut lines = Vec::new();
+            let mut is_truncated = false;
             for quad in detect::detect_lines(detector, image)? {
                 if deadline.has_passed() {
                     let message = "the text in the image was not read before the deadline";
@@ -178,6 +180,7 @@ impl OcrEngine {
                 }
                 let recognized_width = recognizer.total_input_width - initial_width;
                 if recognized_width > MAX_RECOGNIZED_WIDTH || lines.len() == MAX_TEXT_LINES {
+                    is_truncated = true;
                     break;
                 }
 
@@ -189,7 +192,7 @@ impl OcrEngine {
                     });
                 }
             }
-            Ok(lines)
+            Ok(RecognizedText { lines, is_truncated })
         })
     }
 

@@ -36,6 +36,7 @@ pub(super) fn from_effect(
         duplicates: image_duplicates.duplicates,
         duplicates_incomplete: image_duplicates.incomplete,
         dropped_fields: dropped_fields.map(|field| field.name.clone()).collect(),
+        warnings: details.warnings,
     }
 }
 

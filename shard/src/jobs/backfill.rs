@@ -226,7 +226,10 @@ impl JobStep<'_> {
                     }
                 }
                 values.sort_unstable_by_key(|value| value.doc);
-                self.done_count += self.set_values(field.id, header, values).await?;
+                let stored_count = self.set_values(field.id, header, values).await?;
+                // Update both counts together, so that the job's total stays the same if the rest of the step fails.
+                self.done_count += stored_count;
+                self.progress.remaining_count = self.progress.remaining_count.saturating_sub(stored_count);
             }
             failure.map_or(Ok(invalid_count), Err)
         };

@@ -35,6 +35,13 @@ pub(crate) struct MemoryFull {
     cause: &'static str,
 }
 
+/// Returns how many more bytes this process can allocate within the limits of its machine and its container. Returns
+/// `None` on systems other than Linux.
+pub fn free_memory_bytes() -> Option<u64> {
+    let usage = limits::usage(None, |path| std::fs::read_to_string(path).ok())?;
+    Some(usage.min_headroom.free)
+}
+
 /// Measures the memory of this process.
 ///
 /// This only works on Linux. On other systems, and with [`MemoryMonitor::default`], all checks pass.

@@ -1,6 +1,7 @@
 //! Format-specific code: wrappers around the decoding libraries, checks of the sizes that a file declares, and decoders
 //! for variants that the libraries do not support.
 
+mod coverage;
 pub(crate) mod dicom;
 pub(crate) mod dng;
 // Code that the vector formats PDF and SVG share: choosing the size to render at, and storing extracted text.
@@ -9,6 +10,7 @@ pub(crate) mod gif;
 pub(crate) mod heif;
 pub(crate) mod jpeg;
 pub(crate) mod jxl;
+mod library_log;
 pub(crate) mod pdf;
 pub(crate) mod png;
 pub(crate) mod raw;

@@ -89,7 +89,7 @@ const SIGNATURES: &[(&[u8], DetectedFormat, DetectionMode)] = &[
     (b"\0\0\x02\0", Err("CUR"), Decoding),
     (b"8BPS", Err("Photoshop"), Both),
     (b"gimp xcf ", Err("GIMP"), Sniffing),
-    (b"%PDF-", Ok(Format::Pdf), Both),
+    (PDF_HEADER, Ok(Format::Pdf), Both),
     (b"<svg", Ok(Format::Svg), Both),
     (b"<?xml", Err("XML"), Decoding),
     (b"DDS ", Err("DDS"), Decoding),
@@ -117,6 +117,10 @@ const BRANDS: &[(&[&[u8; 4]], DetectedFormat, DetectionMode)] = &[
     (&[CANON_RAW], Ok(Format::Raw), Sniffing),
 ];
 
+const PDF_HEADER: &[u8] = b"%PDF-";
+/// The maximum number of arbitrary bytes before a PDF's header. PDF viewers have the same limit.
+const MAX_PDF_HEADER_OFFSET: usize = 1024;
+
 /// Major brand of Canon's CR3.
 const CANON_RAW: &[u8; 4] = b"crx ";
 
@@ -137,11 +141,14 @@ pub enum SniffResult {
 pub fn sniff(start: &[u8]) -> Option<SniffResult> {
     // A text file can also begin with "BM", but it does not have four zero bytes at offset 6.
     let is_bmp = start.starts_with(b"BM") && start.get(6..10) == Some(&[0; 4]);
+    // Only blank text may precede a PDF's header here, because other text may merely quote it.
+    let without_bom = start.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(start);
+    let is_pdf = without_bom.trim_ascii_start().starts_with(PDF_HEADER);
     let detected = if is_dicom(start) {
         Ok(Format::Dicom)
     } else if start.get(4..8) == Some(b"ftyp") {
         detect_by_brand(start.get(8..12)?, Sniffing)?
-    } else if is_bmp || is_webp(start) {
+    } else if is_bmp || is_pdf || is_webp(start) {
         return Some(SniffResult::Supported);
     } else {
         detect_by_signature(start, Sniffing)?
@@ -165,13 +172,21 @@ pub(super) fn detect_format(file: &[u8]) -> Result<Format, DecodeError> {
         return Ok(Format::Svg);
     }
 
-    let signature_match = detect_by_signature(file, Decoding);
+    let detected = detect_by_signature(file, Decoding).or_else(|| detect_by_ftyp_box(file));
+    if !matches!(detected, Some(Ok(_))) && find_pdf_header(file).is_some() {
+        return Ok(Format::Pdf);
+    }
+
     let unknown = "the bytes are not an image of a known format; JPEG, PNG, GIF, WebP, HEIC, AVIF, JPEG XL, BMP, \
                    TIFF, DICOM, PDF, SVG and raw files of cameras are accepted";
-    let format = signature_match
-        .or_else(|| detect_by_ftyp_box(file))
-        .ok_or_else(|| DecodeError::Invalid(unknown.to_owned()))?;
+    let format = detected.ok_or_else(|| DecodeError::Invalid(unknown.to_owned()))?;
     format.map_err(unsupported)
+}
+
+/// Returns the offset of a PDF's header. Some web servers and printer drivers write other bytes before it.
+pub(super) fn find_pdf_header(file: &[u8]) -> Option<usize> {
+    let start = &file[..file.len().min(MAX_PDF_HEADER_OFFSET + PDF_HEADER.len())];
+    memchr::memmem::find(start, PDF_HEADER)
 }
 
 /// Detects the format from the `ftyp` box, which lists the major brand, its version, and the compatible brands.
@@ -279,6 +294,8 @@ mod tests {
             (b"\0\0\0\x18ftyp", None),
             (b"BMW and others", None),
             (b"%PDF-1.7", supported),
+            (b"\xEF\xBB\xBF\r\n%PDF-1.7", supported),
+            (b"A PDF starts with %PDF-1.7", None),
             (b"<?xml version", None),
             (b"", None),
         ] {

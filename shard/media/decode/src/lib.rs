@@ -46,6 +46,7 @@ mod format;
 mod hdr;
 mod metadata;
 mod rendition;
+mod warnings;
 
 pub use channel_range::channel_range;
 pub use color::SrgbConversion;

@@ -3,8 +3,9 @@
 //! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::file_attributes::PAGE_TEXT;
+use omma_common::file_attributes::{Attributes, HAS_RASTER_CONTENT, PAGE_TEXT, WARNINGS};
 use omma_common::schema::built_in::FILE_ATTRIBUTES;
+use omma_common::schema::values::RecognizedText;
 use omma_common::schema::{FieldView, values};
 use omma_common::words;
 use omma_proto::v1::FieldKind;
@@ -16,9 +17,23 @@ use crate::runtime::{blocking, blocking_with_permit};
 pub(super) const SOURCE: Source =
     Source::new("ocr", &Ocr).user_addable(FieldKind::Text, "the text in the image; requires an OCR model");
 
-/// OCR is skipped for a page, such as a PDF page, whose file already contains at least this much text for it. Less text
-/// may be just a scanner's watermark.
+/// A document page with less embedded text than this may show its actual text as vector outlines.
 const MIN_EMBEDDED_TEXT_BYTES: usize = 100;
+
+/// Whether an image is a document page whose embedded text makes OCR unnecessary.
+fn has_complete_text_layer(file_attributes: &Attributes) -> bool {
+    let texts = file_attributes
+        .get(PAGE_TEXT)
+        .map(words::string_values)
+        .unwrap_or_default();
+    let has_outlines = file_attributes
+        .get("traits")
+        .is_some_and(|traits| words::string_values(traits).iter().any(|name| name == "outlines"));
+    texts.iter().any(|text| text.len() >= MIN_EMBEDDED_TEXT_BYTES)
+        && !has_outlines
+        && !file_attributes.contains_key(HAS_RASTER_CONTENT)
+        && !file_attributes.contains_key(WARNINGS)
+}
 
 struct Ocr;
 
@@ -29,15 +44,8 @@ impl Deriver for Ocr {
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move {
-            let embedded_text = values::decode_attributes(&image.values, FILE_ATTRIBUTES)
-                .attributes
-                .remove(PAGE_TEXT)
-                .unwrap_or_default();
-            if words::string_values(&embedded_text)
-                .iter()
-                .any(|text| text.len() >= MIN_EMBEDDED_TEXT_BYTES)
-            {
-                return Ok(values::encode_lines([]));
+            if has_complete_text_layer(&values::decode_attributes(&image.values, FILE_ATTRIBUTES).attributes) {
+                return Ok(RecognizedText::default().encode());
             }
 
             let not_loaded_error = || {
@@ -65,7 +73,7 @@ impl Deriver for Ocr {
                 let has_text;
                 (has_text, permit) = blocking(move || (engine.has_text(&thumbnail), permit)).await;
                 if !has_text? {
-                    return Ok(values::encode_lines([]));
+                    return Ok(RecognizedText::default().encode());
                 }
             }
 
@@ -77,7 +85,29 @@ impl Deriver for Ocr {
                 .await?;
             blocking_with_permit(permit, move || engine.read_text(&pixels, deadline))
                 .await
-                .map(values::encode_lines)
+                .map(RecognizedText::encode)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_proto::attributes::{boolean, string, strings};
+
+    use super::*;
+
+    #[test]
+    fn scans_and_outlines_need_ocr_despite_a_long_footer() {
+        assert!(!has_complete_text_layer(&Attributes::new()));
+
+        let mut page = Attributes::from([(PAGE_TEXT.to_owned(), string("Certified copy. ".repeat(20)))]);
+        assert!(has_complete_text_layer(&page));
+
+        let mut poster = page.clone();
+        poster.insert("traits".to_owned(), strings(["document", "outlines"]));
+        assert!(!has_complete_text_layer(&poster));
+
+        page.insert(HAS_RASTER_CONTENT.to_owned(), boolean(true));
+        assert!(!has_complete_text_layer(&page));
     }
 }

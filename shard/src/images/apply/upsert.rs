@@ -13,7 +13,7 @@ use omma_common::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
 use omma_common::schema::image::micros_to_timestamp;
 use omma_common::schema::inheritance::{dropped_fields, image_after_write};
 use omma_common::schema::update::apply_update;
-use omma_common::schema::{stored, values};
+use omma_common::schema::{stored, values, warnings};
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{
     AttributeLimits, EventPosition, ImageOutcome, ImageRejection, RecordDetails, RecordProblem, StoredEvent,
@@ -235,6 +235,7 @@ impl CollectionWriter<'_, '_> {
         let dropped_field_ids = existing
             .map(|old| dropped_fields(schema, &old.values, write, &new_image.values))
             .unwrap_or_default();
+        let warnings = warnings::collect(schema, &new_image.values);
         match existing {
             Some(old) if new_image.is_same_document => self.update(old, version, new_image.values),
             _ => {
@@ -260,6 +261,7 @@ impl CollectionWriter<'_, '_> {
 
         let details = RecordDetails {
             dropped_field_ids,
+            warnings,
             ..RecordDetails::default()
         };
         Ok((new_image.effect, details))

@@ -18,7 +18,7 @@ const BYTES_PER_PIXEL: u64 = 32;
 /// reservation by another 256 MiB. The resulting 512 MiB are enough for an A4 scan at 600 dpi.
 const EMBEDDED_IMAGE_BYTES: u64 = 256 << 20;
 /// The maximum length of the text extracted from a page. Equal to `omma_common::limits::MAX_EXTRACTED_TEXT_BYTES`.
-pub(super) const MAX_TEXT_BYTES: usize = 8 << 10;
+pub(super) const MAX_TEXT_BYTES: usize = 16 << 10;
 const MAX_TITLE_BYTES: usize = 256;
 
 impl DecodeRequest<'_> {
@@ -59,8 +59,15 @@ pub(super) fn document_output(pixels: RgbImage, text: &str, title: &str) -> Deco
     let mut output = DecoderOutput::from_pixels(pixels);
     // `traits` is a list of labels in the file's metadata, for properties that the pixels alone do not show.
     output.traits.push("document");
+    let text = normalize_whitespace(text);
+    let title = normalize_whitespace(title);
+    if text.len() > MAX_TEXT_BYTES {
+        let limit = MAX_TEXT_BYTES >> 10;
+        output.warn(format!(
+            "the end of the text is not searchable, because the page has more than {limit} KiB of text"
+        ));
+    }
     for (name, value, max_bytes) in [("page_text", text, MAX_TEXT_BYTES), ("title", title, MAX_TITLE_BYTES)] {
-        let value = normalize_whitespace(value);
         if !value.is_empty() {
             let truncated = &value[..value.floor_char_boundary(max_bytes)];
             output.metadata.insert(name.to_owned(), truncated.into());

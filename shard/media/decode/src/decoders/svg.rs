@@ -1,13 +1,29 @@
 //! Renders an SVG with resvg, which runs no scripts or animations, and extracts its text.
+//!
+//! resvg supports neither HTML nor modern CSS, so the module `simplify` rewrites the file first. Content that still
+//! cannot be rendered causes a warning.
 
+mod css;
+mod label;
+mod simplify;
+mod style;
+
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use hayro::kurbo::Rect;
 use image::{DynamicImage, RgbaImage};
 use memchr::memmem;
-use resvg::tiny_skia::{Pixmap, Transform};
-use resvg::usvg::{Font, FontData, FontKey, FontResolver, Group, ImageHrefResolver, Node, Options, Resolvers, Tree};
+use resvg::tiny_skia::{PathSegment, Pixmap, Transform};
+use resvg::usvg::{
+    Font, FontData, FontKey, FontResolver, Group, ImageHrefResolver, ImageKind, Node, Options, Resolvers, Text,
+    TextChunk, Tree,
+};
 
-use super::drawing::{MAX_TEXT_BYTES, document_output, estimate_parser_memory};
+use self::simplify::SimplifiedSvg;
+use super::coverage::Coverage;
+use super::drawing::{document_output, estimate_parser_memory};
+use super::library_log;
 use crate::decode::{DecodeRequest, DecoderOutput, flatten_to_rgb};
 use crate::error::{DecodeError, damaged, sanitize};
 use crate::format::Format;
@@ -17,7 +33,18 @@ use crate::metadata;
 const PROLOGUE_BYTES: usize = 4096;
 /// The maximum nesting depth of elements. Deeper nesting could overflow the stack.
 const MAX_DEPTH: u32 = 256;
+/// The maximum distance between the starts of adjacent letters in a word, in ems.
+const MAX_LETTER_ADVANCE: f32 = 1.2;
 const UTF8_BOM: &[u8] = b"\xEF\xBB\xBF";
+
+const EXTERNAL_RESOURCE: &str = "some content is not rendered, because external files and URLs are never opened: \
+                                 embed them in the SVG";
+const UNREADABLE_IMAGE: &str = "an embedded image is not rendered, because it is damaged or has an unsupported format";
+const MISSING_GLYPHS: &str = "some text is searchable but not rendered, because the built-in font lacks its characters";
+const INVALID_ELEMENT: &str = "a shape or an effect is not rendered in full, because it is invalid or not supported";
+const NOT_UTF8: &str = "some characters may be wrong, because the file is not UTF-8 and was read as Latin-1";
+
+type Warnings = BTreeSet<String>;
 
 /// Whether a file is XML with an SVG in it.
 pub(crate) fn is_svg(file: &[u8]) -> bool {
@@ -50,34 +77,57 @@ impl FontResolver for BundledFont {
 
 impl DecodeRequest<'_> {
     pub(crate) fn decode_svg(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
-        (self.reserve_memory)(estimate_parser_memory(file))?;
-        let tree = parse(file)?;
-        let width = tree.size().width();
-        let height = tree.size().height();
-        let (canvas_width, canvas_height) = self.reserve_canvas(Format::Svg, file, (width, height))?;
+        // Both the original and the simplified version are parsed.
+        (self.reserve_memory)(2 * estimate_parser_memory(file))?;
+        let mut svg = SimplifiedSvg::from_xml(&metadata::decode_text(file))?;
+        if str::from_utf8(file).is_err() {
+            svg.warnings.insert(NOT_UTF8.to_owned());
+        }
+        let (tree, parser_log) = library_log::capture(|| parse(svg.xml, &mut svg.warnings));
+        let tree = tree?;
 
-        let no_size = || damaged("SVG", "it has no size");
-        let mut pixmap = Pixmap::new(canvas_width, canvas_height).ok_or_else(no_size)?;
-        let transform = Transform::from_scale(canvas_width as f32 / width, canvas_height as f32 / height);
-        resvg::render(&tree, transform, &mut pixmap.as_mut());
-        let rgba = RgbaImage::from_raw(canvas_width, canvas_height, pixmap.take_demultiplied()).ok_or_else(no_size)?;
+        let size = (tree.size().width(), tree.size().height());
+        let canvas = self.reserve_canvas(Format::Svg, file, size)?;
+        let (rgba, renderer_log) = library_log::capture(|| render(&tree, canvas));
+        let rgba = rgba.ok_or_else(|| damaged("SVG", "it has no size"))?;
+        if svg.warnings.contains(EXTERNAL_RESOURCE) && rgba.iter().all(|sample| *sample == 0) {
+            let problem = "the SVG shows only external files or URLs, which are never opened: embed them in the SVG";
+            return Err(DecodeError::Unsupported(problem.to_owned()));
+        }
 
-        let mut text = String::new();
-        collect_text(tree.root(), &mut text);
-        let title = "";
-        Ok(document_output(
-            flatten_to_rgb(DynamicImage::ImageRgba8(rgba)),
-            &text,
-            title,
-        ))
+        let mut lines = Vec::new();
+        let mut coverage = Coverage::new(size);
+        collect_content(tree.root(), &mut lines, &mut coverage);
+        let mut known_lines: BTreeSet<String> = lines.iter().cloned().collect();
+        for line in svg.unrendered_text.lines() {
+            if known_lines.insert(line.trim().to_owned()) {
+                lines.push(line.to_owned());
+            }
+        }
+
+        let pixels = flatten_to_rgb(DynamicImage::ImageRgba8(rgba));
+        let mut output = document_output(pixels, &lines.join("\n"), &svg.title);
+        coverage.write_metadata(&mut output);
+        let logged_warnings = parser_log
+            .union(&renderer_log)
+            .filter_map(|message| warning_for_log(message));
+        for warning in svg.warnings.into_iter().chain(logged_warnings) {
+            output.warn(warning);
+        }
+        Ok(output)
     }
 }
 
-/// Parses an SVG. External images are never loaded, and a file that references one is rejected.
-fn parse(file: &[u8]) -> Result<Tree, DecodeError> {
+/// Parses a simplified SVG. External images are never loaded.
+fn parse(xml: String, warnings: &mut Warnings) -> Result<Tree, DecodeError> {
     let has_external_image = AtomicBool::new(false);
+    let has_unreadable_image = AtomicBool::new(false);
     let image_href = ImageHrefResolver {
-        resolve_data: ImageHrefResolver::default_data_resolver(),
+        resolve_data: Box::new(|media_type, data, options, resolvers| {
+            let image = ImageHrefResolver::default_data_resolver()(media_type, data, options, resolvers);
+            has_unreadable_image.fetch_or(image.is_none(), Ordering::Relaxed);
+            image
+        }),
         resolve_string: Box::new(|_, _, _| {
             has_external_image.store(true, Ordering::Relaxed);
             None
@@ -92,27 +142,100 @@ fn parse(file: &[u8]) -> Result<Tree, DecodeError> {
         ..Options::default()
     };
 
-    let tree = Tree::from_data(metadata::decode_text(file).as_bytes(), &options, &resolvers)
-        .map_err(|e| damaged("SVG", sanitize(&e)))?;
+    let tree = Tree::from_str(&xml, &options, &resolvers).map_err(|e| damaged("SVG", sanitize(&e)))?;
     if has_external_image.load(Ordering::Relaxed) {
-        let problem = "the SVG references an external file or URL, which is never opened: embed that image in the SVG";
-        return Err(DecodeError::Unsupported(problem.to_owned()));
+        warnings.insert(EXTERNAL_RESOURCE.to_owned());
+    }
+    if has_unreadable_image.load(Ordering::Relaxed) {
+        warnings.insert(UNREADABLE_IMAGE.to_owned());
     }
     Ok(tree)
 }
 
-fn collect_text(group: &Group, text: &mut String) {
+fn render(tree: &Tree, (width, height): (u32, u32)) -> Option<RgbaImage> {
+    let mut pixmap = Pixmap::new(width, height)?;
+    let transform = Transform::from_scale(width as f32 / tree.size().width(), height as f32 / tree.size().height());
+    resvg::render(tree, transform, &mut pixmap.as_mut());
+    RgbaImage::from_raw(width, height, pixmap.take_demultiplied())
+}
+
+/// Collects the lines of rendered text, and the positions of text and images.
+fn collect_content(group: &Group, lines: &mut Vec<String>, coverage: &mut Coverage) {
     for node in group.children() {
         match node {
-            _ if text.len() >= MAX_TEXT_BYTES => return,
-            Node::Group(inner) => collect_text(inner, text),
-            Node::Text(text_node) => {
-                for chunk in text_node.chunks() {
-                    text.push_str(chunk.text());
-                    text.push('\n');
+            Node::Group(inner) => collect_content(inner, lines, coverage),
+            Node::Text(text) => {
+                lines.extend(text_lines(text));
+                coverage.add_text(bounds(node));
+            }
+            Node::Image(image) => {
+                coverage.add_image(bounds(node));
+                if let ImageKind::SVG(inner) = image.kind() {
+                    // An embedded SVG has its own coordinates, so it does not count toward the page's text coverage.
+                    let size = (inner.size().width(), inner.size().height());
+                    collect_content(inner.root(), lines, &mut Coverage::new(size));
                 }
             }
-            Node::Path(_) | Node::Image(_) => {}
+            Node::Path(path) if path.fill().is_some() => {
+                let is_curve =
+                    |segment: &PathSegment| matches!(segment, PathSegment::QuadTo(..) | PathSegment::CubicTo(..));
+                coverage.add_curves(path.data().segments().filter(is_curve).count());
+            }
+            Node::Path(_) => {}
         }
     }
 }
+
+fn text_lines(text: &Text) -> Vec<String> {
+    let lines = text.chunks().chunk_by(continues_line);
+    lines.map(|line| line.iter().map(TextChunk::text).collect()).collect()
+}
+
+/// Whether `chunk` is a single character that `next` follows directly. Converters from PDF position each character
+/// separately, which makes it a chunk of its own.
+fn continues_line(chunk: &TextChunk, next: &TextChunk) -> bool {
+    let (Some(x), Some(next_x), Some(span)) = (chunk.x(), next.x(), chunk.spans().first()) else {
+        return false;
+    };
+    let shares_baseline = next.y().is_none() || next.y() == chunk.y();
+    let is_adjacent = x < next_x && next_x - x <= MAX_LETTER_ADVANCE * span.font_size().get();
+    chunk.text().chars().count() == 1 && shares_baseline && is_adjacent
+}
+
+fn bounds(node: &Node) -> Rect {
+    node.abs_bounding_box().map_or(Rect::ZERO, |rect| {
+        let [x0, y0, x1, y1] = [rect.left(), rect.top(), rect.right(), rect.bottom()].map(f64::from);
+        Rect { x0, y0, x1, y1 }
+    })
+}
+
+/// Translates a log message of resvg into a warning. Most other messages are about elements that browsers do not render
+/// either, such as empty rectangles.
+fn warning_for_log(message: &str) -> Option<String> {
+    let words: Vec<&str> = message.split([' ', '\'']).filter(|word| !word.is_empty()).collect();
+    let warning = match words[..] {
+        // These keywords select the default, which resvg falls back to anyway.
+        [
+            _,
+            _,
+            "parse",
+            _,
+            "value:",
+            "normal" | "none" | "auto" | "initial" | "unset",
+            ..,
+        ] => return None,
+        ["Failed", "to", "parse", name, "value:", ..] => return Some(unsupported_value(name)),
+        ["No", "fonts", "with", ..] => MISSING_GLYPHS,
+        ["Failed", "to", "decode" | "load", ..] | ["Image", "has", "an", "invalid", ..] => UNREADABLE_IMAGE,
+        ["Failed" | "Error", ..] | [_, "filter", "input", ..] => INVALID_ELEMENT,
+        _ => return None,
+    };
+    Some(warning.to_owned())
+}
+
+fn unsupported_value(property: &str) -> String {
+    format!("some elements may look wrong, because their value of `{property}` is undefined or not supported")
+}
+
+#[cfg(test)]
+mod tests;
