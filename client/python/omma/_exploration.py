@@ -5,15 +5,12 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Iterable, Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
 from omma._proto import api_pb2 as pb
 from omma._values import check_string, to_string_list, value_from_proto
 from omma.errors import AlreadyExistsError, invalid_argument
 from omma.results import Field
-
-Tags: TypeAlias = Iterable[str] | Mapping[str, Any]
-"""Tag names, or a dict from tag names to their embeddings."""
 
 
 def new_field(
@@ -21,59 +18,34 @@ def new_field(
     source: str,
     *,
     input: str = "",
-    tags: Tags = (),
+    tags: pb.TagSettings | None = None,
     cluster_names: Iterable[str] = (),
     labels: str = "",
     min_score: float | None = None,
 ) -> pb.Field:
     """Builds a field definition from the arguments of `add_field`. `source` names the algorithm that computes it."""
-    field = pb.Field(name=check_string("the name", name), source=check_string("source=", source))
+    field = pb.Field(name=check_string("the name", name), source=check_string("source=", source), tags=tags)
     field.input = check_string("input=", input)
-    tag_names = to_string_list("tags=", tags)
-    if source != "tags" and (min_score is not None or tag_names or isinstance(cluster_names, Mapping)):
+    if source != "tags" and (min_score is not None or tags is not None or isinstance(cluster_names, Mapping)):
         raise invalid_argument("tags=, min_score= and a dict of embeddings are only valid for a field with source='tags'")
 
     if check_string("labels=", labels):
         field.mislabeled.label_attribute = labels
     if candidates := to_string_list("cluster_names=", cluster_names):
         field.map.cluster_names.extend(candidates)
-    if tag_names:
-        field.tags.names.extend(tag_names)
-    if isinstance(tags, Mapping):
-        field.tags.embeddings.data = _pack_weights([*tags.values()])
-        # -1 is the lowest cosine similarity, so every image gets a tag.
-        field.tags.min_score = -1
     if min_score is not None:
         field.tags.min_score = min_score
     return field
 
 
-def _pack_weights(embeddings: list[Any]) -> bytes:
-    """Serializes tag embeddings as the float32 matrix that the server expects.
-
-    The first row is a mean that the server subtracts from image embeddings. The other rows are the tags. With a zero
-    mean and normalized tags, tag scores are cosine similarities.
-    """
-    import numpy as np
-
-    try:
-        rows = np.array(embeddings, np.float32)
-    except (TypeError, ValueError):
-        # Substitute an empty array, which the check below rejects with a helpful message.
-        rows = np.zeros(0, np.float32)
-    if rows.ndim != 2 or not np.isfinite(rows).all() or not rows.any(axis=1).all():
-        raise invalid_argument("a dict of tags needs an embedding for each, all of one dimension: see embed_many(texts=…)")
-
-    normalized = rows / np.linalg.norm(rows, axis=1, keepdims=True)
-    return np.vstack([np.zeros_like(rows[0]), normalized]).astype("<f4").tobytes()
-
-
 def check_settings_match(existing: Field, requested: pb.Field, ignore_cluster_names: bool) -> None:
     """Raises AlreadyExistsError unless the existing field has all requested settings."""
     # The server picks the cluster names of a 2D map from the requested candidates, and stores only the names it picked.
-    # A repeated name gets a numeric suffix, as in "dog 2". The fallback name is "cluster".
+    # A repeated name gets a numeric suffix, as in "dog 2". A mixed cluster has two names, as in "cat / dog".
+    # The fallback name is "cluster".
     candidates = requested.map.cluster_names
-    used_names = {name if name in candidates else re.sub(r" \d+$", "", name) for name in existing.cluster_names}
+    stems = {name if name in candidates else re.sub(r" \d+$", "", name) for name in existing.cluster_names}
+    used_names = {name for stem in stems for name in ([stem] if stem in candidates else stem.split(" / "))}
     min_score = requested.tags.min_score if requested.tags.HasField("min_score") else existing.min_score
     matches = {
         "source": existing.source == requested.source,

@@ -81,6 +81,8 @@ class Report:
     """For each field, the number of images whose value was dropped by an update. For example, replacing an image file
     drops an embedding that you supplied for the old file.
     """
+    warnings: dict[str, list[str]] = field(default_factory=dict)
+    """By ID, the warnings for images that were stored, but could not be rendered or read in full."""
 
     @property
     def processed(self) -> int:
@@ -95,6 +97,8 @@ class Report:
             counts += f", {self.duplicates_incomplete:,} not fully checked for copies"
 
         counts += "".join(f", {count:,} lost their {name}" for name, count in self.dropped_fields.items())
+        if self.warnings:
+            counts += f", {len(self.warnings):,} not read in full (see .warnings)"
         if self.skipped:
             counts += f", {self.skipped:,} other files skipped"
 
@@ -109,6 +113,8 @@ class Report:
         outcome = WriteResult._from_proto(result)
         setattr(self, outcome.effect, getattr(self, outcome.effect) + 1)
         self.dropped_fields.update(result.dropped_fields)
+        if result.warnings:
+            self.warnings[result.id] = list(result.warnings)
         self.duplicates_incomplete += outcome.incomplete
         if outcome.duplicates:
             self.duplicates[result.id] = outcome.duplicates

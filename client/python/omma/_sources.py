@@ -277,7 +277,8 @@ def _read_folder(root: Path) -> Items:
 
 def _file_to_item(root: Path, name: str) -> Item:
     if extension(name) in UNSUPPORTED_EXTENSIONS:
-        return Item(name, content=None, error=f"{extension(name).upper()} is not supported", reason="UNSUPPORTED_IMAGE")
+        message = f"{extension(name).upper()} is not supported: convert it to JPEG or PNG"
+        return Item(name, content=None, error=message, reason="UNSUPPORTED_IMAGE")
     path = root / name
     # Unlike the methods of Path, these functions do not raise PermissionError.
     if os.path.exists(path) and not os.path.isfile(path):  # noqa: PTH110, PTH113

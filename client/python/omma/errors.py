@@ -61,7 +61,6 @@ _ADVICE = {
     "VECTOR_SPACE_MISMATCH": "send embeddings of the collection's own vector space, or use a collection for images",
     "NOT_CALIBRATED": "use min_score= instead, or give the model a calibration.json",
     "NO_ENCODER": "send embeddings, or start the nodes with a model that can encode this",
-    "UNSUPPORTED_IMAGE": "convert it to JPEG or PNG",
     "IMAGE_TOO_LARGE": "send a smaller image; with Pillow installed, images are scaled down to the default limits",
     "MESSAGE_TOO_LARGE": "send less data, or split it into several requests",
     "NOT_LEADER": "the cluster may be electing a leader; try again shortly",

@@ -1,7 +1,9 @@
 """Tests the dataset exploration methods."""
 
+import pickle
 from collections.abc import Callable
 from datetime import UTC, datetime
+from typing import Any
 
 import numpy as np
 import pytest
@@ -37,8 +39,45 @@ def test_images_get_the_best_matching_tag(pets: omma.Collection) -> None:
     pets.upsert("new", AXES[1])
     assert pets.tags(["cat", "dog"], filter="not exists(kind)")["tag"].fillna("").tolist() == ["dog", ""]
     assert pets.tags(TAGS, name="always")["tag"].notna().all()
-    with pytest.raises(InvalidArgumentError, match="an embedding for each"):
-        pets.tags({"cat": "a cat"}, name="described")
+    assert [*pets.tags(TAGS, name="always").tag] == [*pets.classify(TAGS).labels.values()]
+    with pytest.raises(InvalidArgumentError, match="embedding of 8 dimensions"):
+        pets.tags({"cat": [1.0, 0.0]}, name="short")
+
+
+def test_tags_agree_with_classify(photos: omma.Collection) -> None:
+    photos.ingest((str(n), draw(n)) for n in range(4))
+    inputs: dict[str, Any] = {
+        "names": ["zzqx", "flag", "envelope"],
+        "phrases": ["zzqx flag", "envelope"],
+        "described": {"odd": "zzqx", "banner": "a flag", "mail": photos.embed(text="envelope")},
+    }
+
+    # The second round finds existing fields.
+    for name, classes in 2 * [*inputs.items()]:
+        with pytest.warns(UserWarning, match="zzqx") as caught:
+            tags = photos.tags(classes, name=name, min_score=-1)
+            labels = photos.classify(classes).labels
+        assert [*tags.tag] == [*labels.values()]
+        assert len({(str(warning.message), warning.filename) for warning in caught}) == 1
+
+    with pytest.raises(AlreadyExistsError):
+        photos.tags({"banner": "a cup", "mail": "a cat"}, name="described")
+    for method in (photos.tags, photos.classify):
+        with pytest.warns(UserWarning, match="never assigned"), pytest.raises(InvalidArgumentError, match="knows none"):
+            method(["zzqx"])
+
+
+def render(table: Any) -> str:
+    return str(table._repr_html_())
+
+
+def test_notebooks_show_thumbnails(photos: omma.Collection) -> None:
+    photos.ingest((f"<{n}>", draw(n), {"kind": n % 2}) for n in range(4))
+    for table in (photos.outliers(), photos.mislabeled("kind")):
+        assert render(table).count("<img") == 4 and "&lt;3&gt;" in render(table)
+        assert render(table.query("score >= 0").set_index("id").head(2)).count("<img") == 2
+        for plain in (table.describe(), table.T, table.head(0), pickle.loads(pickle.dumps(table))):
+            assert "<table" in render(plain) and "<img" not in render(plain)
 
 
 def test_field_with_different_settings_is_not_replaced(pets: omma.Collection) -> None:
@@ -63,17 +102,26 @@ def test_field_with_different_settings_is_not_replaced(pets: omma.Collection) ->
     assert len(pets.tags(TAGS, min_score=0.3)) == 61
 
 
-def test_mislabeled_scores_change_only_on_refresh(pets: omma.Collection) -> None:
+def test_corrected_and_reviewed_labels_need_no_review(pets: omma.Collection) -> None:
     suspects = pets.mislabeled("kind")
     assert suspects.iloc[0].to_dict() == {
         "id": "cat-7",
         "label": "dog",
         "suggested_label": "cat",
         "score": suspects.score.max(),
+        "needs_review": True,
     }
     assert suspects.score[0] > 0.9 > 0.5 > suspects.score[1]
-    pets.update_attributes("cat-7", {"kind": "cat"})
-    assert pets.mislabeled("kind").score[0] > 0.9
+
+    for attributes, expected_ids in [
+        ({"kind": "cat"}, []),
+        ({"kind": "dog", "kind_reviewed": "dog"}, []),
+        ({"kind": "bird", "kind_reviewed": "dog"}, ["cat-7"]),
+        ({"kind": "bird", "kind_reviewed": "bird"}, []),
+    ]:
+        pets.update_attributes("cat-7", attributes)
+        suspects = pets.mislabeled("kind")
+        assert [*suspects.id[suspects.needs_review]] == [*suspects.id[suspects.score > 0.5]] == expected_ids
     assert pets.mislabeled("kind", refresh=True).score[0] < 0.5
 
 
@@ -96,6 +144,11 @@ def test_similar_images_are_close_on_the_map(pets: omma.Collection) -> None:
     nearest = np.linalg.norm(points[:, None] - points, axis=2).argsort(axis=1)[:, 1]
     assert (is_cat[nearest] == is_cat).all() and 0 <= points.min() < points.max() <= 1
     assert pets.map(filter="exists(kind)").equals(table)
+
+    assert render(table[is_cat]).count("<circle") == 30
+    assert render(table).count("<text") == table.cluster.nunique()
+    assert render(table.sample(6000, replace=True)).count("<circle") == 5000
+    assert "<svg" not in render(table.describe())
 
 
 def test_quality_scores_and_tags_from_image_files(photos: omma.Collection) -> None:

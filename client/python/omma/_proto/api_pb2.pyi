@@ -713,12 +713,14 @@ class AttributesValue(_message.Message):
     def __init__(self, attributes: _Optional[_Mapping[str, AttributeValue]] = ..., payload: _Optional[bytes] = ...) -> None: ...
 
 class TextValue(_message.Message):
-    __slots__ = ("text", "boxes")
+    __slots__ = ("text", "boxes", "truncated")
     TEXT_FIELD_NUMBER: _ClassVar[int]
     BOXES_FIELD_NUMBER: _ClassVar[int]
+    TRUNCATED_FIELD_NUMBER: _ClassVar[int]
     text: str
     boxes: _containers.RepeatedCompositeFieldContainer[BoundingBox]
-    def __init__(self, text: _Optional[str] = ..., boxes: _Optional[_Iterable[_Union[BoundingBox, _Mapping]]] = ...) -> None: ...
+    truncated: bool
+    def __init__(self, text: _Optional[str] = ..., boxes: _Optional[_Iterable[_Union[BoundingBox, _Mapping]]] = ..., truncated: bool = ...) -> None: ...
 
 class Duplicate(_message.Message):
     __slots__ = ("id", "relation", "score")
@@ -1138,20 +1140,22 @@ class NewImage(_message.Message):
     def __init__(self, id: _Optional[str] = ..., content: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., update_mask: _Optional[_Iterable[str]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., find_duplicates: bool = ..., boxes: _Optional[_Iterable[_Union[BoundingBox, _Mapping]]] = ..., rename_token: _Optional[bytes] = ..., drop_content: bool = ...) -> None: ...
 
 class WriteResult(_message.Message):
-    __slots__ = ("id", "effect", "error", "duplicates", "dropped_fields", "duplicates_incomplete")
+    __slots__ = ("id", "effect", "error", "duplicates", "dropped_fields", "duplicates_incomplete", "warnings")
     ID_FIELD_NUMBER: _ClassVar[int]
     EFFECT_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     DUPLICATES_FIELD_NUMBER: _ClassVar[int]
     DROPPED_FIELDS_FIELD_NUMBER: _ClassVar[int]
     DUPLICATES_INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
     id: str
     effect: WriteEffect
     error: Status
     duplicates: _containers.RepeatedCompositeFieldContainer[Duplicate]
     dropped_fields: _containers.RepeatedScalarFieldContainer[str]
     duplicates_incomplete: bool
-    def __init__(self, id: _Optional[str] = ..., effect: _Optional[_Union[WriteEffect, str]] = ..., error: _Optional[_Union[Status, _Mapping]] = ..., duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ..., dropped_fields: _Optional[_Iterable[str]] = ..., duplicates_incomplete: bool = ...) -> None: ...
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., effect: _Optional[_Union[WriteEffect, str]] = ..., error: _Optional[_Union[Status, _Mapping]] = ..., duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ..., dropped_fields: _Optional[_Iterable[str]] = ..., duplicates_incomplete: bool = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class UpsertImagesRequest(_message.Message):
     __slots__ = ("collection", "images", "request_id")

@@ -5,10 +5,12 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from omma._exploration import Tags, check_settings_match, image_to_row, new_field
+from omma._classes import Classes
+from omma._exploration import check_settings_match, image_to_row, new_field
 from omma._filters import Filter
+from omma._label_review import apply_review, reviewed_attribute
 from omma._proto import api_pb2 as pb
 from omma._tables import BASE_NAMESPACE, to_frame
 from omma._sync._fields import CollectionFields
@@ -25,6 +27,7 @@ class CollectionExploration(CollectionFields):
 
     Each method adds a computed field to the collection if necessary, waits until the field is backfilled, and returns
     one row per image. The field is kept, so later calls only read it, and you can filter, count and sort by its values.
+    Notebooks display the rows with thumbnails, and the map as a scatter plot.
 
     The methods share these arguments:
 
@@ -38,7 +41,7 @@ class CollectionExploration(CollectionFields):
 
     def tags(
         self,
-        tags: Tags,
+        tags: Classes,
         *,
         min_score: float | None = None,
         name: str = "tags",
@@ -49,13 +52,14 @@ class CollectionExploration(CollectionFields):
         """Returns the columns `id` and `tag`, the best-matching tag if there is one. New images are tagged
         automatically.
 
-        - `tags`: up to 256 tag names. If you run the model yourself, pass a dict from names to embeddings.
-        - `min_score`: the minimum score at which a tag is assigned. With -1, every image gets a tag. The default
-          depends on the model, and is -1 for a dict.
+        - `tags`: up to 256 names, or a dict from names to descriptions or embeddings, as for `classify`. A tag outside
+          the model's vocabulary is never assigned, and causes a warning.
+        - `min_score`: the minimum score at which a tag is assigned. With -1, every image gets a tag, as in `classify`.
+          The default depends on the model. It is -1 for a dict, or if the model knows only some words of a name.
         """
-        self._ensure_field(
-            new_field(name, "tags", input=input, tags=tags, min_score=min_score), refresh=False, progress=progress
-        )
+        settings = self._tag_settings(name, tags, input)
+        field = new_field(name, "tags", input=input, tags=settings, min_score=min_score)
+        self._ensure_field(field, refresh=False, progress=progress)
         return self._read_table({"tag": name}, filter)
 
     def map(
@@ -72,10 +76,15 @@ class CollectionExploration(CollectionFields):
 
         New images are placed near similar existing images, so `refresh` the map after adding new kinds of content.
 
-        - `cluster_names`: the candidate names for clusters. Default: common words. Names only change with `refresh`.
+        - `cluster_names`: the candidate names for clusters. Default: the images' labels, or else common words.
+          Names only change with `refresh`.
         """
         self._ensure_field(new_field(name, "map", input=input, cluster_names=cluster_names), refresh, progress)
-        return self._read_table({column: f"{name}.{column}" for column in ("x", "y", "cluster")}, filter)
+        table = self._read_table({column: f"{name}.{column}" for column in ("x", "y", "cluster")}, filter)
+
+        from omma._image_tables import MapTable
+
+        return MapTable(table)
 
     def outliers(
         self,
@@ -103,16 +112,22 @@ class CollectionExploration(CollectionFields):
         refresh: bool = False,
         progress: bool | None = None,
     ) -> pandas.DataFrame:
-        """Returns the columns `id`, `label`, `suggested_label` and `score`, most likely mistake first.
+        """Returns the columns `id`, `label`, `suggested_label`, `score` and `needs_review`, most likely mistake first.
 
         The nearest labeled neighbors vote on the suggested label. The score ranges from 0 to 1, and exceeds 0.5 if
-        another label outvotes the current one. Pass `refresh=True` after you have corrected labels.
+        another label outvotes the current one. Such rows have `needs_review` set. Review them from the top, and stop
+        when mistakes become rare: scores near 0.5 often belong to classes that the model cannot tell apart.
+
+        A label no longer needs a review, and its score drops to 0, once it equals the suggestion or the attribute
+        `<labels>_reviewed`. To record a review, set that attribute to the resulting label, as the web UI does. Pass
+        `refresh=True` to repeat the vote with the corrected labels.
 
         - `labels`: the attribute with the labels: strings, integers or booleans.
         """
         self._ensure_field(new_field(name, "mislabeled", input=input, labels=labels), refresh, progress)
         columns = {"label": labels, "suggested_label": f"{name}.label", "score": f"{name}.score"}
-        return _highest_first(self._read_table(columns, filter))
+        rows = self._read_rows({**columns, "reviewed_label": reviewed_attribute(labels)}, filter)
+        return _highest_first(self._to_table(map(apply_review, rows), [*columns, "needs_review"]))
 
     def quality(self, *, filter: Filter | None = None, progress: bool | None = None) -> pandas.DataFrame:
         """Returns image quality metrics: the columns `id`, `darkness`, `overexposure`, `sharpness` and `emptiness`."""
@@ -129,8 +144,9 @@ class CollectionExploration(CollectionFields):
             if is_map and not refresh and unused:
                 advice = "pass refresh=True to choose its names again"
                 warnings.warn(f"{field.name} exists, and no cluster is named {unused!r:.200}: {advice}", stacklevel=3)
-            # Both values are counts. If they are equal, every image already has a value for this field.
-            if not refresh and existing.images == info.images:
+            # Only the server can check whether the embeddings of the tags are the same as before.
+            is_complete = existing.images == info.images
+            if is_complete and not refresh and not field.tags.embeddings.data:
                 return
 
             field.input = existing.input
@@ -149,8 +165,8 @@ class CollectionExploration(CollectionFields):
             # exists. Without that permission, do not wait, and use the values that have been computed so far.
             if refresh or not existing:
                 raise
-            missing_count = (info.images or 0) - (existing.images or 0)
-            warnings.warn(f"{field.name} has no value for {missing_count:,} images so far", stacklevel=3)
+            if missing_count := (info.images or 0) - (existing.images or 0):
+                warnings.warn(f"{field.name} has no value for {missing_count:,} images so far", stacklevel=3)
             return
 
         info = self._info()
@@ -161,12 +177,21 @@ class CollectionExploration(CollectionFields):
             )
 
     def _read_table(self, columns: Mapping[str, str], filter: Filter | None) -> pandas.DataFrame:
-        rows = [
-            {BASE_NAMESPACE: image_to_row(image, columns)}
-            for page in self._list_pages(filter)
-            for image in page.images
-        ]
-        return to_frame(rows, ["id", *columns])
+        rows = self._read_rows(columns, filter)
+        return self._to_table(rows, columns)
+
+    def _read_rows(self, columns: Mapping[str, str], filter: Filter | None) -> list[dict[str, Any]]:
+        return [image_to_row(image, columns) for page in self._list_pages(filter) for image in page.images]
+
+    def _to_table(self, rows: Iterable[Mapping[str, Any]], columns: Iterable[str]) -> pandas.DataFrame:
+        # This precedes the import, because `to_frame` explains how to install pandas if it is missing.
+        frame = to_frame(({BASE_NAMESPACE: row} for row in rows), ["id", *columns])
+
+        from omma._image_tables import ImageTable
+
+        table = ImageTable(frame)
+        table._thumbnail_loader = self._thumbnail_loader
+        return table
 
 
 def _highest_first(table: pandas.DataFrame) -> pandas.DataFrame:

@@ -6,9 +6,10 @@ from __future__ import annotations
 import math
 import os
 import warnings
-from collections.abc import Iterator, Iterable, Mapping
+from collections.abc import Iterator, Iterable
 from typing import TYPE_CHECKING
 
+from omma._classes import ClassEmbeddings, Classes, combine_embeddings, to_definitions, vocabulary_warning
 from omma._filters import Filter
 from omma._images import ImageInput, to_bytes_or_embedding
 from omma._matrices import stack_embeddings
@@ -60,31 +61,33 @@ class CollectionEmbeddings(CollectionBase):
         if isinstance(images, (str, bytes, os.PathLike)) or len(getattr(images, "shape", ())) in (2, 3):
             raise invalid_argument("pass a list of images; embed takes a single one")
         inputs = _text_inputs(texts) if images is None else map(_image_input, images)
-        return (self._embed(inputs, self._vector_field(field)))[0]
+        vector_field = self._vector_field(field)
+        request = pb.EmbedRequest(collection=self.name, field=vector_field.name)
+        nan_embedding = pb.Embedding(values=[math.nan] * vector_field.dimension)
 
-    def classify(
-        self, classes: Iterable[str] | Mapping[str, str], *, filter: Filter | None = None, field: str = ""
-    ) -> Classification:
+        embeddings = []
+        for text, result in self._embed(request, inputs):
+            if not result.embedding.values:
+                warnings.warn(f"{text!r} is outside the model's vocabulary: its embedding is NaN", stacklevel=2)
+            elif result.unknown_words:
+                warnings.warn(unknown_words_message(result.unknown_words), stacklevel=2)
+            embeddings.append(result.embedding if result.embedding.values else nan_embedding)
+        return stack_embeddings(embeddings, vector_field.dimension)
+
+    def classify(self, classes: Classes, *, filter: Filter | None = None, field: str = "") -> Classification:
         """Scores each image that matches the filter for each class, without any labels (zero-shot). Stores nothing.
 
-        - `classes`: class names, or a dict from names to descriptions: `{"outerwear": "a jacket or a coat"}`. A class
-          outside the model's vocabulary is never assigned, and causes a warning. Raises InvalidArgumentError if all
-          classes are unknown.
+        - `classes`: class names, or a dict from names to descriptions: `{"outerwear": "a jacket or a coat"}`. If you
+          run the model yourself, pass embeddings instead of descriptions. A class outside the model's vocabulary is
+          never assigned, and causes a warning. Raises InvalidArgumentError if all classes are unknown.
         - `field`: the field to use. Default: the same field as for text search.
         """
         import numpy as np
 
-        descriptions = (
-            classes if isinstance(classes, Mapping) else {name: name for name in to_string_list("classes", classes)}
-        )
-        class_embeddings, vector_field = self._embed(
-            _text_inputs(descriptions.values()), self._vector_field(field) if field else None
-        )
-        if np.isnan(class_embeddings).all():
-            raise invalid_argument(f"{vector_field.name} knows none of the classes; describe them in other words")
-        parts = [(ids, matrix @ class_embeddings.T) for ids, matrix in self._embedding_pages(filter, vector_field)]
+        embedded = self._embed_classes(classes, field)
+        parts = [(ids, matrix @ embedded.matrix.T) for ids, matrix in self._embedding_pages(filter, embedded.field)]
         return Classification(
-            [id for ids, _ in parts for id in ids], [*descriptions], np.concatenate([scores for _, scores in parts])
+            [id for ids, _ in parts for id in ids], embedded.names, np.concatenate([scores for _, scores in parts])
         )
 
     def to_parquet(
@@ -145,11 +148,23 @@ class CollectionEmbeddings(CollectionBase):
         if missing_count:
             warnings.warn(f"{missing_count:,} images lack {field.name}, and were left out", stacklevel=4)
 
-    def _embed(self, inputs: Iterable[pb.EmbedInput], field: Field | None) -> tuple[NDArray[np.float32], Field]:
-        """Returns the embeddings of `inputs` and the field that was used. If `field` is None, the server chooses it."""
-        request = pb.EmbedRequest(collection=self.name, field=field.name if field else "")
+    def _embed_classes(self, classes: Classes, field: str, stacklevel: int = 3) -> ClassEmbeddings:
+        """Embeds the classes, and warns about unknown words. If `field` is empty, uses the field of text searches."""
+        definitions = to_definitions(classes)
+        texts = {name: text for name, text in definitions.items() if isinstance(text, str)}
+        request = pb.EmbedRequest(collection=self.name, field=field)
+
+        text_results = {}
+        for name, (text, result) in zip(texts, self._embed(request, _text_inputs(texts.values())), strict=True):
+            if warning := vocabulary_warning(name, text, result):
+                warnings.warn(warning, stacklevel=stacklevel)
+            text_results[name] = result
+        return combine_embeddings(definitions, text_results, self._vector_field(request.field))
+
+    def _embed(self, request: pb.EmbedRequest, inputs: Iterable[pb.EmbedInput]) -> list[tuple[str, pb.EmbedResult]]:
+        """Returns the text, if any, and the result of each input. Sets an empty `request.field` to the server's choice."""
         all_batches = split_into_batches(inputs)
-        results: list[pb.EmbedResult] = []
+        results: list[tuple[str, pb.EmbedResult]] = []
 
         # Reading and encoding images would block the event loop.
         while batch := next(all_batches, None):
@@ -157,18 +172,8 @@ class CollectionEmbeddings(CollectionBase):
                 if error := from_status(result.error):
                     error.add_note(f"Input {len(results)} failed.")
                     raise error
-                if not result.embedding.values:
-                    warnings.warn(
-                        f"{embed_input.text!r} is outside the model's vocabulary: its embedding is NaN", stacklevel=3
-                    )
-                elif result.unknown_words:
-                    warnings.warn(unknown_words_message(result.unknown_words), stacklevel=3)
-                results.append(result)
-
-        field = field or self._vector_field(request.field)
-        nan_embedding = pb.Embedding(values=[math.nan] * field.dimension)
-        embeddings = [result.embedding if result.embedding.values else nan_embedding for result in results]
-        return stack_embeddings(embeddings, field.dimension), field
+                results.append((embed_input.text, result))
+        return results
 
 
 def _text_inputs(texts: Iterable[str] | None) -> list[pb.EmbedInput]:

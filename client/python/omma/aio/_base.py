@@ -67,6 +67,8 @@ class CollectionBase:
             if result.dropped_fields and not image.drop_content:
                 dropped_fields = ", ".join(result.dropped_fields)
                 warnings.warn(f"upserting {result.id!r} dropped these fields: {dropped_fields}", stacklevel=4)
+            for warning in result.warnings:
+                warnings.warn(f"{result.id!r}: {warning}", stacklevel=4)
         return [WriteResult._from_proto(result) for result in response.results]
 
     async def _write(self, method: str, request: Message, response_type: type[_WriteResponse]) -> _WriteResponse:

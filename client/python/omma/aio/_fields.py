@@ -13,15 +13,16 @@ from pathlib import Path
 from typing import Any
 
 from omma import _model_files
-from omma._exploration import Tags, new_field
+from omma._classes import Classes
+from omma._exploration import new_field
 from omma._images import new_image, pack_query_sample
 from omma._progress import ProgressLine
 from omma._proto import api_pb2 as pb
 from omma._settings import Backoff, new_request_id
-from omma._values import MAX_DIMENSION, check_positive_int, check_string
-from omma.aio._base import CollectionBase
+from omma._values import MAX_DIMENSION, check_positive_int, check_string, to_string_list
 from omma.aio._connection import Connection
 from omma.aio._jobs import Jobs
+from omma.aio._matrices import CollectionEmbeddings
 from omma.errors import AccessError, AlreadyExistsError, DeadlineError, UnavailableError, invalid_argument
 from omma.results import CollectionInfo, Job
 
@@ -34,7 +35,7 @@ _MAX_UPLOAD_STALLS = 10
 _MAX_UPSERT_IMAGES = 256
 
 
-class CollectionFields(CollectionBase):
+class CollectionFields(CollectionEmbeddings):
     """The `Collection` methods that manage fields. A collection has up to 16, which `CollectionInfo.fields` lists."""
 
     async def add_model(
@@ -118,7 +119,7 @@ class CollectionFields(CollectionBase):
         query_sample: Any = None,
         source: str = "",
         input: str = "",
-        tags: Tags = (),
+        tags: Classes = (),
         cluster_names: Iterable[str] = (),
         labels: str = "",
         min_score: float | None = None,
@@ -139,8 +140,9 @@ class CollectionFields(CollectionBase):
           and `mislabeled`. `CollectionExploration` explains them, and returns the values as tables.
         """
         source = source or (name if dimension is None else "")
+        settings = await self._tag_settings(name, tags, input)
         field = new_field(
-            name, source, input=input, tags=tags, cluster_names=cluster_names, labels=labels, min_score=min_score
+            name, source, input=input, tags=settings, cluster_names=cluster_names, labels=labels, min_score=min_score
         )
         field.background = background
         if dimension is None:
@@ -154,6 +156,23 @@ class CollectionFields(CollectionBase):
         if query_sample is not None:
             await set_query_sample(self._connection, field, query_sample)
         return CollectionInfo._from_proto((await self._add(field)).collection)
+
+    async def _tag_settings(self, name: str, tags: Classes, input: str) -> pb.TagSettings | None:
+        """Returns the settings of the tags field `name`, without unknown tags. Returns None if `tags` is empty."""
+        tags = tags if isinstance(tags, Mapping) else to_string_list("tags=", tags)
+        if not tags:
+            return None
+
+        info = await self._info()
+        existing = info.fields.get(name)
+        # Names can refer to the tags of an existing field, which may have been defined by descriptions or embeddings.
+        if existing and not isinstance(tags, Mapping) and {*tags} <= {*existing.tags}:
+            return pb.TagSettings(names=tags)
+
+        # Like the server, replace a default field that is a learned projection with its input.
+        default_input = (existing or info.fields[info.default_field]).input or info.default_field
+        embedded = await self._embed_classes(tags, input or default_input, stacklevel=4)
+        return embedded.to_tag_settings(tags)
 
     async def _add(self, field: pb.Field) -> pb.AddFieldResponse:
         request = pb.AddFieldRequest(collection=self.name, field=field, request_id=new_request_id())

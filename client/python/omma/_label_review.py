@@ -1,0 +1,30 @@
+"""Decides which labels need a review. The web UI follows the same convention."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+# Above this score, another label has more votes than the image's own.
+_OUTVOTED_SCORE = 0.5
+
+
+def reviewed_attribute(label_attribute: str) -> str:
+    """Returns the name of the attribute in which a review records the resulting label."""
+    return f"{label_attribute}_reviewed"
+
+
+def apply_review(row: Mapping[str, Any]) -> dict[str, Any]:
+    """Replaces the cell `reviewed_label` with `needs_review`, and resets the `score` of a label that is no longer in doubt.
+
+    The server does not recompute a score when the label changes, so a high score may refer to an earlier label.
+    """
+    cells = dict(row)
+    reviewed_label = cells.pop("reviewed_label")
+    is_outvoted = cells["score"] is not None and cells["score"] > _OUTVOTED_SCORE
+    is_resolved = cells["label"] in (None, cells["suggested_label"], reviewed_label)
+
+    cells["needs_review"] = is_outvoted and not is_resolved
+    if is_outvoted and is_resolved:
+        cells["score"] = 0.0
+    return cells
