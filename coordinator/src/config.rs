@@ -17,6 +17,7 @@ use omma_common::serve::ConnectionLimits;
 use omma_common::tls::args::{PeerTlsArgs, PublicTlsArgs};
 
 use self::quotas::QuotaArgs;
+use crate::activities::Activities;
 use crate::originals::Originals;
 
 /// The lowest allowed value of `--max-message-bytes`: an image of the default maximum size, plus 1 MiB for the rest of
@@ -78,6 +79,9 @@ pub struct Args {
     /// Access to the original image files, if this process can read them.
     #[arg(skip)]
     pub originals: Option<Arc<dyn Originals>>,
+    /// The progress of other work in this process, which the web UI shows.
+    #[arg(skip)]
+    pub activities: Activities,
     /// The health probes that the admin port serves.
     #[arg(skip)]
     pub probes: Probes,

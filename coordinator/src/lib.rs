@@ -18,6 +18,7 @@
 #![forbid(unsafe_code)]
 
 pub mod access;
+mod activities;
 mod api;
 mod cluster_map;
 mod config;
@@ -37,6 +38,7 @@ mod search;
 mod server;
 mod validate;
 
+pub use activities::{Activities, ActivityKind};
 pub use config::{AccessArgs, Args, HttpArgs, Limits};
-pub use originals::Originals;
+pub use originals::{OriginalFile, Originals};
 pub use server::run;

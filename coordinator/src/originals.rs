@@ -3,7 +3,7 @@
 //! A cluster stores only thumbnails. `omma serve`, the single-process server, may also be able to read the full-size
 //! files from which the images were indexed.
 
-use std::fmt;
+use std::{fmt, io};
 
 use omma_proto::v1 as pb;
 
@@ -15,4 +15,21 @@ pub trait Originals: fmt::Debug + Send + Sync {
     /// # Errors
     /// Returns a message for the user if the original is unavailable. The message must not reveal file paths.
     fn render(&self, collection: &str, image: &pb::Image, size: u32) -> Result<Vec<u8>, String>;
+
+    /// Opens the file from which `image` was indexed, with the same checks as [`Originals::render`]. For a page, this
+    /// is the whole document. This method blocks.
+    ///
+    /// # Errors
+    /// Returns a message for the user if the original is unavailable. The message must not reveal file paths.
+    fn open(&self, collection: &str, image: &pb::Image) -> Result<OriginalFile, String>;
+}
+
+/// An original file that is ready to be downloaded.
+pub struct OriginalFile {
+    /// The file's name, without its folder.
+    pub name: String,
+    /// The file's size in bytes.
+    pub size: u64,
+    /// The file's content in small chunks. Reading a chunk blocks, and an error aborts the download.
+    pub chunks: Box<dyn Iterator<Item = io::Result<Vec<u8>>> + Send>,
 }

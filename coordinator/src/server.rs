@@ -24,7 +24,7 @@ use crate::api::{Api, RPC_TABLE, transport_errors};
 use crate::cluster_map::ClusterCache;
 use crate::config::Args;
 use crate::context::Coordinator;
-use crate::http::originals::OriginalRenderer;
+use crate::http::originals::OriginalSource;
 use crate::http::{self, Gateway};
 use crate::node_client::NodePool;
 
@@ -92,10 +92,11 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
             coordinator.limiters.clone(),
             coordinator.authenticator.clone(),
         );
-        gateway.original_renderer = args
+        gateway.activities = args.activities.clone();
+        gateway.original_source = args
             .originals
             .clone()
-            .map(|originals| OriginalRenderer::new(originals, coordinator.cluster.watch()));
+            .map(|originals| OriginalSource::new(originals, coordinator.cluster.watch()));
         // The HTTP port accepts a quarter as many connections as the gRPC port.
         let connections = ConnectionLimits {
             max_connections: connections.max_connections.div_ceil(4),

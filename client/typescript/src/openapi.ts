@@ -210,6 +210,23 @@ export interface paths {
         patch: operations["UpdateCollection"];
         trace?: never;
     };
+    "/v1/collections/{collection}/activities": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** @description Returns a collection, and the progress of the work that `omma serve FOLDER` does for it. */
+        get: operations["ListActivities"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/collections/{collection}/backup": {
         parameters: {
             query?: never;
@@ -471,6 +488,23 @@ export interface paths {
         head?: never;
         /** @description Sets and removes attributes of one image. */
         patch: operations["UpdateImage"];
+        trace?: never;
+    };
+    "/v1/collections/{collection}/images/{id}/download": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** @description Returns the original file unchanged, with all its metadata. Requires `omma serve --originals`. */
+        get: operations["DownloadOriginal"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
         trace?: never;
     };
     "/v1/collections/{collection}/images/{id}/original": {
@@ -905,6 +939,29 @@ export interface paths {
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
+        /** @description Work that is in progress. */
+        Activity: {
+            /**
+             * Format: uint64
+             * @description The amount of completed work. The unit depends on `kind`.
+             */
+            done: number;
+            kind: components["schemas"]["ActivityKind"];
+            /**
+             * Format: uint64
+             * @description The total amount of work, or 0 if it is unknown.
+             */
+            total: number;
+        };
+        /**
+         * @description A kind of work that `omma serve` does for a collection.
+         *     - "indexing": Indexing a folder. Progress is counted in files.
+         *     - "downloading_model": Downloading a model. Progress is counted in bytes.
+         *     - "loading_model": Loading a downloaded model.
+         *     - "backfilling": Computing a new model's embeddings for the stored images. Progress is counted in images.
+         * @enum {string}
+         */
+        ActivityKind: "indexing" | "downloading_model" | "loading_model" | "backfilling";
         /** @description A named set of images. */
         AddFieldResponse: {
             /** Format: date-time */
@@ -1416,6 +1473,10 @@ export interface components {
              * @default false
              */
             without_thumbnails?: boolean;
+        };
+        CollectionActivities: {
+            activities: components["schemas"]["Activity"][];
+            collection: components["schemas"]["Collection"];
         };
         CompareCollectionsResponse: {
             /**
@@ -2320,7 +2381,7 @@ export interface components {
              *     - All formats: taken, taken_source, year, camera, exposure, software, width, height, format, bytes, quality,
              *        traits, title, caption, keywords, rating, has_place, page and pages. `taken` is the capture time, `traits` lists
              *        properties such as animation or transparency, and `has_place` says whether the file has a GPS location.
-             *     - PDF and SVG: page_text.
+             *     - PDF and SVG: page_text, and warnings (what could not be rendered or read in full).
              *     - DICOM: modality, body_part and series.
              *     - With Collection.keep_gps: place.latitude and place.longitude.
              *     - If the client sent them: folder, boxes, link (the file is a symbolic link), missing (the file was absent when its
@@ -2522,7 +2583,7 @@ export interface components {
              *     - All formats: taken, taken_source, year, camera, exposure, software, width, height, format, bytes, quality,
              *        traits, title, caption, keywords, rating, has_place, page and pages. `taken` is the capture time, `traits` lists
              *        properties such as animation or transparency, and `has_place` says whether the file has a GPS location.
-             *     - PDF and SVG: page_text.
+             *     - PDF and SVG: page_text, and warnings (what could not be rendered or read in full).
              *     - DICOM: modality, body_part and series.
              *     - With Collection.keep_gps: place.latitude and place.longitude.
              *     - If the client sent them: folder, boxes, link (the file is a symbolic link), missing (the file was absent when its
@@ -2828,7 +2889,7 @@ export interface components {
         MapSettings: {
             /**
              * @description The names of the map's clusters: up to 256 distinct strings of at most 64 bytes. In a request without a layout,
-             *     these are the candidates from which the server chooses, and the default is a list of everyday words.
+             *     these are the candidates from which the server chooses. The default is the images' labels, or everyday words.
              * @default []
              */
             cluster_names?: string[];
@@ -3946,6 +4007,8 @@ export interface components {
             error?: components["schemas"]["Failure"];
             id: string;
             session_token?: string;
+            /** @description For an upsert: what could not be rendered or read in full, and why. The image is stored nonetheless. */
+            warnings?: string[];
         };
         UpsertImagesResponse: {
             /** @description In the order of the request. */
@@ -4041,6 +4104,8 @@ export interface components {
             /** @description Absent or code 0 if the image is stored. */
             error?: components["schemas"]["Failure"];
             id: string;
+            /** @description For an upsert: what could not be rendered or read in full, and why. The image is stored nonetheless. */
+            warnings?: string[];
         };
     };
     responses: never;
@@ -4697,6 +4762,37 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["UpdateCollectionResponse"];
+                };
+            };
+            /** @description Error. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
+    ListActivities: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                collection: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["CollectionActivities"];
                 };
             };
             /** @description Error. */
@@ -5660,6 +5756,42 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["UpsertImageResponse"];
+                };
+            };
+            /** @description Error. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
+    DownloadOriginal: {
+        parameters: {
+            query?: {
+                consistency?: components["schemas"]["Consistency"];
+            };
+            header?: {
+                "omma-session-token"?: string;
+            };
+            path: {
+                collection: string;
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/octet-stream": string;
                 };
             };
             /** @description Error. */

@@ -37,8 +37,6 @@ pub struct Layout {
 /// A group of landmarks that are close together on the map.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cluster {
-    /// The mean of the members' embeddings.
-    pub mean: Vec<f32>,
     /// The mean of the members' positions.
     pub position: [f32; 2],
 }
@@ -91,20 +89,18 @@ pub fn compute_layout(embeddings: &[Vec<f32>], component_count: usize) -> Layout
     Layout {
         projection: [mean.as_slice(), components.as_slice()].concat(),
         landmarks,
-        clusters: summarize_clusters(embeddings, &positions, &labels),
+        clusters: summarize_clusters(&positions, &labels),
     }
 }
 
-/// Computes the mean embedding and the mean position of each cluster. `labels` holds the cluster of each embedding.
-fn summarize_clusters(embeddings: &[Vec<f32>], positions: &[Point], labels: &[usize]) -> Vec<Cluster> {
+/// Computes the mean position of each cluster. `labels` holds the cluster of each position.
+fn summarize_clusters(positions: &[Point], labels: &[usize]) -> Vec<Cluster> {
     let cluster_count = labels.iter().max().map_or(0, |max_label| max_label + 1);
     let summarize = |cluster: usize| {
         let members = (0..labels.len()).filter(|&index| labels[index] == cluster);
-        let (member_embeddings, member_positions): (Vec<_>, Vec<_>) =
-            members.map(|index| (&embeddings[index], positions[index])).unzip();
+        let member_positions: Vec<Point> = members.map(|index| positions[index]).collect();
         let center = stack_columns(&member_positions).column_mean();
         Cluster {
-            mean: stack_columns(&member_embeddings).column_mean().as_slice().to_vec(),
             position: [center[0], center[1]],
         }
     };
@@ -218,7 +214,7 @@ mod tests {
 
             assert!(layout.projection.iter().all(|value| value.is_finite()));
             for cluster in &layout.clusters {
-                assert!(cluster.mean.iter().all(|value| value.is_finite()));
+                assert!(cluster.position.iter().all(|value| value.is_finite()));
             }
             for landmark in &layout.landmarks {
                 assert!(

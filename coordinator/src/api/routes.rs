@@ -101,6 +101,11 @@ fn add_image_rpcs(table: &mut RpcTable) {
             GET,
             "/v1/collections/{collection}/images/{id}/original",
             http::originals::original_endpoint(),
+        )
+        .route(
+            GET,
+            "/v1/collections/{collection}/images/{id}/download",
+            http::originals::download_endpoint(),
         );
     table
         .unary_in_collection(Read, read::batch_get_images, |request| {
@@ -219,7 +224,12 @@ fn add_collection_rpcs(table: &mut RpcTable) {
         .json_route(GET, "/v1/collections");
     table
         .unary(Read, collections::get, |request| CollectionOrAlias(&request.collection))
-        .json_route(GET, "/v1/collections/{collection}");
+        .json_route(GET, "/v1/collections/{collection}")
+        .route(
+            GET,
+            "/v1/collections/{collection}/activities",
+            http::activities::list_endpoint(),
+        );
     table
         .idempotent(Admin, collections::create, |request| Collection(&request.collection))
         .json_route(PUT, "/v1/collections/{collection}");

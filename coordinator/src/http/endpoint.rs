@@ -56,8 +56,10 @@ pub(crate) struct Endpoint {
     pub(super) file_part: &'static str,
     /// Whether the response is a stream of server-sent events.
     pub(super) is_stream: bool,
-    /// The schema of the response, or `None` if the response is a JPEG.
+    /// The schema of the response, or `None` if the response is a file.
     pub(super) response_schema: Option<SchemaFn>,
+    /// The media type of the response, if it is a file.
+    pub(super) response_file_type: &'static str,
     pub(super) serve: fn(RestCall) -> BoxFuture<'static, RestResult>,
 }
 
@@ -74,6 +76,7 @@ impl Endpoint {
             body: BodyKind::Empty,
             file_part: QUERY_FILE_PART,
             response_schema: Some(SchemaGenerator::subschema_for::<Res>),
+            response_file_type: "image/jpeg",
             serve,
         }
     }

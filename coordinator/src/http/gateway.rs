@@ -10,7 +10,7 @@ use axum::http::uri::PathAndQuery;
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt, stream};
 use http_body_util::BodyExt;
-use omma_common::deadline::TIMEOUT_HEADER;
+use omma_common::deadline::{MESSAGE_TIMEOUT_HEADER, TIMEOUT_HEADER};
 use omma_common::error::{ApiError, Reason};
 use omma_common::fair::QuotaGuard;
 use omma_common::serve::{ConnectInfo, hold_until_sent};
@@ -24,17 +24,24 @@ use tower::util::BoxCloneSyncService;
 
 use super::error::RestError;
 use super::form::{self, Form};
-use super::originals::OriginalRenderer;
+use super::originals::OriginalSource;
 use super::request::RestRequest;
 use super::response::{RestResult, json_response};
 use crate::access::{Authenticator, Caller, ClientId, Limiters, WorkKind, gzip, out_of_memory};
+use crate::activities::Activities;
 use crate::router::to_outcome_unknown;
 
 /// The gRPC services, wrapped in the same middleware as on the gRPC port.
 type Services = BoxCloneSyncService<http::Request<GrpcBody>, http::Response<GrpcBody>, Infallible>;
 
 /// The headers that are copied to the gRPC request: credentials, deadline and trace context.
-const FORWARDED_HEADERS: [&str; 4] = ["authorization", TIMEOUT_HEADER, "traceparent", "tracestate"];
+const FORWARDED_HEADERS: [&str; 5] = [
+    "authorization",
+    TIMEOUT_HEADER,
+    MESSAGE_TIMEOUT_HEADER,
+    "traceparent",
+    "tracestate",
+];
 
 /// Bodies up to this size are parsed or serialized directly on the async worker.
 const MAX_INLINE_BODY_BYTES: usize = 32 << 10;
@@ -52,8 +59,9 @@ pub(crate) struct Gateway {
     authenticator: Authenticator,
     /// The maximum size of a request body, or of one line of an NDJSON body.
     pub(super) max_body_bytes: usize,
-    /// Renders images from their original files on disk. Set only by `omma serve --originals`.
-    pub(crate) original_renderer: Option<Arc<OriginalRenderer>>,
+    /// Reads original files from disk. Set only by `omma serve`.
+    pub(crate) original_source: Option<Arc<OriginalSource>>,
+    pub(crate) activities: Activities,
 }
 
 impl Gateway {
@@ -76,7 +84,8 @@ impl Gateway {
             limiters,
             authenticator,
             max_body_bytes,
-            original_renderer: None,
+            original_source: None,
+            activities: Activities::default(),
         }
     }
 

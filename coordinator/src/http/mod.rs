@@ -3,6 +3,7 @@
 //! Each route maps to one RPC, as listed in `api/routes.rs`. The RPC runs with the caller's credentials and address, and
 //! passes the same checks as on the gRPC port. Most routes need no custom handler: see [`Endpoint`].
 
+pub(crate) mod activities;
 mod assets;
 mod boxes;
 pub(crate) mod cluster;

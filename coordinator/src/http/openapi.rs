@@ -114,7 +114,7 @@ fn flatten_enum(schema: &mut Value) {
 fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
     let endpoint = &route.endpoint;
     let response = match (endpoint.response_schema.map(|schema| schema(generator)), endpoint.body) {
-        (None, _) => json!({ "image/jpeg": { "schema": file_schema() } }),
+        (None, _) => json!({ endpoint.response_file_type: { "schema": file_schema() } }),
         (Some(schema), _) if endpoint.is_stream => json!({ EVENT_STREAM: { "schema": schema } }),
         (Some(schema), BodyKind::Ndjson(_)) => json!({ NDJSON: { "schema": schema } }),
         (Some(schema), _) => json!({ JSON: { "schema": schema } }),

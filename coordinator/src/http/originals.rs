@@ -1,10 +1,11 @@
-//! The route that renders an image from its original file on disk, at a higher resolution than the stored thumbnail.
+//! The routes that serve an image's original file from disk, either rendered as a JPEG or unchanged as a download.
 //!
-//! The route calls `GetImage` first, so it requires the same permissions as that RPC.
+//! Both routes call `GetImage` first, so they require the same permissions as that RPC.
 
-use std::fmt;
 use std::sync::Arc;
+use std::{fmt, io};
 
+use axum::body::Body;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use omma_common::error::{ApiError, Reason};
@@ -14,24 +15,27 @@ use serde::Deserialize;
 use tokio::sync::watch;
 
 use super::endpoint::Endpoint;
-use super::gateway::RestCall;
+use super::gateway::{Gateway, RestCall};
 use super::request::RestRequest;
 use super::response::RestResult;
+use crate::access::ClientId;
 use crate::cluster_map::ClusterMap;
-use crate::originals::Originals;
+use crate::originals::{OriginalFile, Originals};
 
 /// The allowed lengths of the rendered image's longer side.
 const SIZE_RANGE_PIXELS: std::ops::RangeInclusive<u32> = 256..=4096;
 const DEFAULT_SIZE_PIXELS: u32 = 2048;
+/// Downloads never declare their real media type, so that a browser cannot run a script in an SVG or PDF file.
+const DOWNLOAD_MEDIA_TYPE: &str = "application/octet-stream";
 
-/// Renders original files through [`Originals`]. Requests may use a collection's alias, which is resolved with the
+/// Reads original files through [`Originals`]. Requests may use a collection's alias, which is resolved with the
 /// cluster map (the coordinator's copy of the cluster metadata).
-pub(crate) struct OriginalRenderer {
+pub(crate) struct OriginalSource {
     originals: Arc<dyn Originals>,
     cluster_map: watch::Receiver<Option<Arc<ClusterMap>>>,
 }
 
-impl OriginalRenderer {
+impl OriginalSource {
     pub(crate) fn new(
         originals: Arc<dyn Originals>,
         cluster_map: watch::Receiver<Option<Arc<ClusterMap>>>,
@@ -40,7 +44,7 @@ impl OriginalRenderer {
     }
 }
 
-impl fmt::Debug for OriginalRenderer {
+impl fmt::Debug for OriginalSource {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.originals.fmt(formatter)
     }
@@ -54,7 +58,7 @@ struct OriginalParameters {
 }
 
 pub(crate) fn original_endpoint() -> Endpoint {
-    let endpoint = Endpoint::new::<()>(|call| Box::pin(serve(call))).with_operation_id("GetOriginal");
+    let endpoint = Endpoint::new::<()>(|call| Box::pin(serve_rendition(call))).with_operation_id("GetOriginal");
     Endpoint {
         response_schema: None,
         extra_parameters: Some(OriginalParameters::json_schema),
@@ -63,7 +67,17 @@ pub(crate) fn original_endpoint() -> Endpoint {
     .with_description("Returns the original image as a screen-sized JPEG. Requires `omma serve --originals`.")
 }
 
-async fn serve(call: RestCall) -> RestResult {
+pub(crate) fn download_endpoint() -> Endpoint {
+    let endpoint = Endpoint::new::<()>(|call| Box::pin(serve_download(call))).with_operation_id("DownloadOriginal");
+    Endpoint {
+        response_schema: None,
+        response_file_type: DOWNLOAD_MEDIA_TYPE,
+        ..endpoint
+    }
+    .with_description("Returns the original file unchanged, with all its metadata. Requires `omma serve --originals`.")
+}
+
+async fn serve_rendition(call: RestCall) -> RestResult {
     let gateway = call.gateway.clone();
     let request = &call.rest_request;
     let client = gateway.client_id(&request.headers, call.connection.as_ref());
@@ -90,12 +104,6 @@ async fn serve(call: RestCall) -> RestResult {
         .into());
     }
 
-    let unavailable_error =
-        |cause: &str| ApiError::new(Reason::ImageNotFound, format!("no original is available: {cause}"));
-    let renderer = gateway
-        .original_renderer
-        .as_ref()
-        .ok_or_else(|| unavailable_error("start `omma serve` with --originals"))?;
     let etag = format!("\"{}-{size}\"", blake3::hash(&image.content_digest).to_hex());
     let headers = [
         (header::CONTENT_TYPE, "image/jpeg"),
@@ -105,6 +113,67 @@ async fn serve(call: RestCall) -> RestResult {
     if if_none_match.is_some_and(|if_none_match| if_none_match == etag) {
         return Ok((StatusCode::NOT_MODIFIED, headers).into_response());
     }
+
+    let jpeg = read_originals(&gateway, client, &collection_or_alias, move |originals, collection| {
+        originals.render(collection, &image, size)
+    })
+    .await?;
+    Ok(gateway.reserve_memory_until_sent(client, (headers, jpeg).into_response())?)
+}
+
+async fn serve_download(call: RestCall) -> RestResult {
+    let gateway = call.gateway.clone();
+    let client = gateway.client_id(&call.rest_request.headers, call.connection.as_ref());
+    let collection_or_alias = call.rest_request.path.get("collection").cloned().unwrap_or_default();
+
+    let image = call
+        .call_rpc::<pb::GetImageRequest, pb::GetImageResponse>(RestRequest::parse_parameters)
+        .await?
+        .image
+        .unwrap_or_default();
+    let file = read_originals(&gateway, client, &collection_or_alias, move |originals, collection| {
+        originals.open(collection, &image)
+    })
+    .await?;
+
+    let headers = [
+        (header::CONTENT_TYPE, DOWNLOAD_MEDIA_TYPE.to_owned()),
+        (header::CONTENT_LENGTH, file.size.to_string()),
+        (header::CONTENT_DISPOSITION, content_disposition(&file.name)),
+        (header::CACHE_CONTROL, "no-store".to_owned()),
+    ];
+    let body = Body::from_stream(futures::stream::try_unfold(file, read_chunk));
+    Ok((headers, body).into_response())
+}
+
+/// Returns the next chunk together with the rest of the file, or `None` at its end.
+async fn read_chunk(mut file: OriginalFile) -> io::Result<Option<(Vec<u8>, OriginalFile)>> {
+    let (chunk, file) = tokio::task::spawn_blocking(move || (file.chunks.next(), file)).await?;
+    Ok(chunk.transpose()?.map(|chunk| (chunk, file)))
+}
+
+/// Builds the `Content-Disposition` of a download (RFC 6266), with an ASCII name for clients that ignore `filename*`.
+fn content_disposition(name: &str) -> String {
+    let ascii_name = name.replace(|c: char| !(c.is_ascii_alphanumeric() || " .-()".contains(c)), "_");
+    let form_encoded_name: String = form_urlencoded::byte_serialize(name.as_bytes()).collect();
+    let encoded_name = form_encoded_name.replace('+', "%20").replace('*', "%2A");
+    format!("attachment; filename=\"{ascii_name}\"; filename*=UTF-8''{encoded_name}")
+}
+
+/// Calls `read` with the collection's name on a blocking thread. Only a few calls run at a time, because each holds a
+/// whole file in memory.
+async fn read_originals<T: Send + 'static>(
+    gateway: &Gateway,
+    client: ClientId,
+    collection_or_alias: &str,
+    read: impl FnOnce(&dyn Originals, &str) -> Result<T, String> + Send + 'static,
+) -> Result<T, ApiError> {
+    let unavailable_error =
+        |cause: &str| ApiError::new(Reason::ImageNotFound, format!("no original is available: {cause}"));
+    let source = gateway
+        .original_source
+        .as_ref()
+        .ok_or_else(|| unavailable_error("start `omma serve` with --originals"))?;
 
     let overloaded_error = || {
         ApiError::new(
@@ -118,21 +187,32 @@ async fn serve(call: RestCall) -> RestResult {
         .acquire(client.0)
         .await
         .ok_or_else(overloaded_error)?;
-    let collection = renderer
+    let collection = source
         .cluster_map
         .borrow()
         .as_ref()
-        .map_or(&*collection_or_alias, |map| map.resolve_alias(&collection_or_alias))
+        .map_or(collection_or_alias, |map| map.resolve_alias(collection_or_alias))
         .to_owned();
-    let originals = renderer.originals.clone();
-    let render_task = tokio::task::spawn_blocking(move || {
-        // Hold the permit until rendering ends, even if the client disconnects.
+    let originals = source.originals.clone();
+    let task = tokio::task::spawn_blocking(move || {
+        // Hold the permit until reading ends, even if the client disconnects.
         let _permit = permit;
-        originals.render(&collection, &image, size)
+        read(&*originals, &collection)
     });
-    let jpeg = render_task
-        .await
+    task.await
         .map_err(|error| ApiError::new(Reason::Internal, error.to_string()))?
-        .map_err(|cause| unavailable_error(&cause))?;
-    Ok(gateway.reserve_memory_until_sent(client, (headers, jpeg).into_response())?)
+        .map_err(|cause| unavailable_error(&cause))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_name_cannot_escape_from_its_header() {
+        assert_eq!(
+            content_disposition("é +*\";\r\n.jpg"),
+            "attachment; filename=\"_ ______.jpg\"; filename*=UTF-8''%C3%A9%20%2B%2A%22%3B%0D%0A.jpg"
+        );
+    }
 }

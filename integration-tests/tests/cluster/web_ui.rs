@@ -3,9 +3,13 @@
 mod alerts;
 mod boxes;
 mod duplicates;
+mod labels;
 mod map;
 pub(crate) mod models;
+mod navigation;
+mod progress;
 mod timeline;
+pub(crate) mod viewer;
 
 use anyhow::{Result, ensure};
 use omma_client::Omma;
@@ -65,11 +69,14 @@ pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
         .await?;
     accessibility::check(&mut browser, "the cluster").await?;
 
+    navigation::check(&mut browser, port).await?;
+    progress::check(&mut browser, port).await?;
     thousand_images::check(&mut browser, port, omma).await?;
     timeline::check(&mut browser, port).await?;
     duplicates::check(&mut browser, port).await?;
     boxes::check(&mut browser, port).await?;
     alerts::check(&mut browser, port).await?;
+    labels::check(&mut browser, port).await?;
     map::check(&mut browser, port).await?;
     ensure!(browser.problems.is_empty(), "{:?}", browser.problems);
     Ok(())
@@ -215,13 +222,10 @@ async fn type_without_focus(browser: &mut Browser) -> Result<()> {
     let message = browser
         .evaluate("document.querySelector('#summary').textContent")
         .await?;
-    ensure!(message == "No good matches.", "no image shows a vase: {message}");
-    let are_all_dimmed =
-        "[...document.querySelectorAll('.hit')].every((tile) => tile.matches('.dim') && tile.hit.relevance < 0.5)";
-    ensure!(
-        browser.evaluate(are_all_dimmed).await? == true,
-        "images that do not match should be dimmed"
-    );
+    ensure!(message == "Closest results", "no image shows a vase: {message}");
+    let are_all_opaque =
+        "[...document.querySelectorAll('.tile-button')].every((tile) => getComputedStyle(tile).opacity === '1')";
+    ensure!(browser.evaluate(are_all_opaque).await? == true, "hits are dimmed");
 
     browser
         .evaluate("delete window.release; document.querySelector('[data-action=like]').click()")
@@ -277,13 +281,13 @@ async fn dates_and_negations(browser: &mut Browser, port: u16) -> Result<()> {
 
 /// Checks that the web UI suggests adding a model if some or all words of a query are unknown.
 async fn unknown_words(browser: &mut Browser, port: u16) -> Result<()> {
-    const ADD_MODEL: &str = "omma collection add-model samples siglip2";
+    const ADD_MODEL: &str = "omma collection add-model siglip2 -c samples";
     for text in ["a+quokka+and+a+cat", "Hund"] {
         browser
             .open(&format!("http://127.0.0.1:{port}/?collection=samples&text={text}"))
             .await?;
         let command = browser
-            .wait("document.querySelector('#notice:not([hidden]) code').textContent")
+            .wait("document.querySelector('#model-hint:not([hidden]) code').textContent")
             .await?;
         ensure!(
             command.as_str().is_some_and(|command| command.starts_with(ADD_MODEL)),

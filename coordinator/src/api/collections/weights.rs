@@ -5,6 +5,7 @@
 //! on a 2D map, and its weights describe the map's layout. Both are computed from the embeddings in another field,
 //! which is called their input. A field's `source` says which of these kinds it is.
 
+mod cluster_names;
 mod map;
 
 use omma_common::error::{ApiError, Reason};
@@ -76,7 +77,7 @@ fn matches_existing(requested: &pb::Field, existing: &pb::Field) -> bool {
     // For a map, the requested names are only candidates, from which the name of each cluster is chosen.
     let names_match = names.is_empty()
         || names == existing.class_names()
-        || (requested.source == source::MAP && map::could_be_named_from(existing.class_names(), names));
+        || (requested.source == source::MAP && cluster_names::could_be_chosen_from(existing.class_names(), names));
     let sets_min_score = requested.tags.as_ref().is_some_and(|tags| tags.min_score.is_some());
     requested.source == existing.source && names_match && !sets_min_score
 }

@@ -178,6 +178,13 @@ export const jsonPost = (body, options) => ({
 export const collectionPath = (collection, suffix = '') => `v1/collections/${encodeURIComponent(collection)}${suffix}`;
 
 /**
+ * @param {string} collection
+ * @param {string} id
+ */
+export const imagePath = (collection, id, suffix = '') =>
+  collectionPath(collection, `/images/${encodeURIComponent(id)}${suffix}`);
+
+/**
  * Quotes and escapes a string for use in a filter.
  * @param {string} text
  * @param {string} quote
@@ -280,7 +287,7 @@ export const createCollection = (collection) => request(collectionPath(collectio
  * @param {Blob} file
  */
 export const upsertImage = (collection, id, file) =>
-  fetchJson(collectionPath(collection, `/images/${encodeURIComponent(id)}`), {
+  fetchJson(imagePath(collection, id), {
     method: 'PUT',
     body: toImageBody(file),
   });

@@ -1,11 +1,13 @@
 // The application controller. It keeps the UI in sync with the URL, and caches earlier states for the Back button.
 //
 // A state describes one search or listing: its collection, query and filter, and its results once they have loaded.
+import { ActivityBanner } from './activities.js';
 import { getCollection, listCollections } from './api.js';
 import { ClusterView } from './cluster.js';
 import { coalesceCalls } from './coalesce.js';
 import { initShortcuts } from './dialogs.js';
 import { showImageError, showRequestError } from './errors.js';
+import { focusContent, restoreLostFocus } from './focus.js';
 import { Gallery } from './gallery.js';
 import { preloadThumbnails } from './grid.js';
 import {
@@ -18,14 +20,17 @@ import {
 } from './header.js';
 import { initImageInput, openFilePicker } from './image_input.js';
 import { JobBanner } from './jobs.js';
+import { showModelHint } from './model_hint.js';
 import { describeModelFallback } from './models.js';
 import { sortAttribute } from './order.js';
 import { showBrowsing, showDropPrompt, showEmptyCollection, showNotice, showQuery, showSummary } from './panel.js';
 import { MIN_GOOD_MATCH_RELEVANCE, createState, fetchResults, fetchStats, hasQuery, loadQueryImage } from './query.js';
+import { isOutdated, wouldInterrupt } from './refresh.js';
 import { buildUrl, parseRoute } from './route.js';
 import { initSelectionBar } from './selection.js';
+import { initTabs, showCurrentTab } from './tabs.js';
 import { registerCollection } from './thumbnails.js';
-import { $, loadUiModule, nonNull, withViewTransition } from './ui.js';
+import { $, loadUiModule, nonNull, sleep, withViewTransition } from './ui.js';
 import { uploadImages } from './upload.js';
 import { Viewer } from './viewer.js';
 
@@ -35,6 +40,8 @@ const REFRESH_TIMEOUT_MS = 3000;
 /** How long new results wait for their thumbnails while the user drags the crop frame. */
 const CROP_THUMBNAIL_TIMEOUT_MS = 60;
 const URL_UPDATE_DELAY_MS = 300;
+const FIRST_COLLECTION_POLL_INTERVAL_MS = 2000;
+const BACKGROUND_SEARCH_TIMEOUT_MS = 30000;
 const SLOW_SERVER_NOTICE_DELAY_MS = 1500;
 /** The number of visible images whose attribute names are offered as filter suggestions. */
 const FACET_SAMPLE_SIZE = 50;
@@ -64,12 +71,14 @@ let searchController = null;
  * The lazily loaded views, by name. Null until a view is first opened.
  * @type {Record<string, Promise<View | undefined> | null>}
  */
-const lazyViews = { duplicates: null, events: null, map: null };
+const lazyViews = { duplicates: null, events: null, labels: null, map: null };
 /**
  * The images currently drawn on the map.
  * @type {Hit[]}
  */
 let mapImages = [];
+/** Whether the current results were last shown on the map, which leaves the gallery empty. */
+let areHitsOnMap = false;
 
 const findCollection = (name = currentState?.collection) => collections.find((item) => item.name === name);
 
@@ -77,6 +86,13 @@ const gallery = new Gallery(panel, {
   open: (hit) => openHit(hit.id),
   runAction: (action, hit, tile) => runAction(action, hit.id, $('img', tile)),
 });
+
+/**
+ * The images of the lazily loaded view that was shown last, if it has any.
+ * @type {ImageList | undefined}
+ */
+let viewImageList;
+const activeImageList = () => ($('#search').hidden && viewImageList) || gallery.active;
 
 const viewer = new Viewer($('#viewer'), {
   close: closeViewer,
@@ -91,6 +107,37 @@ const jobBanner = new JobBanner($('#job'), async (name) => {
   if (name === currentState?.collection) showCollectionPicker(collections, name, currentState.filteredCount);
   return findCollection(name);
 });
+
+const activityBanner = new ActivityBanner($('#activities'), (collectionInfo) => {
+  updateCollection(collectionInfo);
+  if (!currentState || pendingState || parseRoute().view) return;
+  showCollectionPicker(collections, currentState.collection, currentState.filteredCount);
+  showModelHint(currentState, collectionInfo, activityBanner.activities);
+  refreshResults();
+});
+
+/** Reloads outdated results in the background. Errors are ignored, because the next poll tries again. */
+const refreshResults = coalesceCalls(
+  async () => {
+    const state = currentState;
+    const collectionInfo = findCollection();
+    if (!state || !collectionInfo || !isOutdated(state, collectionInfo)) return;
+    const { crop } = state;
+    const canReplace = () => state === latestState() && state.crop === crop && !wouldInterrupt(state);
+    if (!canReplace()) return;
+
+    const pendingResults = fetchResults(state, AbortSignal.timeout(BACKGROUND_SEARCH_TIMEOUT_MS));
+    const [results, stats] = await Promise.all([pendingResults, fetchStats(state, pendingResults)]);
+    if (!canReplace()) return;
+
+    const next = { ...state, ...stats, results, collectionInfo };
+    await gallery.prepare(next);
+    if (!canReplace()) return;
+    states.set(next.key, next);
+    render(next);
+  },
+  () => {},
+);
 
 /**
  * Starts the search without waiting for the collection's details or the query image's preview.
@@ -140,6 +187,7 @@ async function navigate(
     if (collection !== currentState?.collection && !isCountLoadedAtStartup) await refreshCollection(collection);
     // The count is unknown while a shard group has no leader. Assume that the collection is not empty in that case.
     const total = findCollection(collection)?.image_count ?? (collection ? 1 : 0);
+    next.collectionInfo = findCollection(collection);
     next.image ??= await loadQueryImage(nonNull(collection), query);
     const pendingResults = Number(total) === 0 ? null : (earlyResults ?? fetchResults(next, searchController.signal));
     const [results, stats] = await Promise.all([
@@ -216,7 +264,12 @@ const historyEntry = (state) => ({ key: state?.key, upload: Boolean(state?.query
 async function refreshCollection(name) {
   const updated =
     name && (await getCollection(name, { signal: AbortSignal.timeout(REFRESH_TIMEOUT_MS) }).catch(() => null));
-  if (updated) collections = collections.map((item) => (item.name === name ? { ...item, ...updated } : item));
+  if (updated) updateCollection(updated);
+}
+
+/** @param {Rest.Collection} updated */
+function updateCollection(updated) {
+  collections = collections.map((item) => (item.name === updated.name ? { ...item, ...updated } : item));
 }
 
 /** @param {LoadedState} state */
@@ -229,6 +282,7 @@ function render(state) {
 
   showHeader(collections, state);
   jobBanner.track(collection);
+  activityBanner.track(collection);
   const total = findCollection()?.image_count;
   const isCollectionEmpty = Number(total ?? (collections.length ? 1 : 0)) === 0;
   // In an empty collection, the file picker uploads images instead of choosing one query image.
@@ -270,7 +324,9 @@ function showHits(state, scroll = null) {
       ? undefined
       : hits.filter(({ relevance = 0 }) => relevance >= MIN_GOOD_MATCH_RELEVANCE).length;
   if ($('#summary')) showSummary(state, hits.length, goodMatchCount, findCollection());
-  if (parseRoute().mapFragment) {
+  showModelHint(state, findCollection(), activityBanner.activities);
+  areHitsOnMap = Boolean(parseRoute().mapFragment);
+  if (areHitsOnMap) {
     gallery.clear(nonNull(collection));
     updateLazyView('map', parseRoute());
     return;
@@ -366,13 +422,13 @@ function runAction(action, id, animateFrom) {
 }
 
 /**
- * Starts a new search, unless the results for this text are already shown.
+ * Starts a new search, unless up-to-date results for this text are already shown.
  * @param {string} text
  */
 const searchText = (text) => {
-  if (currentState && (pendingState || text !== currentState.text)) {
-    newSearch({ text });
-  }
+  if (!currentState) return;
+  const hasNewImages = currentState.collectionInfo?.image_count !== findCollection()?.image_count;
+  if (pendingState || text !== currentState.text || hasNewImages) newSearch({ text });
 };
 
 /** @param {string} id */
@@ -381,7 +437,7 @@ async function openHit(id, { updateUrl = true } = {}) {
     viewer.show(id, {
       collection: nonNull(currentState?.collection),
       state: nonNull(currentState),
-      neighbors: gallery.active.getHitWithNeighbors(id),
+      neighbors: activeImageList().getHitWithNeighbors(id),
     });
 
   const isViewerOpen = viewer.id !== null;
@@ -394,7 +450,7 @@ async function openHit(id, { updateUrl = true } = {}) {
   }
   await (isViewerOpen
     ? show()
-    : withViewTransition(gallery.active.tile(id)?.querySelector('img'), show, () => viewer.image));
+    : withViewTransition(activeImageList().tile(id)?.querySelector('img'), show, () => viewer.image));
 }
 
 function closeViewer() {
@@ -408,7 +464,7 @@ function closeViewer() {
 async function openAdjacentHit(direction) {
   const currentId = nonNull(viewer.id);
   // The array is [previous, current, next], and `direction` is -1 or 1.
-  const next = (await gallery.active.getHitWithNeighbors(currentId))[1 + direction];
+  const next = (await activeImageList().getHitWithNeighbors(currentId))[1 + direction];
   if (next && viewer.id === currentId) openHit(next.id);
 }
 
@@ -417,7 +473,7 @@ async function openAdjacentHit(direction) {
  * @param {File[]} files
  */
 async function handleFiles(files) {
-  if (parseRoute().view) await leaveView();
+  if (parseRoute().view) await openView('search');
   if (!currentState) return;
   if (!panel.classList.contains('empty')) {
     await newSearch({ query: { file: files[0], name: files[0].name } });
@@ -436,13 +492,24 @@ async function handleFiles(files) {
   showNotice(errors.slice(0, 3).join(' '));
 }
 
-/** Returns to the search view from the cluster, duplicates or alerts view. */
-function leaveView() {
-  const { collection } = parseRoute().state;
-  // The user may have switched collections in that view.
-  const state = currentState && (!collection || collection === currentState.collection) ? currentState : null;
-  history.pushState(historyEntry(state), '', buildUrl(state ?? createState({ collection })));
+/**
+ * Switches to another view. Unlike following a link, this preserves an uploaded query image.
+ * @param {string} view
+ */
+function openView(view) {
+  const urlState = parseRoute().state;
+  // The user may have switched collections in a view that shows no search.
+  const state = !urlState.collection || urlState.collection === currentState?.collection ? currentState : null;
+  history.pushState(historyEntry(state), '', buildUrl(state ?? urlState, null, view === 'search' ? '' : `#/${view}`));
+  if (parseRoute().view) scrollTo({ top: 0, behavior: 'instant' });
   return restoreFromUrl();
+}
+
+function cancelSearch() {
+  navigationId += 1;
+  pendingState = null;
+  searchController?.abort();
+  document.body.classList.remove('busy');
 }
 
 /**
@@ -452,11 +519,13 @@ function leaveView() {
  */
 async function updateLazyView(name, { view, mapFragment, subpath, state }) {
   if ((mapFragment ? 'map' : view) !== name) return lazyViews[name]?.then((lazyView) => lazyView?.leave());
-  // Called when the view hides duplicates. Cached search results may still contain them, and must be reloaded.
-  const onChange = () =>
-    states.forEach((cachedState) => {
-      cachedState.isStale = hasQuery(cachedState);
-    });
+  // Called when the view hides duplicates or changes labels, which makes cached results and the map outdated.
+  const onChange = () => {
+    for (const cachedState of states.values()) {
+      cachedState.isStale ||= hasQuery(cachedState) || Boolean(cachedState.filter || cachedState.captionAttribute);
+    }
+    lazyViews.map?.then((map) => map?.invalidate?.());
+  };
 
   lazyViews[name] ??= /** @type {Promise<ViewModule<View>>} */ (loadUiModule(name))
     .then(({ open }) =>
@@ -478,6 +547,7 @@ async function updateLazyView(name, { view, mapFragment, subpath, state }) {
   const lazyView = await lazyViews[name];
   if ($(`#${name}`).hidden) return;
   if (!mapFragment) showCollectionPicker(collections, collection);
+  viewImageList = lazyView?.imageList;
   lazyView?.show(collection, subpath, currentState?.collection === collection ? currentState : state);
 }
 
@@ -496,17 +566,18 @@ async function defaultCollection() {
  */
 async function restoreFromUrl(prefetched) {
   const route = parseRoute();
-  const wasMapShown = document.body.classList.contains('map-view');
-  for (const view of ['search', 'cluster', ...Object.keys(lazyViews)]) {
-    const isShown = view === (route.view ?? (route.mapFragment ? 'map' : 'search'));
-    $(`#${view}`).hidden = !isShown;
-  }
+  const currentView = route.view ?? (route.mapFragment ? 'map' : 'search');
+  for (const view of document.querySelectorAll('main')) view.hidden = view.id !== currentView;
+  showCurrentTab(currentView);
 
   document.body.classList.toggle('secondary-view', Boolean(route.view));
   document.body.classList.toggle('map-view', Boolean(route.mapFragment));
   cluster.show(route.view === 'cluster');
   for (const name in lazyViews) updateLazyView(name, route);
-  if (route.view) return;
+  if (route.view) {
+    viewer.close();
+    return cancelSearch();
+  }
 
   const state = states.get(history.state?.key);
   const openImageId = viewer.id;
@@ -524,11 +595,8 @@ async function restoreFromUrl(prefetched) {
     if (wasUpload) showNotice('Uploaded images are not saved in the URL. Drop the image again to repeat the search.');
   } else if (state.isStale) {
     await navigate({ ...state, isStale: false }, { historyMode: 'replace' });
-  } else if (state !== currentState || wasMapShown !== Boolean(route.mapFragment)) {
-    // Going back cancels a running search.
-    navigationId += 1;
-    searchController?.abort();
-    document.body.classList.remove('busy');
+  } else if (state !== currentState || areHitsOnMap !== Boolean(route.mapFragment)) {
+    cancelSearch();
     await gallery.prepare(state).catch(() => {});
     render(state);
   } else if (route.openImageId === null) {
@@ -536,13 +604,17 @@ async function restoreFromUrl(prefetched) {
     const close = () => {
       viewer.close();
       scrollTo({ top: nonNull(currentState).scroll ?? 0, behavior: 'instant' });
-      if (openImageId !== null) gallery.active.focus(openImageId);
+      if (openImageId === null) return;
+      activeImageList().focus(openImageId);
+      restoreLostFocus();
     };
     await withViewTransition(openImageId === null ? null : viewer.image, close, () =>
-      $('img', gallery.active.tile(openImageId) ?? $('#drop')),
+      $('img', activeImageList().tile(openImageId) ?? $('#drop')),
     );
   }
   if (route.openImageId !== null && route.openImageId !== viewer.id && currentState?.collection) {
+    // Loading the results has removed the image from the URL.
+    history.replaceState(history.state, '', buildUrl(currentState, route.openImageId));
     await openHit(route.openImageId, { updateUrl: false });
   }
 }
@@ -572,6 +644,18 @@ async function start() {
   history.replaceState({ ...history.state, key: undefined }, '');
   await restoreFromUrl(prefetched);
   clearInterval(slowServerTimer);
+  // Let the Tab key start below the header. Typing still goes to the search box.
+  if (document.activeElement === document.body) $('#search').focus({ preventScroll: true });
+  if (!collections.length) waitForFirstCollection();
+}
+
+/** Restarts the UI when the server, which has no collections, gets one. */
+async function waitForFirstCollection() {
+  while (!collections.length) {
+    await sleep(FIRST_COLLECTION_POLL_INTERVAL_MS);
+    const found = document.hidden ? [] : await listCollections().catch(() => []);
+    if (found.length && !collections.length) return start();
+  }
 }
 
 $('#script-warning').remove();
@@ -586,27 +670,14 @@ addEventListener(
   { passive: true },
 );
 
-for (const link of [$('#home'), $('#back')]) {
-  link.addEventListener('click', (event) => {
-    event.preventDefault();
-    if (parseRoute().view) leaveView();
-    else if (currentState) navigate({ collection: currentState.collection });
-  });
-}
+$('#home').addEventListener('click', (event) => {
+  event.preventDefault();
+  if (parseRoute().view) openView('search');
+  else if (currentState) navigate({ collection: currentState.collection });
+});
 
-for (const link of [$('#to-map'), $('#to-grid')]) {
-  link.addEventListener('click', (event) => {
-    event.preventDefault();
-    // Unlike following the link, this preserves an uploaded query image.
-    history.pushState(
-      historyEntry(currentState),
-      '',
-      buildUrl(currentState ?? parseRoute().state, null, link.id === 'to-map' ? '#/map' : ''),
-    );
-    restoreFromUrl();
-  });
-}
-
+initTabs(openView);
+$('#skip').addEventListener('click', focusContent);
 $('#choose').addEventListener('click', openFilePicker);
 
 initHeader({
@@ -628,7 +699,7 @@ initHeader({
 
 initSelectionBar({
   search: async (ids) => {
-    if (parseRoute().view) await leaveView();
+    if (parseRoute().view) await openView('search');
     newSearch(
       ids.length > 1 ? { feedback: ids.map((id) => ({ id, direction: 'more' })) } : { query: { imageId: ids[0] } },
     );

@@ -4,7 +4,7 @@
 // - The kept copy is the best image, which the user is advised to keep.
 // - The representative is the first image. The `relation` of every other image compares it with the representative.
 //   For example, `relation.is_whole` marks an uncropped image from which the representative was cropped.
-import { findKeptCopy, getRelation, isDecided, isHidden } from './duplicate_group.js';
+import { buildKeepDecision, findKeptCopy, getRelation, isDecided, isHidden } from './duplicate_group.js';
 import { corners, loadPreview, svg, svgImage, transformBetween } from './duplicate_image.js';
 import { $, el, formatNumber, formatValue, nonNull } from './ui.js';
 
@@ -156,6 +156,16 @@ export function statusLabel(image) {
   if (!image.keep) return 'Duplicate';
   if (isDecided(image)) return 'Kept';
   return image.verdict === 'review' ? 'Review' : 'Keep';
+}
+
+/**
+ * Returns the label of the Keep button. Keeping an image does not hide the copies that need review.
+ * @param {DuplicateGroup} group
+ * @param {Rest.Duplicate} selected
+ */
+export function keepButtonLabel(group, selected) {
+  const hideCount = buildKeepDecision(group, selected).hide.length;
+  return hideCount ? `Keep this, hide ${formatNumber(hideCount)}` : 'Keep all';
 }
 
 const STATUS_CLASSES = {

@@ -5,6 +5,7 @@
 import { formatBytes } from './duplicate_cards.js';
 import { isHidden } from './duplicate_group.js';
 import { fetchDuplicates } from './duplicate_list.js';
+import { cliCommand } from './panel.js';
 import { $, el, pluralize } from './ui.js';
 
 /** A set of files and their total size. */
@@ -59,7 +60,7 @@ export class CleanupDialog {
     const generation = ++this.generation;
     const redundant = new FileTotals();
     const hidden = new FileTotals();
-    const command = `omma duplicates clean -c ${collection}`;
+    const command = cliCommand('duplicates clean -c', collection);
     let hiddenNonRedundantCount = 0;
     this.body.replaceChildren(el('p', {}, 'Counting…'));
     this.root.showModal();

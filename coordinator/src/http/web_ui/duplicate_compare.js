@@ -1,21 +1,8 @@
 // A dialog that overlays two aligned duplicates. Switching between them reveals their differences.
-import { describeRelation, statusLabel } from './duplicate_cards.js';
+import { describeRelation, keepButtonLabel, statusLabel } from './duplicate_cards.js';
 import { FULL_IMAGE, corners, loadPreview, svg, svgImage, transformBetween } from './duplicate_image.js';
+import { shortcutButton } from './shortcut_button.js';
 import { announce, el, nonNull, setText, showToast } from './ui.js';
-
-/**
- * Creates a button that displays its keyboard shortcut.
- * @param {string} key
- * @param {string} text
- * @param {() => void} onclick
- */
-export const shortcutButton = (key, text, onclick, className = 'key') =>
-  el(
-    'button',
-    { className, onclick, 'aria-keyshortcuts': key },
-    el('kbd', { 'aria-hidden': true }, key),
-    el('span', {}, text),
-  );
 
 export class CompareDialog {
   /** @type {DuplicateGroup | undefined} */
@@ -45,6 +32,7 @@ export class CompareDialog {
       k: () => onKeep(this.pair[this.visibleIndex]),
     };
     Object.assign(this.shortcuts, { arrowleft: this.shortcuts.f, arrowright: this.shortcuts.f });
+    this.keepButton = shortcutButton('K', 'Keep', this.shortcuts.k);
     this.root = el(
       'dialog',
       { id: 'compare', 'aria-labelledby': 'compare-name' },
@@ -58,7 +46,7 @@ export class CompareDialog {
           { className: 'actions' },
           shortcutButton('F', 'Show other', this.shortcuts.f, 'key primary'),
           shortcutButton('A', 'Change reference', this.shortcuts.a),
-          shortcutButton('K', 'Keep this', this.shortcuts.k),
+          this.keepButton,
         ),
       ),
       el('button', { className: 'close', 'aria-label': 'Close', onclick: () => this.root.close() }, '×'),
@@ -141,6 +129,7 @@ export class CompareDialog {
       layer.setAttribute('visibility', i === this.visibleIndex ? 'visible' : 'hidden');
     }
     setText(this.name, image.id);
+    setText(this.keepButton.children[1], keepButtonLabel(nonNull(this.group), image));
     this.description.className = `verdict ${image.keep ? 'kept' : ''}`;
     this.description.replaceChildren(
       el('b', {}, statusLabel(image)),

@@ -105,6 +105,10 @@ export function buildToggleDecision(group, selected) {
   const isLastCopy = isCoveredByRepresentative(selected) && !others.some(isCoveredByRepresentative);
   if (!others.length || (isLastCopy && group.images.some(isSuggestedToHide))) return null;
 
+  // If no copy is recommended, hiding all but one of them chooses the remaining one.
+  const isTie = keptImages.every(({ verdict }) => verdict === 'review');
+  if (isTie && others.length === 1) return { keep: ids(others), hide: [selected.id] };
+
   // List the other kept copies explicitly, so that the server does not suggest a different one.
   return {
     keep:

@@ -2,8 +2,8 @@
 //
 // The kept copy is the best image of a group, with which the other images are compared. Hiding an image excludes it
 // from searches without deleting it.
-import { getCards, highlightCard, renderCards } from './duplicate_cards.js';
-import { CompareDialog, shortcutButton } from './duplicate_compare.js';
+import { getCards, highlightCard, keepButtonLabel, renderCards } from './duplicate_cards.js';
+import { CompareDialog } from './duplicate_compare.js';
 import {
   applyDecision,
   findKeptCopy,
@@ -14,6 +14,7 @@ import {
   buildToggleDecision,
   buildUndoDecision,
 } from './duplicate_group.js';
+import { shortcutButton } from './shortcut_button.js';
 import { $, el, formatNumber, nonNull, pluralize, setText, showToast } from './ui.js';
 
 const HEADER_CLEARANCE_PIXELS = 70;
@@ -200,9 +201,8 @@ export class GroupReviewPanel {
     const button = highlightCard(this.body.children[0], group, selected);
     if (focus) button?.focus();
 
-    const hideCount = buildKeepDecision(group, selected).hide.length;
     // The second child of each button is its label, which follows the shortcut key.
-    setText(buttons.keep.children[1], hideCount ? `Keep this, hide ${formatNumber(hideCount)}` : 'Keep all');
+    setText(buttons.keep.children[1], keepButtonLabel(group, selected));
     const keepLabel = isHidden(selected) ? 'Unhide' : 'Also keep';
     setText(buttons.hide.children[1], selected.keep ? 'Hide this' : keepLabel);
     setText(

@@ -54,7 +54,7 @@ export class Grid {
   pendingChildren = null;
   /** The total number of results, including those that have not been loaded. */
   total = 0;
-  /** The number of leading hits that are good matches. The other hits are dimmed. */
+  /** The number of leading hits that are good matches. A divider follows them. */
   goodMatchCount = 0;
   placedCount = 0;
   focusIndex = 0;
@@ -105,7 +105,7 @@ export class Grid {
   }
 
   /**
-   * Shows hits, and dims those after the first `goodMatchCount`. Loads more from `source` as the user scrolls.
+   * Shows hits, with a divider after the first `goodMatchCount`. Loads more from `source` as the user scrolls.
    * If `scroll` is null, the scroll position is unchanged.
    * @param {Hit[]} hits
    * @param {{
@@ -262,7 +262,7 @@ export class Grid {
   #fillViewport(from = scrollY) {
     const targetBottom = from + innerHeight * LOOKAHEAD_SCREENS;
     while (this.placedCount < this.hits.length && this.bottom < targetBottom) {
-      if (this.placedCount && this.placedCount === this.goodMatchCount && this.divider.hidden) this.#addDivider();
+      if (this.goodMatchCount && this.placedCount >= this.goodMatchCount && this.divider.hidden) this.#addDivider();
       const end = this.placedCount < this.goodMatchCount ? this.goodMatchCount : this.hits.length;
       for (let i = this.placedCount; i < Math.min(end, this.placedCount + LOOKAHEAD_HITS); i += 1) {
         this.#requestAspectRatio(i);
@@ -378,7 +378,7 @@ export class Grid {
 
     $('.matched', tile).textContent = describeKeywordMatches(hit);
     $('.score-bar', tile).style.width = `${Math.round(Math.max(0, displayScore ?? 0) * 100)}%`;
-    tile.classList.toggle('dim', index >= this.goodMatchCount);
+    tile.classList.toggle('less-relevant', index >= this.goodMatchCount);
     nonNull($('.tile-button', tile)).tabIndex = index === this.focusIndex ? 0 : -1;
     return tile;
   }

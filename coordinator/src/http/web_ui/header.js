@@ -1,7 +1,17 @@
 // The header, with the collection picker, the search box and the filter.
+import { nextFocusIndex } from './arrow_keys.js';
 import { expandDateShorthand } from './dates.js';
 import { selection } from './selection.js';
-import { $, el, renderWithInlineCode, formatNumber, isTouchDevice, loadUiModule, pluralize } from './ui.js';
+import {
+  $,
+  el,
+  eventTarget,
+  renderWithInlineCode,
+  formatNumber,
+  isTouchDevice,
+  loadUiModule,
+  pluralize,
+} from './ui.js';
 
 /**
  * The collections whose models do not support semantic text search, keyed by `modelsKey`.
@@ -87,7 +97,7 @@ export function showTextSearchError(collection, text, error) {
 let selectionCollection;
 
 /**
- * Updates the collection picker, the image count and the navigation links.
+ * Updates the collection picker and the image count, and hides the search box if there is nothing to search.
  * @param {Rest.Collection[]} collections
  * @param {Maybe<string>} collection
  * @param {number} [filteredCount]
@@ -99,11 +109,7 @@ export function showCollectionPicker(collections, collection, filteredCount) {
   const current = collections.find(({ name }) => name === collection);
   const total = Number(current?.image_count ?? NaN);
   $('#collection-picker').hidden = !collections.length;
-  for (const selector of ['#search-form', '#filter-form', '#to-map', '#to-duplicates']) {
-    $(selector).hidden = total === 0 || !collections.length;
-  }
-
-  $('#to-events').hidden = !collections.length;
+  for (const selector of ['#search-form', '#filter-form']) $(selector).hidden = total === 0 || !collections.length;
 
   const picker = $('#collection');
   // Replacing the options closes an open dropdown, so do it only if they have changed.
@@ -144,6 +150,24 @@ export function showHeader(collections, { collection, filter, text, filteredCoun
  * @property {(name: string) => Promise<void>} setCaption
  */
 
+/**
+ * Moves the focus from the filter field into its suggestions, or between them. Returns whether it handled the key.
+ * @param {KeyboardEvent} event
+ */
+function moveSuggestionFocus(event) {
+  /** @type {HTMLElement[]} */
+  const buttons = [...$('#facets').querySelectorAll('button')];
+  const index = buttons.indexOf(eventTarget(event));
+  if (index < 0 && event.key !== 'ArrowDown') return false;
+
+  const getRect = (/** @type {number} */ i) => buttons[i].getBoundingClientRect();
+  const next = index < 0 ? 0 : nextFocusIndex(event.key, index, buttons.length, getRect);
+  if (next === null) return false;
+  if (next === index && event.key === 'ArrowUp') $('#filter').focus();
+  else buttons[next]?.focus();
+  return true;
+}
+
 /** @param {FilterActions} filterActions */
 function initFilter({ setFilter, getFacetContext, setCaption }) {
   const form = $('#filter-form');
@@ -172,8 +196,10 @@ function initFilter({ setFilter, getFacetContext, setCaption }) {
 
   /** @type {import('./facets.js').Facet[]} */
   let loadedFacets = [];
+  // Keeps a late response from reopening a menu that the user has closed.
+  let isDismissed = false;
   const renderSuggestions = () => {
-    if (!facetMenu || !form.contains(document.activeElement) || !$('#filter-error').hidden) return;
+    if (isDismissed || !facetMenu || !form.contains(document.activeElement) || !$('#filter-error').hidden) return;
     // The button that has the focus is about to be replaced.
     if (facets.contains(document.activeElement)) field.focus();
     facetMenu.showFacets(facets, loadedFacets, field, {
@@ -182,6 +208,11 @@ function initFilter({ setFilter, getFacetContext, setCaption }) {
       setCaption: (name) => setCaption(name).then(loadSuggestions),
     });
     facets.hidden = false;
+  };
+
+  const openSuggestions = () => {
+    isDismissed = false;
+    renderSuggestions();
   };
 
   const loadSuggestions = async () => {
@@ -197,11 +228,18 @@ function initFilter({ setFilter, getFacetContext, setCaption }) {
 
   field.addEventListener('input', () => {
     showFieldError('filter');
-    renderSuggestions();
+    openSuggestions();
     if (!field.value) apply();
   });
 
-  field.addEventListener('focus', loadSuggestions);
+  field.addEventListener('click', () => {
+    if (isDismissed) openSuggestions();
+  });
+  field.addEventListener('focus', ({ relatedTarget }) => {
+    if (facets.contains(/** @type {Node | null} */ (relatedTarget))) return;
+    isDismissed = false;
+    loadSuggestions();
+  });
   // Keep the focus in the field when a suggestion is clicked, so that the menu stays open.
   facets.addEventListener('pointerdown', (event) => event.preventDefault());
   form.addEventListener('focusout', ({ relatedTarget }) => {
@@ -210,10 +248,17 @@ function initFilter({ setFilter, getFacetContext, setCaption }) {
     if (field.value !== field.defaultValue) apply();
   });
 
-  form.addEventListener('keydown', ({ key }) => {
-    if (key === 'Escape') {
-      /** @type {HTMLElement} */ (document.activeElement).blur();
+  form.addEventListener('keydown', (event) => {
+    // Tab closes the menu before the browser moves the focus, so that it skips the suggestions.
+    if (['Escape', 'Tab'].includes(event.key)) {
+      event.stopPropagation();
+      field.focus();
+      isDismissed = true;
+      facets.hidden = true;
+      return;
     }
+    if (event.key === 'ArrowDown' && facets.hidden) openSuggestions();
+    if (moveSuggestionFocus(event)) event.preventDefault();
   });
 }
 

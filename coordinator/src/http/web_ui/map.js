@@ -3,6 +3,7 @@
 // Each image is a point in a 2D projection of the embeddings. A background job places images on the map: it computes
 // their coordinates, and stores them in the collection's map field. Only a sample of the points is loaded:
 // `samples.overview` covers the whole map with the user's filter applied, and `samples.unfiltered` covers it without.
+import { FieldSetup } from './field_setup.js';
 import { FULL_MAP, boundingArea, containsArea, containsPoint } from './map_camera.js';
 import { MapCanvas } from './map_canvas.js';
 import { buildColoring, formatCompact, varyingAttributes } from './map_colors.js';
@@ -10,7 +11,7 @@ import { Gestures } from './map_gestures.js';
 import { selectInside } from './map_lasso.js';
 import { findClusters } from './map_layout.js';
 import { PointSamples } from './map_samples.js';
-import { MapSetup } from './map_setup.js';
+import { SelectionGrid } from './map_selection.js';
 import { Sidebar } from './map_sidebar.js';
 import { MapDataSource } from './map_source.js';
 import { Preview, createToolbar } from './map_tools.js';
@@ -29,6 +30,14 @@ const MAX_HIGHLIGHTED_HITS = 1000;
 const FIRST_PAGE_SIZE = 1000;
 /** On a map with fewer points than this, the camera fits all of them once they have loaded. */
 const SMALL_MAP_POINT_LIMIT = 3000;
+const MAP_FIELD = {
+  source: 'map',
+  title: 'Explore your whole collection',
+  lead: 'A map arranges similar images into clusters. Once you create it, new images are added automatically.',
+  buttonText: 'Create map',
+  pendingText: 'Creating the map. This may take a minute.',
+  progressText: 'Adding images',
+};
 const darkMode = matchMedia('(prefers-color-scheme: dark)');
 
 /**
@@ -97,7 +106,8 @@ class MapView {
   constructor(root, app) {
     this.app = app;
     this.canvas = new MapCanvas({ onMove: () => this.preview.hide(), onIdle: () => this.#loadViewport() });
-    this.setup = new MapSetup({
+    this.imageList = new SelectionGrid((id) => app.open(id));
+    this.setup = new FieldSetup(MAP_FIELD, {
       onFieldStatus: (...args) => this.#onFieldStatus(...args),
       onError: (error) => this.#showError(error),
     });
@@ -121,7 +131,7 @@ class MapView {
       this.preview.root,
     );
 
-    this.body = el('div', { id: 'map-body' }, this.sidebar.root, this.stage);
+    this.body = el('div', { id: 'map-body' }, this.sidebar.root, this.stage, this.imageList.root);
     root.append(this.body, this.setup.prompt);
     for (const name of ['pointerdown', 'wheel', 'keydown']) {
       this.stage.addEventListener(
@@ -169,6 +179,7 @@ class MapView {
     this.collection = collection;
     this.search = search;
     this.isShown = true;
+    this.imageList.show(collection ?? '', this.colorAttribute);
     this.#applySearch();
   }
 
@@ -391,6 +402,7 @@ class MapView {
   /** @param {string} attribute */
   #colorBy(attribute) {
     this.colorAttribute = attribute;
+    this.imageList.show(this.collection ?? '', attribute);
     this.isolatedCategory = null;
     history.replaceState(history.state, '', urlSafeName(attribute) ? `#/map/${attribute}` : '#/map');
     this.#render();

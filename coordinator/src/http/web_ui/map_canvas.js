@@ -61,8 +61,8 @@ export class MapCanvas {
   scene = { collection: '', points: [], dimmed: [], highlighted: [], clusters: [], getColor: () => undefined };
   /** @type {Record<'points' | 'dimmed' | 'highlighted', Batch[]>} */
   batches = { points: [], dimmed: [], highlighted: [] };
-  /** @type {Point[]} */
-  selected = [];
+  /** @type {Batch[]} */
+  selectedBatches = [];
   /** @type {Tile[]} */
   tiles = [];
   /** @type {Map<string, Thumbnail>} */
@@ -170,9 +170,11 @@ export class MapCanvas {
   }
 
   #updateSelection() {
-    this.selected = selection.size
-      ? [...this.scene.points, ...this.scene.highlighted].filter(({ id }) => selection.has(id))
-      : [];
+    const batches = selection.size ? [...this.batches.points, ...this.batches.highlighted] : [];
+    this.selectedBatches = batches.map(({ color, points }) => ({
+      color,
+      points: points.filter(({ id }) => selection.has(id)),
+    }));
     this.draw();
   }
 
@@ -218,10 +220,12 @@ export class MapCanvas {
     context.fillStyle = theme.surface;
     if (scene.highlighted.length) context.fillRect(0, 0, camera.width, camera.height);
     context.globalAlpha = 1;
-    // Hits and selected points are slightly enlarged. Hits also get an outline in the background color.
+    // Hits and selected points are slightly enlarged, and drawn on top of larger dots that form their outlines.
     drawDots(context, camera, [{ color: theme.surface, points: scene.highlighted }], radius + 2.2);
     drawDots(context, camera, batches.highlighted, radius + 1.2);
-    drawDots(context, camera, [{ color: theme.text, points: this.selected }], radius + 0.6, useSquares);
+    const outlines = this.selectedBatches.map(({ points }) => ({ color: theme.text, points }));
+    drawDots(context, camera, outlines, radius + 1.8, useSquares);
+    drawDots(context, camera, this.selectedBatches, radius + 0.6, useSquares);
 
     const labels = this.#layOut(visiblePoints);
     const highlighted = new Set(scene.highlighted.map(({ id }) => id));
@@ -235,7 +239,7 @@ export class MapCanvas {
 
       const isSelected = selection.has(tile.point.id);
       const pointColor = highlighted.has(tile.point.id) ? theme.accent : (scene.getColor(tile.point) ?? theme.muted);
-      drawTile(context, tile, image, isSelected ? theme.text : pointColor);
+      drawTile(context, tile, image, pointColor);
       if (isSelected) drawCheckmark(context, tile, theme);
     }
 

@@ -17,27 +17,29 @@ import { formatNumber } from './ui.js';
  */
 
 /**
- * More colors than this are hard to distinguish. The limit does not apply to the `knownValues` of `buildColoring`:
- * these name the map's clusters of similar images, which can also be told apart by their positions.
+ * The colors of categories. Each has a different everyday name, and similar hues differ in lightness. Gray is reserved
+ * for other values. Colors repeat only for the map's clusters, which can also be told apart by their positions.
  */
-const MAX_CATEGORIES = 12;
+const PALETTE = Object.values({
+  blue: { light: '#2166e0', dark: '#4080ff' },
+  orange: { light: '#f58410', dark: '#ff9226' },
+  green: { light: '#14853b', dark: '#22a04a' },
+  red: { light: '#dc2430', dark: '#f03e42' },
+  cyan: { light: '#1fc3e0', dark: '#4fdcf5' },
+  purple: { light: '#9c2fc0', dark: '#b950dc' },
+  yellow: { light: '#e6c700', dark: '#f7e13a' },
+  pink: { light: '#f78ac4', dark: '#ffa3d2' },
+  brown: { light: '#7d4a1e', dark: '#9c6a3c' },
+  lime: { light: '#7fd14a', dark: '#9bea6e' },
+});
 const GRADIENT_STEPS = 24;
 /** The fraction of values ignored at each end of a gradient, so that outliers do not compress its range. */
 const OUTLIER_FRACTION = 0.02;
-const FIRST_HUE_DEGREES = 255;
-const GOLDEN_ANGLE_DEGREES = 137.5;
-
 /**
- * Returns the color of category `i`. Successive hues are a golden angle apart, so any number of them is spread evenly.
  * @param {number} i
  * @param {boolean} isDarkMode
  */
-function categoryColor(i, isDarkMode) {
-  const baseLightness = isDarkMode ? 0.74 : 0.64;
-  const lightnessOffset = [0, 0.07, -0.07][i % 3];
-  const hue = (FIRST_HUE_DEGREES + i * GOLDEN_ANGLE_DEGREES) % 360;
-  return `oklch(${baseLightness + lightnessOffset} 0.14 ${hue})`;
-}
+const categoryColor = (i, isDarkMode) => PALETTE[i % PALETTE.length][isDarkMode ? 'dark' : 'light'];
 
 /**
  * Returns a color on a gradient from dark violet (0) to light yellow (1), which is readable with color blindness.
@@ -101,7 +103,7 @@ export function buildColoring(points, attribute, isDarkMode, knownValues) {
     const allNames = knownValues?.length
       ? [...new Set(knownValues)]
       : groupByValue(points, attribute).map(([name]) => name);
-    const names = knownValues?.length ? allNames : allNames.slice(0, MAX_CATEGORIES);
+    const names = knownValues?.length ? allNames : allNames.slice(0, PALETTE.length);
     const index = new Map(names.map((name, i) => [name, i]));
     const otherLabel = allNames.length > names.length ? `others${missingLabel && ', or none'}` : missingLabel;
     return {

@@ -1,5 +1,5 @@
 // Translates mouse, touch and keyboard input on the embedding map into camera movements, clicks and lassos.
-import { clamp } from './map_camera.js';
+import { CLICK_TOLERANCE_PIXELS, applyPinch, distance, wheelZoomFactor } from './gestures.js';
 
 /** @typedef {import('./map_camera.js').Position} Position */
 /**
@@ -13,19 +13,8 @@ import { clamp } from './map_camera.js';
  * }} Actions
  */
 
-const CLICK_TOLERANCE_PIXELS = 5;
 const PAN_STEP_PIXELS = 80;
-const WHEEL_PIXELS_PER_LINE = 30;
-const PINCH_SPEED_FACTOR = 4;
-const MAX_WHEEL_PIXELS_PER_EVENT = 150;
-const WHEEL_PIXELS_PER_ZOOM_DOUBLING = 280;
 const MIN_LASSO_SEGMENT_PIXELS = 2;
-
-/**
- * @param {Position} a
- * @param {Position} b
- */
-const distance = (a, b) => Math.hypot(a.x - b.x, a.y - b.y);
 
 export class Gestures {
   /** @type {Map<number, Position>} */
@@ -70,15 +59,7 @@ export class Gestures {
       'wheel',
       (event) => {
         event.preventDefault();
-        // A nonzero `deltaMode` means that `deltaY` is not in pixels, so it is treated as a number of lines.
-        // Browsers report a touchpad pinch as small wheel events with Ctrl.
-        const pixels =
-          event.deltaY * (event.deltaMode ? WHEEL_PIXELS_PER_LINE : 1) * (event.ctrlKey ? PINCH_SPEED_FACTOR : 1);
-        camera.zoomBy(
-          2 **
-            (-clamp(pixels, -MAX_WHEEL_PIXELS_PER_EVENT, MAX_WHEEL_PIXELS_PER_EVENT) / WHEEL_PIXELS_PER_ZOOM_DOUBLING),
-          this.#pointerPosition(event),
-        );
+        camera.zoomBy(wheelZoomFactor(event), this.#pointerPosition(event));
       },
       { passive: false },
     );
@@ -119,12 +100,7 @@ export class Gestures {
     this.pointers.set(event.pointerId, position);
     const otherPointer = [...this.pointers].find(([id]) => id !== event.pointerId)?.[1];
     if (otherPointer) {
-      // This is a pinch. Pan with the midpoint of the two fingers, and zoom by the change in their distance.
-      this.camera.pan((position.x - previous.x) / 2, (position.y - previous.y) / 2);
-      this.camera.zoomBy((distance(position, otherPointer) || 1) / (distance(previous, otherPointer) || 1), {
-        x: (position.x + otherPointer.x) / 2,
-        y: (position.y + otherPointer.y) / 2,
-      });
+      applyPinch(this.camera, previous, position, otherPointer);
     } else if (this.lassoPath) {
       if (distance(position, this.lassoPath[this.lassoPath.length - 1]) > MIN_LASSO_SEGMENT_PIXELS) {
         this.lassoPath.push(position);

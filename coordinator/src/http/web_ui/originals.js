@@ -1,11 +1,13 @@
-// Fetches original images from the server, scaled to the screen size.
-import { collectionPath, request } from './api.js';
+// Fetches original images from the server for display.
+import { imagePath, request } from './api.js';
 
 /** The cache holds the current image, its neighbors and a few recently viewed ones. */
 const CACHE_SIZE = 6;
 /** Requested sizes are rounded up to a multiple of this, to improve cache hit rates. */
 const SIZE_STEP = 256;
 const MAX_SIZE = 4096;
+/** The raster formats that every browser displays. */
+const BROWSER_FORMATS = /^(JPEG|PNG|WebP|GIF|AVIF|BMP)$/i;
 
 /** @type {Map<string, { objectUrl: Promise<string | null>, controller: AbortController }>} */
 const cache = new Map();
@@ -23,17 +25,28 @@ function fullScreenImageSize(aspectRatio) {
 }
 
 /**
- * Resolves to an object URL for the original, or to null if the server has none. Uses `fetch`, because an `<img>`
- * cannot send the API key.
+ * Resolves to an object URL for the original at the size of the screen, or to null if the server has none.
  * @param {string} collection
  * @param {string} id
  * @param {number} aspectRatio
  */
-export function fetchOriginal(collection, id, aspectRatio) {
-  const path = collectionPath(
-    collection,
-    `/images/${encodeURIComponent(id)}/original?size=${fullScreenImageSize(aspectRatio)}`,
-  );
+export const fetchOriginal = (collection, id, aspectRatio) =>
+  fetchObjectUrl(imagePath(collection, id, `/original?size=${fullScreenImageSize(aspectRatio)}`));
+
+/**
+ * Resolves to an object URL for the original file, or for its largest rendition if browsers cannot display its format.
+ * @param {string} collection
+ * @param {string} id
+ * @param {string} format
+ */
+export const fetchFullResolution = (collection, id, format) =>
+  fetchObjectUrl(imagePath(collection, id, BROWSER_FORMATS.test(format) ? '/download' : `/original?size=${MAX_SIZE}`));
+
+/**
+ * Loads an image through the cache. Uses `fetch`, because an `<img>` cannot send the API key.
+ * @param {string} path
+ */
+function fetchObjectUrl(path) {
   let entry = cache.get(path);
   if (!entry) {
     const controller = new AbortController();

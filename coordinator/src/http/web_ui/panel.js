@@ -35,14 +35,6 @@ export function cliCommand(...args) {
   return ['omma', ...args, endpoint !== DEFAULT_ENDPOINT && `--endpoint ${endpoint}`].filter(Boolean).join(' ');
 }
 
-/** @param {Partial<Rest.Collection>} collection */
-function suggestTextModel({ name, fields = [] }) {
-  const field = fields.find(({ model }) => model === 'siglip2');
-  const benefit = 'understands full sentences in many languages.';
-  if (field) return `The model ${field.name} ${benefit}`;
-  return `Run \`${cliCommand('collection add-model', name, 'siglip2')}\` to add a model that ${benefit}`;
-}
-
 const cornerHandles = () => ['nw', 'ne', 'sw', 'se'].map((name) => el('i', { className: name, 'data-corner': name }));
 
 /**
@@ -146,6 +138,7 @@ export function showEmptyCollection(panel, name) {
   const command = cliCommand('index ~/Pictures', (name ?? 'photos') !== 'photos' && `--collection ${name}`);
   panel.className = 'prompt centered empty';
   panel.replaceChildren(
+    el('p', { className: 'lead indexing-note' }, 'Your images will appear here as they are indexed.'),
     el('h2', {}, name ? `No images in ${name} yet` : 'No images yet'),
     el('p', {}, 'To index a folder, run this command on the machine where Omma is running.'),
     el(
@@ -318,6 +311,7 @@ export function showQuery(panel, state, collectionInfo, { onCropChange, refine, 
       el('p', { id: 'coverage-note', hidden: true }),
       chips.length && el('ul', { className: 'chips', 'aria-label': 'Search refinements' }, ...chips),
       notice(),
+      el('p', { id: 'model-hint', hidden: true }),
       cropHint,
       el(
         'p',
@@ -360,12 +354,13 @@ export function showQuery(panel, state, collectionInfo, { onCropChange, refine, 
  * @param {number} resultCount The number of good matches, or `hitCount` if that is unknown.
  * @param {number} verifiedCount The number of hits that passed geometric verification.
  */
-function summaryTitle({ query, goodMatchesOnly }, hitCount, resultCount, verifiedCount) {
+function summaryTitle({ goodMatchesOnly }, hitCount, resultCount, verifiedCount) {
   // Hits that passed geometric verification contain the query image, even if they look different overall.
   if (verifiedCount) return `Found in ${pluralize(verifiedCount, 'image')}`;
   if (resultCount) return pluralize(resultCount, 'result');
-  if (!goodMatchesOnly && !hitCount) return 'No results';
-  return query ? 'No similar images' : 'No good matches';
+  // Relevance is an estimate, so a low one does not prove that a hit is wrong.
+  if (hitCount) return 'Closest results';
+  return goodMatchesOnly ? 'No good matches' : 'No results';
 }
 
 /**
@@ -391,7 +386,6 @@ export function showSummary(state, hitCount, goodMatchCount, collectionInfo = {}
   const wasSearched = coverage?.total_groups || !unknownWords;
   if (wasSearched) {
     if (!hitCount && goodMatchesOnly) detail = 'Uncheck “Good matches only” to see the closest results.';
-    else if (hitCount && !resultCount && !verifiedCount) detail = 'Showing the closest results.';
     else if (!hitCount && filter) detail = 'No images match the filter.';
     else if (total > 0) detail = `out of ${formatNumber(total)}${latency}`;
   }
@@ -412,9 +406,7 @@ export function showSummary(state, hitCount, goodMatchCount, collectionInfo = {}
     showNotice(`To see less of “${negated}”, click − on an image that shows it.`);
   } else if (unknownWords?.length) {
     const words = formatList(unknownWords.map((word) => `“${word}”`));
-    showNotice(
-      `The model does not recognize ${words}${hitCount ? ', so only the other words were used' : ''}. ${suggestTextModel(collectionInfo)}`,
-    );
+    showNotice(`The model does not recognize ${words}${hitCount ? ', so only the other words were used' : ''}.`);
   }
   announce(`${title}. ${pluralize(hitCount, 'image')} shown. ${coverageNote}`);
 }

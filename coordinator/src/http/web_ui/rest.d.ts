@@ -32,7 +32,9 @@ declare namespace Rest {
     kind: string;
     source: string;
     model: string;
+    image_count?: number;
     map?: { cluster_names: string[] };
+    mislabeled?: { label_attribute: string };
     attributes?: string[];
     state: string;
   }
@@ -41,7 +43,20 @@ declare namespace Rest {
     name: string;
     image_count?: number;
     image_url: string;
+    default_field: string;
     fields: Field[];
+  }
+
+  /** Work in progress. `total` is 0 if it is unknown. */
+  interface Activity {
+    kind: 'indexing' | 'downloading_model' | 'loading_model' | 'backfilling';
+    done: number;
+    total: number;
+  }
+
+  interface Activities {
+    activities: Activity[];
+    collection: Collection;
   }
 
   interface Collections extends Paged {

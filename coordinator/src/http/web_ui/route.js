@@ -41,7 +41,7 @@ export function parseRoute() {
 
   // The fragment is `#/view/subpath`, such as `#/duplicates/identical`. `view` is undefined for the search view.
   const [, view, subpath] =
-    /^#\/(cluster|duplicates|events)(?:\/([\w.-]+))?$/.exec(location.hash || `#/${params.get('view')}`) ?? [];
+    /^#\/(cluster|duplicates|events|labels)(?:\/([\w.-]+))?$/.exec(location.hash || `#/${params.get('view')}`) ?? [];
   // The embedding map is a mode of the search view, and shares its state. Its `subpath` is the attribute to color by.
   const [mapFragment, colorAttribute] = MAP_ROUTE.exec(location.hash || `#/${params.get('view')}`) ?? [];
   return { view, mapFragment, subpath: subpath ?? colorAttribute, state, openImageId: params.get('show') };

@@ -1,12 +1,13 @@
 // The action bar for selected images: find similar images, set an attribute, or export IDs.
 import { collectionPath, fetchJson, jsonPost } from './api.js';
+import { restoreLostFocus } from './focus.js';
 import { selection } from './selection.js';
+import { createExportDialog } from './selection_export.js';
 import { updateCachedAttributes } from './thumbnails.js';
 import { $, el, formatNumber, formatValue, pluralize, setText, showToast } from './ui.js';
 
 /** The server accepts at most this many image IDs in an update request or a recommendation request. */
 const MAX_IDS_PER_REQUEST = 1000;
-const DOWNLOAD_URL_LIFETIME_MS = 60000;
 
 const currentCollection = () => $('#collection').value;
 
@@ -129,12 +130,6 @@ function createAttributeDialog(onChange) {
   };
 }
 
-function exportIds() {
-  const href = URL.createObjectURL(new Blob([`${selection.ids.join('\n')}\n`], { type: 'text/plain' }));
-  el('a', { href, download: `${currentCollection()}-ids.txt` }).click();
-  setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_URL_LIFETIME_MS);
-}
-
 /** Returns the selected IDs, sampled evenly if there are too many for one request. */
 function sampleSelection() {
   const { ids } = selection;
@@ -157,7 +152,11 @@ export function open(root, { search, onChange }) {
     countLabel,
     el('button', { className: 'primary', onclick: findSimilar }, 'Find similar'),
     el('button', { className: 'plain', onclick: createAttributeDialog(onChange) }, 'Set attribute'),
-    el('button', { className: 'plain', onclick: exportIds }, 'Export IDs'),
+    el(
+      'button',
+      { id: 'export-selection', className: 'plain', onclick: createExportDialog(currentCollection) },
+      'Export',
+    ),
     el(
       'button',
       {
@@ -172,6 +171,7 @@ export function open(root, { search, onChange }) {
 
   const render = () => {
     root.hidden = !selection.size;
+    if (root.hidden) restoreLostFocus();
     document.body.classList.toggle('selecting', selection.size > 0);
     setText(countLabel, `${formatNumber(selection.size)} selected`);
   };

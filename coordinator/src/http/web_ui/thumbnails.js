@@ -197,14 +197,19 @@ export function getThumbnail(collection, id) {
  * @param {string} collection
  * @param {string[]} ids
  * @param {Rest.Attributes} updates
+ * @param {string[]} removedNames
  */
-export function updateCachedAttributes(collection, ids, updates) {
+export function updateCachedAttributes(collection, ids, updates, removedNames = []) {
+  /** @param {Rest.Attributes} attributes */
+  const apply = (attributes) =>
+    Object.fromEntries(Object.entries({ ...attributes, ...updates }).filter(([name]) => !removedNames.includes(name)));
+
   for (const id of ids) {
     const entry = cache.get(`${collection}/${id}`);
     if (entry) {
       entry.details = entry.details.then(({ custom, all, lines }) => ({
-        custom: { ...custom, ...updates },
-        all: { ...all, ...updates },
+        custom: apply(custom),
+        all: apply(all),
         lines,
       }));
     }

@@ -24,6 +24,7 @@ interface Elements {
   '#viewer': HTMLDialogElement;
   'meta[name=endpoint]': HTMLMetaElement;
   progress: HTMLProgressElement;
+  '#model-hint': HTMLElement | null;
   '#notice': HTMLElement | null;
   '#summary': HTMLElement | null;
   '.tile-button': HTMLElement | null;
@@ -138,6 +139,8 @@ interface State {
   /** The error message if the last uploaded image could not be read. */
   imageError?: string;
   results?: Results;
+  /** The collection as it was when the results were requested. */
+  collectionInfo?: Rest.Collection;
   /** Whether the results must be reloaded, because images were hidden or edited. */
   isStale?: boolean;
   /** The number of images that match the filter, if one is set. */
@@ -173,8 +176,17 @@ interface AppActions {
   onMapPointsDrawn(images: Hit[]): void;
 }
 
+/** Displayed images, through which the viewer can step. */
+interface ImageList {
+  tile(id: string | null): Maybe<HTMLElement>;
+  focus(id: string): void;
+  /** Resolves to the previous hit, the hit `id` and the next hit, or to an empty array if `id` is not in the list. */
+  getHitWithNeighbors(id: string): Promise<(Hit | undefined)[]>;
+}
+
 /** A lazily loaded view. */
 interface View {
+  imageList?: ImageList;
   show(collection: string | undefined, subpath: string | undefined, search: State): void;
   leave(): void;
   invalidate?(): void;

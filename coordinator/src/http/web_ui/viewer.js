@@ -1,14 +1,15 @@
 // The full-screen viewer, which shows one hit next to the query image.
 import { describeBox, drawBox } from './bounding_box.js';
 import { cropToCanvas } from './crop.js';
+import { bindDownloadButton, downloadOriginal, downloadThumbnail } from './download.js';
 import { fetchOriginal } from './originals.js';
 import { cliCommand } from './panel.js';
 import { selection, showSelectionLimit } from './selection.js';
 import { describeKeywordMatches, showOcrLines } from './text_matches.js';
 import { getImageDetails, getThumbnail, originalUrl } from './thumbnails.js';
-import { $, copyToClipboard, el, eventTarget, renderWithInlineCode, formatValue, nonNull } from './ui.js';
-
-const MIN_SWIPE_PIXELS = 60;
+import { $, copyToClipboard, el, renderWithInlineCode, formatValue, nonNull } from './ui.js';
+import { ViewerGestures } from './viewer_gestures.js';
+import { ViewerImage } from './viewer_image.js';
 
 /**
  * @param {string} name
@@ -59,8 +60,8 @@ function formatMetadata({
 function thumbnailNotice(collection, hasLoadFailed) {
   const instructions = [
     `To see originals, tell the server where they are: \`omma serve --originals ${collection}=FOLDER\``,
-    'If that is already set, this file has moved or changed since it was indexed.',
-    `In a cluster, serve them from your own web server: \`${cliCommand('collection update', collection, '--image-url URL')}\``,
+    'If that is already set, the file has moved or changed, or the image is part of a video or an archive.',
+    `In a cluster, serve them from your own web server: \`${cliCommand('collection update -c', collection, '--image-url URL')}\``,
   ];
   return el(
     'details',
@@ -83,6 +84,37 @@ function selectCheckbox(id) {
   return el('label', {}, checkbox, 'Select');
 }
 
+/**
+ * Places the query image, if there is one, beside the hit.
+ * @param {ViewerImage} hitImage
+ * @param {State} state
+ */
+function renderPair({ figure, thumbnail }, { image, crop }) {
+  if (!image) return el('div', { className: 'pair' }, figure);
+
+  const queryCanvas = cropToCanvas(image, crop);
+  Object.assign(queryCanvas, { role: 'img', ariaLabel: 'Search image' });
+  const queryFigure = el('figure', { className: 'query-figure' }, queryCanvas);
+  // Wide images get more space, and the hit gets more than the query.
+  queryFigure.style.flexGrow = `${queryCanvas.width / queryCanvas.height}`;
+  figure.style.flexGrow = `${1.5 * (thumbnail.aspectRatio ?? 1)}`;
+  return el('div', { className: 'pair' }, queryFigure, figure);
+}
+
+/**
+ * Creates the download button. An original on another server gets a link instead, because scripts cannot read it.
+ * @param {string} collection
+ * @param {string} id
+ */
+function downloadControl(collection, id) {
+  const href = originalUrl(collection, id);
+  if (href) return el('a', { className: 'plain', href, target: '_blank', rel: 'noopener noreferrer' }, 'Original');
+
+  const button = el('button', { id: 'download', className: 'plain' });
+  bindDownloadButton(button, 'Download', () => downloadOriginal(collection, id));
+  return button;
+}
+
 export class Viewer {
   /** @type {string | null} */
   id = null;
@@ -100,31 +132,9 @@ export class Viewer {
       close();
     });
 
-    dialog.addEventListener('click', (event) => {
-      // Close on a click on the backdrop or the images (`.pair`), but not on the OCR text that covers them (`.lines`).
-      if (event.target === dialog || eventTarget(event).closest('.pair, .lines')?.matches('.pair')) close();
-    });
-
-    dialog.addEventListener('keydown', (event) => {
-      const direction = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
-      if (direction) step(direction);
-    });
-
-    /** @type {Touch | null} */
-    let touchStart = null;
-    dialog.addEventListener(
-      'touchstart',
-      ({ touches }) => {
-        touchStart = touches.length === 1 ? touches[0] : null;
-      },
-      { passive: true },
-    );
-
-    dialog.addEventListener('touchend', ({ changedTouches: [end] }) => {
-      if (!touchStart) return;
-      const deltaX = end.clientX - touchStart.clientX;
-      const deltaY = end.clientY - touchStart.clientY;
-      if (Math.abs(deltaX) > MIN_SWIPE_PIXELS && Math.abs(deltaX) > 2 * Math.abs(deltaY)) step(deltaX < 0 ? 1 : -1);
+    dialog.addEventListener('keydown', (event) => this.gestures?.handleKey(event));
+    addEventListener('resize', () => {
+      if (dialog.open) this.gestures?.zoom.fit();
     });
     this.closeButton = el('button', { className: 'close', 'aria-label': 'Close', onclick: close }, '×');
   }
@@ -145,22 +155,9 @@ export class Viewer {
     const hit = current ?? undefined;
     if (this.id !== id) return;
 
-    const externalUrl = originalUrl(collection, id);
-    const hitFigure = el('figure', { className: 'hit-figure' });
-    if (thumbnail.isMissing) hitFigure.append(el('p', { className: 'no-image' }, 'This image cannot be shown here.'));
-    else hitFigure.append(el('img', { alt: id, src: thumbnail.image.src, referrerPolicy: 'no-referrer' }));
-    if (!thumbnail.isMissing) drawBox(hitFigure, hit, thumbnail.image);
-
-    const pair = el('div', { className: 'pair' }, hitFigure);
-    if (state.image) {
-      const queryCanvas = cropToCanvas(state.image, state.crop);
-      Object.assign(queryCanvas, { role: 'img', ariaLabel: 'Search image' });
-      const figure = el('figure', { className: 'query-figure' }, queryCanvas);
-      pair.prepend(figure);
-      // Wide images get more space, and the hit gets more than the query.
-      figure.style.flexGrow = `${queryCanvas.width / queryCanvas.height}`;
-      hitFigure.style.flexGrow = `${1.5 * (thumbnail.aspectRatio ?? 1)}`;
-    }
+    const hitImage = new ViewerImage(thumbnail);
+    this.gestures = new ViewerGestures(hitImage.zoom, this.step);
+    if (!thumbnail.isMissing) drawBox(hitImage.layer, hit, thumbnail.image);
 
     const detailList = el(
       'dl',
@@ -181,8 +178,8 @@ export class Viewer {
     const iconButton = (text, title, onclick, disabled) =>
       el('button', { className: 'plain step', title, 'aria-label': title, onclick, disabled }, text);
     this.dialog.replaceChildren(
-      this.closeButton,
-      pair,
+      el('p', { className: 'viewer-tools' }, hitImage.zoomOutButton, hitImage.zoomInButton, this.closeButton),
+      renderPair(hitImage, state),
       el(
         'div',
         { className: 'info-bar' },
@@ -201,15 +198,10 @@ export class Viewer {
           'p',
           { className: 'actions' },
           el('button', { className: 'primary', onclick: () => this.runAction('like', id) }, 'Find similar'),
-          iconButton('+', 'More like this', () => this.runAction('more', id)),
-          iconButton('−', 'Less like this', () => this.runAction('less', id)),
+          el('button', { className: 'plain', onclick: () => this.runAction('more', id) }, 'More like this'),
+          el('button', { className: 'plain', onclick: () => this.runAction('less', id) }, 'Less like this'),
+          downloadControl(collection, id),
           selectCheckbox(id),
-          externalUrl &&
-            el(
-              'a',
-              { className: 'plain', href: externalUrl, target: '_blank', rel: 'noopener noreferrer' },
-              'Original',
-            ),
           iconButton('←', 'Previous', () => this.step(-1), !previous),
           iconButton('→', 'Next', () => this.step(1), !next),
         ),
@@ -218,17 +210,12 @@ export class Viewer {
 
     if (!this.dialog.open) this.dialog.showModal();
     $('.primary', this.dialog).focus({ focusVisible: false });
-    // If the server has no thumbnail, `getThumbnail` falls back to `externalUrl`. That has either failed (`isMissing`)
-    // or already loaded the original (`isCrossOrigin`), so do not request the URL again.
-    if (!externalUrl || !(thumbnail.isMissing || thumbnail.isCrossOrigin)) {
-      this.#loadOriginal(thumbnail, hitFigure, externalUrl, next);
-    }
-
+    this.#loadOriginal(hitImage, next);
     this.#showDetails(
       collection,
       id,
       detailList,
-      (lines) => thumbnail.isMissing || showOcrLines(hitFigure, lines, hit, thumbnail.aspectRatio ?? 1),
+      (lines) => thumbnail.isMissing || showOcrLines(hitImage.layer, lines, hit, thumbnail.aspectRatio ?? 1),
     );
   }
 
@@ -260,30 +247,28 @@ export class Viewer {
   }
 
   /**
-   * Loads the original from the collection's URL template or from the server, and replaces the thumbnail with it.
-   * @param {Thumbnail} thumbnail
-   * @param {HTMLElement} figure
-   * @param {string | null} externalUrl
+   * Shows the original, or else says that only the thumbnail is available.
+   * @param {ViewerImage} hitImage
    * @param {Maybe<Hit>} next
    */
-  async #loadOriginal({ collection, id, aspectRatio = 1, isMissing, image }, figure, externalUrl, next) {
-    // `src` is null if the server has no original, and undefined if the request failed.
-    const src = externalUrl ?? (await fetchOriginal(collection, id, aspectRatio).catch(() => undefined));
-    const fullImage = el('img', { alt: id, referrerPolicy: 'no-referrer', src });
-    const isLoaded =
-      src &&
-      (await fullImage.decode().then(
-        () => true,
-        () => false,
-      ));
+  async #loadOriginal(hitImage, next) {
+    const { collection, id, isMissing, image } = hitImage.thumbnail;
+    const outcome = await hitImage.loadOriginal().then(
+      (hasOriginal) => (hasOriginal ? 'loaded' : 'unavailable'),
+      () => 'failed',
+    );
     const { width = Infinity } = (await getImageDetails(collection, id)).all;
-    if (this.id !== id || !figure.isConnected) return;
-    if (isLoaded) {
-      figure.firstElementChild?.replaceWith(fullImage);
-    } else if (!isMissing && Number(width) > image.naturalWidth) {
-      this.dialog.append(thumbnailNotice(collection, src !== null));
+    if (this.id !== id || !hitImage.figure.isConnected) return;
+
+    if (outcome !== 'loaded' && !isMissing && Number(width) > image.naturalWidth) {
+      this.dialog.append(thumbnailNotice(collection, outcome === 'failed'));
     }
-    if (!isLoaded || externalUrl || !next) return;
+    if (originalUrl(collection, id)) return;
+    if (outcome === 'unavailable') {
+      bindDownloadButton($('#download'), 'Download thumbnail', () => downloadThumbnail(collection, id));
+      $('#download').hidden = Boolean(isMissing);
+    }
+    if (outcome !== 'loaded' || !next) return;
 
     // Preload the next original.
     const nextThumbnail = getThumbnail(collection, next.id);

@@ -56,6 +56,12 @@ const REJECT_NEXT_DECISION: &str = "(() => {
     };
 })()";
 
+/// Whether hiding one of two images that both need review keeps the other one.
+const HIDING_RESOLVES_TIE: &str = "import('/assets/duplicate_group.js').then(({ buildToggleDecision }) => {
+    const images = ['a', 'b'].map((id) => ({ id, keep: true, verdict: 'review' }));
+    return buildToggleDecision({ images }, images[0]).keep.join() === 'b';
+})";
+
 pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     browser.evaluate(CREATE_COLLECTION).await?;
     browser
@@ -79,9 +85,10 @@ pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     bulk_actions(browser).await?;
     keep_and_undo(browser).await?;
     compare_crop(browser).await?;
+    ensure!(browser.evaluate(HIDING_RESOLVES_TIE).await? == true);
 
     // Going back repeats the earlier search, which now excludes the hidden image.
-    click(browser, "#back").await?;
+    click(browser, "#to-grid").await?;
     browser
         .wait(&format!(
             "{DISPLAYED_IDS}.split(',').sort().join() === 'a,a <i>2,b,c,c2'"
@@ -129,7 +136,7 @@ async fn bulk_actions(browser: &mut Browser) -> Result<()> {
     assert_search_returns(browser, "a,b,b2,c,c2").await?;
 
     click(browser, "#free-space").await?;
-    let pattern = r"/KB in 1 duplicate.*clean -c twiceCopy.*KB in 1 hidden image.*clean -c twice --hidden/s";
+    let pattern = r"/KB in 1 duplicate.*clean -c twice --endpoint.*KB in 1 hidden image.*clean -c twice .*--hidden/s";
     browser
         .wait(&format!(
             "{pattern}.test(document.querySelector('#cleanup').textContent)"
@@ -191,6 +198,9 @@ async fn compare_crop(browser: &mut Browser) -> Result<()> {
     let hidden_layer = "#compare [visibility=hidden]";
     browser.wait(&is_aligned(visible_layer, hidden_layer)).await?;
     accessibility::check(browser, "the compare dialog").await?;
+    browser
+        .wait("document.querySelector('#compare').textContent.includes('Keep all')")
+        .await?;
     // Switch to the other image, and then change the reference image.
     for key in ["f", "a"] {
         browser.press(key).await?;

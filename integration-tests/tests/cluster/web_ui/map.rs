@@ -40,14 +40,28 @@ const MOCK_INFINITE_COLLECTION: &str = "(() => {
     };
 })()";
 
-/// Expects the collection that `thousand_images.rs` creates.
+/// Fills the selection up to its limit.
+const FILL_SELECTION: &str = "import('./assets/selection.js')
+    .then(({ selection, MAX_SELECTED }) => selection.add(Array.from({ length: MAX_SELECTED }, (_, i) => `x${i}`)))";
+
+/// The position of the focused image in the selection grid, such as "2 of 500".
+const FOCUSED_POSITION: &str = "[document.activeElement.closest('#map-selection li')]
+    .map((tile) => `${tile.ariaPosInSet} of ${tile.ariaSetSize}`).join()";
+
+/// Opens and closes the export dialog, and returns its Python code.
+const EXPORTED_CODE: &str = "document.querySelector('#export-selection').click();
+    document.querySelector('#export').close();
+    document.querySelector('#export-code').value";
+
+/// Expects the collection that `thousand_images.rs` creates, with the labels from `labels.rs`.
 pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     let url = format!("http://127.0.0.1:{port}/?collection=thousand");
     browser.open(&format!("{url}#/map")).await?;
     let command = browser
         .wait("document.querySelector('#map-setup:not([hidden]) code').textContent")
         .await?;
-    ensure!(command == "omma collection add-field thousand map", "{command}");
+    let prefix = "omma collection add-field -c thousand map --endpoint http";
+    ensure!(command.as_str().unwrap_or_default().starts_with(prefix), "{command}");
 
     browser
         .evaluate("document.querySelector('#map-create').click()")
@@ -57,7 +71,10 @@ pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
             "{COUNT_IN_VIEW} === 1000 && document.querySelector('#map-job').hidden"
         ))
         .await?;
-    browser.wait("document.querySelector('#map-legend button')").await?;
+    let name = browser
+        .wait("document.querySelector('#map-legend button').value")
+        .await?;
+    ensure!(name == "hat", "clusters should be named after their labels: {name}");
     accessibility::check(browser, "the map").await?;
 
     browser.evaluate(DRAW_LASSO).await?;
@@ -68,6 +85,8 @@ pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
         browser.evaluate(IS_LEFT_HALF_SELECTED).await? == true,
         "the lasso selected the wrong images"
     );
+    selection_grid(browser).await?;
+    largest_selection(browser).await?;
 
     browser
         .evaluate("document.querySelector('#map canvas').focus()")
@@ -91,6 +110,50 @@ pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
         ))
         .await?;
     bounded_sampling(browser, &url).await
+}
+
+/// Checks that the selected images are shown, that the viewer steps through them, and that they can be exported.
+async fn selection_grid(browser: &mut Browser) -> Result<()> {
+    let second_id = browser
+        .wait("document.querySelector('#map-selection li:nth-child(2) img').alt")
+        .await?;
+    accessibility::check(browser, "the map with a selection").await?;
+    let code = browser.evaluate(EXPORTED_CODE).await?;
+    let quoted_id = second_id.to_string();
+    ensure!(code.as_str().is_some_and(|code| code.contains(&quoted_id)), "{code}");
+
+    browser
+        .evaluate("document.querySelector('#map-selection .open-image').focus()")
+        .await?;
+    browser.press("Enter").await?;
+    browser.wait("document.querySelector('#viewer').open").await?;
+    browser.press("ArrowRight").await?;
+    browser
+        .wait(&format!(
+            "new URLSearchParams(location.search).get('show') === {quoted_id}"
+        ))
+        .await?;
+    browser.press("Escape").await?;
+    browser.wait(&format!("{FOCUSED_POSITION}.startsWith('2 of')")).await?;
+    Ok(())
+}
+
+/// Checks that the selection grid renders only the images in view. Expects the focus to be in the grid.
+async fn largest_selection(browser: &mut Browser) -> Result<()> {
+    browser.evaluate(FILL_SELECTION).await?;
+    for (key, position) in [("End", "100000 of 100000"), (" ", "99999 of 99999")] {
+        browser.press(key).await?;
+        browser.wait(&format!("{FOCUSED_POSITION} === '{position}'")).await?;
+    }
+    browser
+        .wait("document.querySelectorAll('#map-selection li').length < 100")
+        .await?;
+    let code = browser.evaluate(EXPORTED_CODE).await?;
+    ensure!(code.as_str().is_some_and(|code| code.contains("thousand-ids.txt")));
+
+    browser.press("Escape").await?;
+    browser.wait("document.querySelector('#map-selection').hidden").await?;
+    Ok(())
 }
 
 /// Checks that the map loads only a bounded sample, and requests a smaller area after zooming in.

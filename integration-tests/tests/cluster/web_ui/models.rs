@@ -93,7 +93,7 @@ pub(crate) async fn without_relevance(port: u16) -> Result<()> {
     select_models(&mut browser, "mine").await?;
     browser
         .wait(&format!(
-            "{HIT_COUNT} === 1 && !document.querySelector('#good-matches, .dim')"
+            "{HIT_COUNT} === 1 && !document.querySelector('#good-matches, .less-relevant')"
         ))
         .await?;
     Ok(())

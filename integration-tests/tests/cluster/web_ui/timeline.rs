@@ -72,7 +72,7 @@ const SMALL_COLLECTION_STEPS: &[(&str, &str)] = &[
     ),
     (
         "$('#text').value = 'a zebra'; $('#search-form').requestSubmit()",
-        "ids('#hits .dim').length === 7",
+        "ids('#hits .less-relevant').length === 7",
     ),
     ("order('-taken')", "ids('#hits .hit') === 'b,a,d,c'"),
     ("order('taken')", "ids('#hits .hit') === 'd,a,b,c'"),

@@ -1,0 +1,48 @@
+// Shows an image beside its current label and the suggested one.
+import { primaryLabel } from './label_queue.js';
+import { fetchOriginal } from './originals.js';
+import { getThumbnail } from './thumbnails.js';
+import { el, formatValue } from './ui.js';
+
+/** @import { LabelIssue } from './label_queue.js' */
+
+/** @param {Rest.Value} value */
+export const formatLabel = (value) => formatValue(primaryLabel(value));
+
+/**
+ * Loads an image's thumbnail. If the server has the original, it replaces the thumbnail later.
+ * @param {string} collection
+ * @param {string} id
+ */
+export async function loadImage(collection, id) {
+  const thumbnail = getThumbnail(collection, id);
+  await thumbnail.details;
+  const image = el('img', { referrerPolicy: 'no-referrer', src: thumbnail.image.src || null, alt: id });
+  fetchOriginal(collection, id, thumbnail.aspectRatio ?? 1).then(
+    (url) => {
+      if (url) image.src = url;
+    },
+    () => {},
+  );
+  return image;
+}
+
+/**
+ * @param {string} title
+ * @param {Rest.Value} label
+ * @param {{ isRejected: boolean }} options
+ */
+const renderLabel = (title, label, { isRejected }) =>
+  el('p', {}, el('small', {}, title), el(isRejected ? 's' : 'b', {}, formatLabel(label)));
+
+/** @param {LabelIssue} issue */
+export const renderComparison = ({ id, label, suggestion, score, decision }) => [
+  el('p', { className: 'label-source' }, `Score ${score.toFixed(2)} · ${id}`),
+  el(
+    'div',
+    { className: 'label-comparison' },
+    renderLabel(decision === 'keep' ? 'Kept' : 'Label', label, { isRejected: decision === 'accept' }),
+    el('span', { 'aria-hidden': true }, '→'),
+    renderLabel(decision === 'accept' ? 'Accepted' : 'Suggestion', suggestion, { isRejected: decision === 'keep' }),
+  ),
+];
