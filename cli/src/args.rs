@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-pub(crate) use omma_cli_common::flags::{CollectionArg, parse_timeout};
+pub(crate) use omma_cli_common::flags::{CollectionArg, RequiredCollectionArg, parse_timeout};
 
 /// Options that every command accepts, before or after the command name.
 #[derive(Debug, Clone, Args)]

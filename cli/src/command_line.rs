@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
@@ -14,11 +14,9 @@ use crate::commands::{
 };
 use crate::exit::{CliError, EXIT_CODES};
 use crate::output::{Output, print_line};
-use crate::{backup, demo, eval, processes, runtime_library};
+use crate::{backup, demo, eval, help, processes, runtime_library};
 
 /// Omma is an image search engine. Search by text, by example image, or by part of an image.
-///
-/// Run `omma serve` to start a local server, or `omma demo` for a tour of a cluster.
 #[derive(Debug, Parser)]
 #[command(name = "omma", version, after_help = EXIT_CODES, mut_subcommands = hide_client_flags)]
 pub(crate) struct Cli {
@@ -39,7 +37,10 @@ impl Cli {
     pub(crate) fn from_args<T: Into<OsString> + Clone>(
         arguments: impl IntoIterator<Item = T>,
     ) -> Result<Self, clap::Error> {
-        let matches = Self::command().try_get_matches_from(arguments)?;
+        let arguments: Vec<OsString> = arguments.into_iter().map(Into::into).collect();
+        let matches = help::extend(Self::command())
+            .try_get_matches_from(&arguments)
+            .map_err(|error| add_collection_tip(error, &arguments))?;
         if let Some((name, subcommand_matches)) = matches.subcommand()
             && SERVER_COMMANDS.contains(&name)
         {
@@ -56,6 +57,26 @@ impl Cli {
         }
         Self::from_arg_matches(&matches)
     }
+}
+
+/// Points to `--collection` if `error` is about a surplus positional argument, as in `omma collection show shop`.
+fn add_collection_tip(mut error: clap::Error, arguments: &[OsString]) -> clap::Error {
+    let root = Cli::command();
+    let mut command = &root;
+    for argument in arguments {
+        command = command.find_subcommand(argument).unwrap_or(command);
+    }
+
+    let takes_collection = command.get_arguments().any(|option| option.get_id() == "collection");
+    let is_positional = matches!(
+        error.get(ContextKind::InvalidArg),
+        Some(ContextValue::String(argument)) if !argument.starts_with('-')
+    );
+    if error.kind() == ErrorKind::UnknownArgument && is_positional && takes_collection {
+        let tip = "to select a collection, use '-c NAME'";
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
 }
 
 /// Hides client flags from the help of server commands.
@@ -75,13 +96,13 @@ fn hide_client_flags(command: clap::Command) -> clap::Command {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a single-process server that keeps all data in one folder
+    /// Run a server, and optionally index and watch a folder of images
     Serve(Box<serve::ServeArgs>),
-    /// Add image files or folders to a collection
+    /// Add images, videos and documents to a collection
     ///
     /// Indexing is incremental. Run the command again after changes or errors to upload only new and changed files.
     Index(Box<omma_sync::Options>),
-    /// Search a collection by image or text
+    /// Search a collection by text or image
     Search(search::SearchArgs),
     /// Recommend images based on liked and disliked examples
     ///
@@ -109,7 +130,7 @@ pub(crate) enum Command {
     List(list::ListArgs),
     /// Count images, in total and for each value of an attribute
     Count(list::CountArgs),
-    /// Show stored images
+    /// Show the attributes and file metadata of images
     Get(get::GetArgs),
     /// Set and remove attributes of images, by ID or by filter
     Update(Box<update::UpdateArgs>),
@@ -122,7 +143,7 @@ pub(crate) enum Command {
     /// Manage nodes, shard groups and rebalancing
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Manage collections and their models and fields
+    /// Manage collections, and add models, OCR, tags, a map or outlier scores
     #[command(subcommand)]
     Collection(collection::CollectionCommand),
     /// List, wait for, pause, resume and cancel background jobs
@@ -245,6 +266,22 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn every_command_takes_the_collection_as_the_same_option() {
+        let root = Cli::command();
+        let mut commands = vec![&root];
+        while let Some(command) = commands.pop() {
+            for option in command.get_arguments().filter(|option| option.get_id() == "collection") {
+                let names = (option.get_short(), option.get_long());
+                assert_eq!(names, (Some('c'), Some("collection")), "{command}");
+            }
+            commands.extend(command.get_subcommands());
+        }
+
+        let error = Cli::from_args(["omma", "collection", "show", "shop"]).unwrap_err();
+        assert!(error.to_string().contains("-c NAME"), "{error}");
     }
 
     #[test]

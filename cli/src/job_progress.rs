@@ -28,7 +28,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) async fn follow_job(omma: &Omma, job_id: u64) -> Result<Job, CliError> {
     let bar = progress::bar_with_template(0, "[{bar:32}] {msg}");
     let outcome = tokio::select! {
-        job = wait_until_idle(omma, job_id, &bar) => job.map_err(CliError::from),
+        job = wait_until_idle(omma, job_id, &bar, None) => job.map_err(CliError::from),
         () = Shutdown::on_signals().wait() => Err(CliError::Interrupted),
     };
     bar.finish_and_clear();
@@ -40,13 +40,20 @@ pub(crate) async fn follow_job(omma: &Omma, job_id: u64) -> Result<Job, CliError
     outcome
 }
 
-async fn wait_until_idle(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<Job, ClientError> {
+/// Shows a job's progress on `bar` until the job finishes or has no more work for now.
+///
+/// Prints the job's [`stall_reason`] whenever it changes, starting from `last_stall_reason`.
+pub(crate) async fn wait_until_idle(
+    omma: &Omma,
+    job_id: u64,
+    bar: &ProgressBar,
+    mut last_stall_reason: Option<String>,
+) -> Result<Job, ClientError> {
     let mut last_log_time = Instant::now();
-    let mut last_stall_reason = None;
     let mut waiting_since = None;
     let mut show_progress = |job: &Job| {
-        bar.set_length((job.done_count + job.remaining_count).max(1));
-        bar.set_position(job.done_count);
+        bar.set_length(total_count(job).max(1));
+        bar.set_position(total_count(job) - job.remaining_count);
         bar.set_message(sanitize_for_terminal(&progress_line(job)));
         if bar.is_hidden() && last_log_time.elapsed() >= LOG_INTERVAL {
             last_log_time = Instant::now();
@@ -55,7 +62,7 @@ async fn wait_until_idle(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<
         if let Some(text) = stall_reason(job)
             && last_stall_reason.as_ref() != Some(&text)
         {
-            bar.suspend(|| print_note(&text));
+            print_note(&text);
             last_stall_reason = Some(text);
         }
     };
@@ -112,6 +119,17 @@ pub(crate) fn describe_failure(Job { job_id, last_error, .. }: &Job) -> String {
     )
 }
 
+/// Returns the number of images that a job covers.
+fn total_count(job: &Job) -> u64 {
+    // The images that a backfill has skipped count neither as done nor as remaining.
+    let skipped_count = if job.kind() == JobKind::Backfill {
+        job.skipped_count
+    } else {
+        0
+    };
+    job.done_count + job.remaining_count + skipped_count
+}
+
 /// Formats a job's progress, such as "1,200 of 5,000 images, 35/s, 2 min left".
 fn progress_line(job: &Job) -> String {
     if job.state() == JobState::Queued {
@@ -121,7 +139,7 @@ fn progress_line(job: &Job) -> String {
         return "grouping duplicates".into();
     }
 
-    let total = format_count(job.done_count + job.remaining_count, "image", "images");
+    let total = format_count(total_count(job), "image", "images");
     let mut parts = vec![format!("{} of {total}", format_thousands(job.done_count))];
     if let Some(throughput) = format_throughput(job) {
         parts.push(throughput);
@@ -256,7 +274,7 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
         && schema.user_fields().any(FieldView::is_regions)
     {
         lines.push(format!(
-            "It has no regions yet. Run `omma collection update {collection_name} --regions on` to add them."
+            "It has no regions yet. Run `omma collection update -c {collection_name} --regions on` to add them."
         ));
     }
 
@@ -270,7 +288,7 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
         _ if field.is_regions() => "Image queries now also find and locate objects inside images.".to_owned(),
         _ if default_field != field_name && field.state() == FieldState::Backfilling => format!(
             "Until then, {default_field} stays the default. \
-             Run `omma collection update {collection_name} --default-model {field_name}` to switch now."
+             Run `omma collection update -c {collection_name} --default-model {field_name}` to switch now."
         ),
         _ if default_field != field_name => {
             format!("The default is {default_field}. Use `omma search --model {field_name}` for this one.")
@@ -280,7 +298,7 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
         }
         _ if field.projection.is_some() => "It is the default now.".into(),
         [old_model] if !field.background => format!(
-            "It is the default now. Run `omma collection drop-model {collection_name} {}` to free the old model's \
+            "It is the default now. Run `omma collection drop-model -c {collection_name} {}` to free the old model's \
              space.",
             old_model.name
         ),
@@ -306,6 +324,18 @@ mod tests {
         job.images_per_second = 35.2;
         job.time_left = Duration::from_secs(108).try_into().ok();
         assert_eq!(progress_line(&job), "1,200 of 5,000 images, 35/s, 2 min left");
+    }
+
+    #[test]
+    fn skipped_images_stay_in_the_total_of_a_backfill() {
+        let job = Job {
+            kind: JobKind::Backfill.into(),
+            done_count: 4,
+            remaining_count: 170,
+            skipped_count: 3,
+            ..Job::default()
+        };
+        assert_eq!(progress_line(&job), "4 of 177 images");
     }
 
     #[test]

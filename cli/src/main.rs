@@ -4,14 +4,17 @@
 
 mod args;
 mod backup;
+mod browser;
 mod command_line;
 mod commands;
 mod demo;
 mod eval;
 mod exit;
+mod help;
 mod hub;
 mod job_progress;
 mod json;
+mod model_upgrade;
 mod model_upload;
 mod originals;
 mod output;

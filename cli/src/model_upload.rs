@@ -105,7 +105,7 @@ fn is_complete(folder: &Path) -> bool {
     !folder.ends_with(crate::hub::ocr::NAME) || omma_ocr::ModelFiles::find(folder).is_some()
 }
 
-fn is_built_in(name: &str) -> bool {
+pub(crate) fn is_built_in(name: &str) -> bool {
     ModelSource::built_in(name).is_some()
 }
 
@@ -123,7 +123,8 @@ fn hub_repository(folder: &Path) -> Option<&Path> {
     folder.parent().filter(|parent| parent.ends_with("snapshots"))?.parent()
 }
 
-async fn upload_folder(
+/// Uploads and loads the model in `folder` as `name`, unless `cluster_models` has a model with the same files.
+pub(crate) async fn upload_folder(
     omma: &Omma,
     cluster_models: &[Model],
     name: &str,
@@ -150,7 +151,7 @@ async fn upload_folder(
     }
 
     print_note(format!(
-        "Uploading {name} to the cluster ({}) …",
+        "Loading {name} into the server ({}) …",
         DecimalBytes(local_model.size_bytes())
     ));
 

@@ -3,12 +3,13 @@
 //! The cluster only stores thumbnails. The original files stay in the folders from which they were indexed.
 
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use omma_client::proto::Image;
 use omma_client::{Omma, ReadOptions};
 use omma_common::ids::check_collection_name;
 use omma_common::limits::MAX_IDS;
+use omma_coordinator::OriginalFile;
 use omma_sync::originals;
 
 use crate::exit::{CliError, run_blocking};
@@ -19,10 +20,25 @@ use crate::text::format_count;
 #[derive(Debug)]
 pub(crate) struct OriginalsFolders(pub(crate) Vec<(String, PathBuf)>);
 
+impl OriginalsFolders {
+    fn folders<'a>(&'a self, collection: &'a str) -> impl Iterator<Item = &'a Path> {
+        let entries = self.0.iter().filter(move |(name, _)| name == collection);
+        entries.map(|(_, folder)| folder.as_path())
+    }
+}
+
 impl omma_coordinator::Originals for OriginalsFolders {
     fn render(&self, collection: &str, image: &Image, size: u32) -> Result<Vec<u8>, String> {
-        let folders = self.0.iter().filter(|(name, _)| name == collection);
-        originals::render(folders.map(|(_, folder)| folder.as_path()), image, size)
+        originals::render(self.folders(collection), image, size)
+    }
+
+    fn open(&self, collection: &str, image: &Image) -> Result<OriginalFile, String> {
+        let file = originals::open(self.folders(collection), image)?;
+        Ok(OriginalFile {
+            name: file.name.clone(),
+            size: file.size,
+            chunks: Box::new(file),
+        })
     }
 }
 
@@ -32,12 +48,17 @@ pub(crate) fn parse_originals_folder(text: &str) -> Result<(String, PathBuf), St
         .split_once('=')
         .ok_or("expected COLLECTION=FOLDER, such as photos=~/Pictures")?;
     check_collection_name(name).map_err(|problem| format!("the collection's name {problem}"))?;
+    Ok((name.to_owned(), parse_folder(folder)?))
+}
+
+/// Returns the canonical path of an existing folder.
+pub(crate) fn parse_folder(folder: &str) -> Result<PathBuf, String> {
     // Shells do not expand a tilde in the middle of an argument.
     let expanded_path = folder
         .strip_prefix("~/")
         .and_then(|rest| Some(std::env::home_dir()?.join(rest)));
     match expanded_path.unwrap_or_else(|| folder.into()).canonicalize() {
-        Ok(path) if path.is_dir() => Ok((name.to_owned(), path)),
+        Ok(path) if path.is_dir() => Ok(path),
         Ok(_) => Err(format!("{folder} is not a folder")),
         Err(error) => Err(format!("{folder} cannot be read: {error}")),
     }

@@ -6,6 +6,7 @@ use std::io::Write;
 use serde_json::Value;
 
 use crate::exit::CliError;
+use crate::progress;
 use crate::text::sanitize_for_terminal;
 
 /// Prints to standard output in the selected format. Unlike `println!`, it does not panic if the pipe is closed.
@@ -47,13 +48,11 @@ pub(crate) fn print_line(text: &str) -> Result<(), CliError> {
     } else {
         "\n"
     };
-    write!(out, "{text}{end}")
-        .and_then(|()| out.flush())
-        .map_err(CliError::from_stdout_error)
+    progress::suspend(|| write!(out, "{text}{end}").and_then(|()| out.flush())).map_err(CliError::from_stdout_error)
 }
 
 /// Prints a message on standard error.
 pub(crate) fn print_note(text: impl Display) {
     // If standard error is closed, there is nowhere left to report to.
-    let _ = writeln!(std::io::stderr(), "{}", sanitize_for_terminal(&text.to_string()));
+    let _ = progress::suspend(|| writeln!(std::io::stderr(), "{}", sanitize_for_terminal(&text.to_string())));
 }

@@ -162,7 +162,8 @@ pub(crate) async fn coordinator_command(flags: Vec<OsString>) -> Result<(), CliE
     // A standalone coordinator has no shard node in its process, and serves no original files.
     let in_process = None;
     let originals = None;
-    run_coordinator(flags, probes, in_process, originals, http, shutdown).await
+    let activities = omma_coordinator::Activities::default();
+    run_coordinator(flags, probes, in_process, originals, activities, http, shutdown).await
 }
 
 /// Runs a shard node in this process until `shutdown`. The caller is responsible for the admin port. A coordinator in
@@ -187,12 +188,13 @@ pub(crate) async fn run_shard(
 
 /// Runs a coordinator in this process until `shutdown`. The caller is responsible for the admin port. `in_process`
 /// connects to a shard node in the same process, and `http` is the listener for the REST API. `originals` lets the
-/// coordinator serve the original image files, which the cluster does not store.
+/// coordinator serve the original image files, which the cluster does not store. The web UI shows `activities`.
 pub(crate) async fn run_coordinator(
     flags: Vec<OsString>,
     probes: Probes,
     in_process: Option<InProcessChannel>,
     originals: Option<std::sync::Arc<dyn omma_coordinator::Originals>>,
+    activities: omma_coordinator::Activities,
     http: Option<TcpListener>,
     shutdown: Shutdown,
 ) -> Result<(), CliError> {
@@ -205,6 +207,7 @@ pub(crate) async fn run_coordinator(
             probes,
             in_process,
             originals,
+            activities,
             ..args
         },
         shutdown,
@@ -215,7 +218,8 @@ pub(crate) async fn run_coordinator(
 
 pub(crate) async fn bind(address: &str) -> Result<TcpListener, CliError> {
     let to_cli_error = |source: io::Error| {
-        let hint = "the address is in use; pass --listen, --shard-listen or --http to `omma serve` to change ports";
+        let hint = "the address is in use. Is Omma already running? To run a second `omma serve`, give it its own \
+                    ports with --listen, --shard-listen and --http";
         let source = if source.kind() == ErrorKind::AddrInUse {
             io::Error::new(source.kind(), hint)
         } else {

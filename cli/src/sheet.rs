@@ -18,14 +18,11 @@ pub(crate) struct Tile {
     pub(crate) is_relevant: bool,
 }
 
-/// What was searched for.
+/// The image that was searched for.
 #[derive(Debug, Clone)]
-pub(crate) enum Query {
-    Image {
-        caption: String,
-        thumbnail: Option<Vec<u8>>,
-    },
-    Text(String),
+pub(crate) struct Query {
+    pub(crate) caption: String,
+    pub(crate) thumbnail: Option<Vec<u8>>,
 }
 
 /// One query with its hits, best first.
@@ -43,8 +40,6 @@ pub(crate) struct ContactSheet {
     pub(crate) title: String,
     pub(crate) introduction: String,
     pub(crate) rows: Vec<Row>,
-    /// Sentences for the summary at the end of the page. May be empty.
-    pub(crate) observations: Vec<String>,
 }
 
 const STYLE: &str = "
@@ -61,7 +56,6 @@ section { margin: 0 0 1.2rem; padding: 1rem; background: var(--card); border: 1p
   border-radius: 12px; }
 .row { display: flex; gap: 1rem; }
 .query { flex: 0 0 200px; padding-right: 1rem; border-right: 1px solid var(--line); }
-q { font: 1.35rem/1.3 Georgia, serif; }
 .hits { flex: 1; display: grid; grid-template-columns: repeat(5, 1fr); gap: .8rem; min-width: 0; }
 figure { margin: 0; min-width: 0; }
 img, .none { display: block; width: 100%; aspect-ratio: 4 / 3; object-fit: contain; background: var(--page);
@@ -72,7 +66,6 @@ figcaption { margin-top: .35rem; font-size: .76rem; color: var(--muted); overflo
 .relevant .score { color: var(--good); }
 h2 { margin: 0 0 .7rem; font-size: 1rem; }
 h2 small { font-weight: 400; color: var(--muted); }
-ul { margin: 0; padding-left: 1.2rem; }
 @media (max-width: 760px) { .row { flex-direction: column; } .query { border: 0; flex-basis: auto; }
   .hits { grid-template-columns: repeat(2, 1fr); } }
 ";
@@ -87,39 +80,23 @@ impl ContactSheet {
 
 fn render(sheet: &ContactSheet) -> String {
     let rows: String = sheet.rows.iter().map(render_row).collect();
-    let observations: String = sheet
-        .observations
-        .iter()
-        .map(|observation| format!("<li>{}</li>\n", escape(observation)))
-        .collect();
-    let summary = if observations.is_empty() {
-        String::new()
-    } else {
-        format!("<section><h2>Summary</h2>\n<ul>\n{observations}</ul></section>\n")
-    };
-
     let title = escape(&sheet.title);
     let introduction = escape(&sheet.introduction);
     format!(
         "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n<title>{title}</title>\n\
          <style>{STYLE}</style>\n</head>\n<body>\n<h1>{title}</h1>\n<p class=\"lead\">{introduction}</p>\n\
-         {rows}{summary}</body>\n</html>\n"
+         {rows}</body>\n</html>\n"
     )
 }
 
 fn render_row(row: &Row) -> String {
     let hits: String = row.hits.iter().map(render_tile).collect();
-    let query = match &row.query {
-        Query::Image { caption, thumbnail } => {
-            format!(
-                "{}<figcaption>{}</figcaption>",
-                render_image(thumbnail.as_deref(), &row.title),
-                escape(caption)
-            )
-        }
-        Query::Text(text) => format!("<q>{}</q>", escape(text)),
-    };
+    let query = format!(
+        "{}<figcaption>{}</figcaption>",
+        render_image(row.query.thumbnail.as_deref(), &row.title),
+        escape(&row.query.caption)
+    );
     format!(
         "<section>\n<h2>{} <small>{}</small></h2>\n<div class=\"row\">\n<figure class=\"query\">{query}\
          </figure>\n<div class=\"hits\">\n{hits}</div>\n</div>\n</section>\n",
@@ -181,7 +158,7 @@ mod tests {
         let row = Row {
             title: "mirrored".into(),
             note: "Took 3 ms.".into(),
-            query: Query::Image {
+            query: Query {
                 caption: id.into(),
                 thumbnail: Some(vec![9]),
             },
@@ -194,16 +171,10 @@ mod tests {
             ],
         };
 
-        let text_row = Row {
-            query: Query::Text(id.into()),
-            hits: Vec::new(),
-            ..row.clone()
-        };
         ContactSheet {
             title: id.into(),
             introduction: id.into(),
-            rows: vec![row, text_row],
-            observations: vec![format!("saw {id}")],
+            rows: vec![row],
         }
     }
 
@@ -221,7 +192,7 @@ mod tests {
             assert!(!html.contains(reference), "{reference}");
         }
         assert_eq!(html.matches("src=\"data:image/jpeg;base64,").count(), 2);
-        assert!(html.contains("0.988") && html.contains("Summary"));
+        assert!(html.contains("0.988"));
         assert_eq!(html.matches("<figure class=\"relevant\">").count(), 1);
     }
 }

@@ -16,14 +16,14 @@ enum Alignment {
 
 /// A column of a [`Table`]. Its heading is printed in uppercase.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Column {
-    heading: &'static str,
+pub(crate) struct Column<'a> {
+    heading: &'a str,
     alignment: Alignment,
 }
 
-impl Column {
+impl<'a> Column<'a> {
     /// Creates a left-aligned column.
-    pub(crate) fn left(heading: &'static str) -> Self {
+    pub(crate) fn left(heading: &'a str) -> Self {
         Self {
             heading,
             alignment: Alignment::Left,
@@ -31,7 +31,7 @@ impl Column {
     }
 
     /// Creates a right-aligned column, for numbers.
-    pub(crate) fn right(heading: &'static str) -> Self {
+    pub(crate) fn right(heading: &'a str) -> Self {
         Self {
             heading,
             alignment: Alignment::Right,
@@ -41,13 +41,13 @@ impl Column {
 
 /// A text table with a header row and two spaces between columns.
 #[derive(Debug)]
-pub(crate) struct Table {
-    columns: Vec<Column>,
+pub(crate) struct Table<'a> {
+    columns: Vec<Column<'a>>,
     rows: Vec<Vec<String>>,
 }
 
-impl Table {
-    pub(crate) fn new(columns: &[Column]) -> Self {
+impl<'a> Table<'a> {
+    pub(crate) fn new(columns: &[Column<'a>]) -> Self {
         Self {
             columns: columns.to_vec(),
             rows: Vec::new(),
@@ -62,6 +62,19 @@ impl Table {
             .collect();
         row.resize(self.columns.len(), String::new());
         self.rows.push(row);
+    }
+
+    /// Removes the columns in which no row has a value.
+    pub(crate) fn without_empty_columns(mut self) -> Self {
+        for index in (0..self.columns.len()).rev() {
+            if self.rows.iter().all(|row| row[index].is_empty()) {
+                self.columns.remove(index);
+                for row in &mut self.rows {
+                    row.remove(index);
+                }
+            }
+        }
+        self
     }
 
     /// Formats the table, with a line break after each row.

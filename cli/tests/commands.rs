@@ -107,6 +107,30 @@ fn commands_explain_how_to_start_a_missing_server() {
 }
 
 #[test]
+fn destructive_commands_have_no_default_collection() {
+    for line in [
+        "delete a.jpg",
+        "update --all --remove price",
+        "alias set live",
+        "subscription delete foxes",
+        "collection delete --yes",
+        "collection drop-model ocr",
+        "collection update --regions off",
+        "collection update --expiry-attribute until",
+    ] {
+        let arguments: Vec<&str> = line.split(' ').collect();
+        let mut command = omma("http://127.0.0.1:1", &arguments);
+        let output = command.output().unwrap();
+        assert_eq!(output.status.code(), Some(2), "{line}");
+        assert!(text(&output.stderr).contains("--collection"), "{line}");
+
+        // With a collection, the command is valid, and only fails because there is no server.
+        let output = command.env("OMMA_COLLECTION", "shop").output().unwrap();
+        assert_eq!(output.status.code(), Some(3), "{line}");
+    }
+}
+
+#[test]
 fn missing_files_and_bad_endpoints_are_named() {
     let output = omma("http://127.0.0.1:1", &["search", "/no/such/image.jpg"])
         .output()
@@ -227,7 +251,7 @@ async fn search_prints_text_and_json() {
 
     let human_output = run(&endpoint, &["search", &image, "-k", "2"]).await;
     let lines = text(&human_output.stdout);
-    assert!(lines.lines().nth(1).unwrap().ends_with("1.0000  a.jpg"), "{lines}");
+    assert!(lines.lines().nth(1).unwrap().contains("1.0000  a.jpg"), "{lines}");
     assert!(lines.contains("Took 0.90 ms"), "{lines}");
 
     let json_output = json(&run(&endpoint, &["search", "--id", "a.jpg", "-k", "1", "--json"]).await);
@@ -357,6 +381,7 @@ async fn collections_images_and_status_round_trip() {
             &[
                 "collection",
                 "create",
+                "-c",
                 "mine",
                 "--vector-space",
                 "x",
@@ -392,12 +417,22 @@ async fn collections_images_and_status_round_trip() {
         "{human_output}"
     );
 
+    let unconfirmed = run(&endpoint, &["collection", "delete", "-c", "mine"]).await;
+    let error = text(&unconfirmed.stderr);
+    assert_eq!(unconfirmed.status.code(), Some(1));
+    assert!(error.contains("--yes") && error.contains("0 images"), "{error}");
     assert_eq!(
-        run(&endpoint, &["collection", "delete", "mine"]).await.status.code(),
+        run(&endpoint, &["collection", "delete", "--yes", "-c", "mine"])
+            .await
+            .status
+            .code(),
         Some(0)
     );
     assert_eq!(
-        run(&endpoint, &["collection", "delete", "mine"]).await.status.code(),
+        run(&endpoint, &["collection", "delete", "--yes", "-c", "mine"])
+            .await
+            .status
+            .code(),
         Some(1)
     );
 }

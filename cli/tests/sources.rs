@@ -173,7 +173,7 @@ async fn video_is_indexed_by_scene() {
         fixture.write("b.jpg", "bbbb");
         fixture.run(&["index", "album/b.jpg"]).await;
         fixture.remove("b.jpg");
-        fixture.run(&["delete", "b.jpg"]).await;
+        fixture.run(&["delete", "-c", "photos", "b.jpg"]).await;
     }
 
     // A corrupt video is reported once, and its stored frames are kept.

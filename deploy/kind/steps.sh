@@ -12,7 +12,7 @@ upgrade() {
 index_images() {
     tar -C "$images" -c . | k exec -i deployment/omma-toolbox -- sh -c 'mkdir /tmp/images && tar -C /tmp/images -x'
     toolbox omma index /tmp/images --collection try
-    toolbox omma alias set tried try
+    toolbox omma alias set tried -c try
     toolbox omma status
 }
 
@@ -37,9 +37,9 @@ check_web_ui() {
 add_a_model() {
     upgrade --set "models.extra={$MODEL}"
     # The hub is unreachable here, so this only succeeds if the chart's Job has uploaded the model.
-    toolbox env HF_ENDPOINT=http://localhost:1 omma collection add-model try "$MODEL"
+    toolbox env HF_ENDPOINT=http://localhost:1 omma collection add-model -c try "$MODEL"
     # Use the faster model for the searches in later steps.
-    toolbox omma collection update try --default-model efficientnet-lite0
+    toolbox omma collection update -c try --default-model efficientnet-lite0
     search_with_the_model
 }
 
@@ -112,7 +112,7 @@ back_up_on_a_schedule() {
 # Prints the content digest of each collection.
 digests() {
     for collection in try try-writes; do
-        toolbox omma --json backup "$collection" --to "/tmp/$collection" | jq -er .digest || return
+        toolbox omma --json backup -c "$collection" --to "/tmp/$collection" | jq -er .digest || return
     done
 }
 

@@ -204,8 +204,8 @@ groups:
           summary: Search recall has dropped to {{ $value | humanizePercentage }}
           description: Measured by repeating a sample of the queries as exact searches.
           runbook: >-
-            `omma collection show` shows each collection's target and measured recall, and `omma collection recall`
-            measures it again. Raise the target with `omma collection update --target-recall`. Searches with an
+            `omma collection show -c NAME` shows the target and measured recall, and `omma collection recall`
+            measures it again. Raise the target with `omma collection update -c NAME --target-recall`. Searches with an
             accuracy below 1 also lower this metric.
 
   - name: omma-saturation

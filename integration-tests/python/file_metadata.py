@@ -97,13 +97,13 @@ def main() -> None:
     omma = sys.argv[1]
     folder = sys.argv[2]
     collection_flag = ["-c", "file-facts"]
-    run(omma, "collection", "create", collection_flag[1], "--keep-gps")
+    run(omma, "collection", "create", "-c", collection_flag[1], "--keep-gps")
     run(omma, "index", folder, *collection_flag)
     images = json.loads(run(omma, "list", *collection_flag, "-n", "0", "--json"))["images"]
     omma_metadata = {
         image["id"].removesuffix("#t=0.0"): parse_omma_attributes(image["file_attributes"]) for image in images
     }
-    run(omma, "collection", "delete", collection_flag[1])
+    run(omma, "collection", "delete", "--yes", "-c", collection_flag[1])
     present = Counter()
     equal = Counter()
     file_count = 0

@@ -16,9 +16,9 @@ pub async fn get(address: &str, path: &str) -> Result<(u16, String)> {
         stream
             .write_all(format!("GET {path} HTTP/1.0\r\nhost: {address}\r\n\r\n").as_bytes())
             .await?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response).await?;
-        anyhow::Ok(response)
+        let mut response = Vec::new();
+        stream.read_to_end(&mut response).await?;
+        anyhow::Ok(String::from_utf8_lossy(&response).into_owned())
     };
 
     let response = tokio::time::timeout(TIMEOUT, exchange)

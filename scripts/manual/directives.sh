@@ -35,6 +35,8 @@ on_each_machine() {
 
 await() {
     local deadline=$((SECONDS + 120))
+    # Allow time to download a model.
+    [ -z "${CHECK_REAL_MODELS:-}" ] || deadline=$((SECONDS + 1200))
     until grep -qsF -- "$1" "$2"; do
         if [ "$SECONDS" -gt "$deadline" ] || ! kill -0 $!; then
             cat "$2"

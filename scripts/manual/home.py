@@ -2,6 +2,7 @@
 
 import base64
 import json
+import os
 import shutil
 
 from pages import ROOT
@@ -36,6 +37,13 @@ def add_tiny_models(home):
     for name, tiny in {"siglip2": "siglip", "dinov2-small": "dinov2"}.items():
         shutil.copytree(TINY_MODELS / tiny, home / name)
         (home / name / "calibration.json").write_text(json.dumps({"images": scores, "texts": scores}))
+
+
+def backdate_files(folder):
+    """Makes files a minute old, because a watcher postpones files that may still be being written."""
+    for path in folder.rglob("*"):
+        modified = path.stat().st_mtime - 60
+        os.utime(path, (modified, modified))
 
 
 def add_clone(home):

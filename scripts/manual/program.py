@@ -19,7 +19,12 @@ def help_text(*command):
 
 
 def subcommands(*command):
-    section = help_text(*command).partition("\nCommands:\n")[2].partition("\n\n")[0]
+    # The top-level help has one section for each topic, such as "Image commands".
+    section = "".join(re.findall(r"^(?:Commands|\w+ commands):\n((?:  .*\n)+)", help_text(*command), re.MULTILINE))
+    return command_names(section)
+
+
+def command_names(section):
     return [name for name in re.findall(r"^  (\S+)", section, re.MULTILINE) if name != "help"]
 
 

@@ -4,7 +4,7 @@ import re
 import textwrap
 
 from pages import link, prose, table
-from program import commands, help_text, subcommands
+from program import command_names, commands, help_text
 
 HEADING = re.compile(r"\n\n([A-Z][^\n]*):\n")
 # An option or an argument, and the more deeply indented text below it.
@@ -32,8 +32,9 @@ def describe(command, global_options):
     yield from map(prose, description.split("\n\n"))
     yield "```text\n" + "\n".join(line.strip() for line in usage.splitlines()) + "\n```"
     for heading, body in zip(sections[::2], sections[1::2]):
-        if heading == "Commands":
-            children = [(*command, name) for name in subcommands(*command)]
+        if heading.lower().endswith("commands"):
+            yield f"**{heading}**"
+            children = [(*command, name) for name in command_names(body)]
             rows = [[link(" ".join(["omma", *child])), prose(help_text(*child).splitlines()[0])] for child in children]
             yield table(["command", "purpose"], rows)
         elif OPTION.match(body):

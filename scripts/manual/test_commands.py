@@ -55,6 +55,7 @@ def run(script, folder):
     """Runs a script with `folder` as its home, and then kills all processes that it started."""
     environment = ENVIRONMENT | {
         "HOME": str(folder),
+        "XDG_DATA_HOME": str(folder / ".local/share"),
         "PATH": f"{Path(OMMA).parent}:{os.environ['PATH']}",
         "OMMA_CACHE": str(folder.parent / "cache"),
     }
@@ -91,13 +92,17 @@ def test_the_commands_succeed(page, homes):
     if page.stem in ("go-and-typescript", "grpc-stubs"):
         home.add_clone(folder)
     if page.stem == "quickstart":
+        home.backdate_files(folder / "Pictures")
+        if not REAL_MODELS:
+            # `omma serve FOLDER` downloads SigLIP 2 unless it is in the cache.
+            shutil.copytree(folder / "siglip2", homes / "cache/models/google/siglip2-base-patch16-224")
         run(network.adapt(page_script(page)), folder)
         return
 
     setup = "omma index ~/Pictures --attributes labels.csv\n"
     if page.stem == "cluster" and REAL_MODELS:
         # The page assumes that the reader added this model in the quickstart.
-        setup += "omma collection add-model photos siglip2\n"
+        setup += "omma collection add-model siglip2\n"
     extra_checks = (ROOT / "integration-tests/stubs/calls.sh").read_text() if page.stem == "grpc-stubs" else ""
     with server(folder / "omma-data", network.grpc, network.shard, network.http):
         run(network.adapt(f"{setup}{page_script(page)}\n{extra_checks}"), folder)

@@ -44,7 +44,7 @@ class Omma:
             json_file = WORK / "query-sample.jsonl"
             json_file.write_text("\n".join(json.dumps(row) for row in read_vectors(sample_file).tolist()))
             flags += ["--query-sample", json_file]
-        self.cluster.omma("collection", "create", COLLECTION, *flags)
+        self.cluster.omma("collection", "create", "-c", COLLECTION, *flags)
 
     def load(self):
         """Stores the vectors, and records the CPU time and the bytes written until the server is idle."""
@@ -206,7 +206,7 @@ def compare_engines(args):
         omma = Omma(cluster, as_fvecs(base_file, base, "base"))
         omma.create_collection(dimension, args.query_sample)
         omma.load()
-        collection = cluster.omma("collection", "show", COLLECTION)
+        collection = cluster.omma("collection", "show", "-c", COLLECTION)
         print(
             f"Omma wrote {omma.written_bytes / 1e6:,.0f} MB, {omma.written_bytes / base.nbytes:.1f} times the vectors' size"
         )

@@ -97,7 +97,7 @@ def measure_distribution(name, sample_original, sample_replacement, count, shard
                 metrics = search(cluster, [*data, "--query-vectors", file])
                 # Sampled live queries are checked in the background, and may change the reported recall.
                 cluster.wait_idle()
-                collection = cluster.omma("collection", "show", "bench")
+                collection = cluster.omma("collection", "show", "-c", "bench")
                 bytes_per_vector = int(collection["memory_bytes"]) / size
                 reported_recall = next(iter(collection.get("recalls", {}).values()), "")
                 print_row(label, stage, f"{bytes_per_vector:,.0f}", reported_recall, metrics.recall, f"{metrics.cpu_ms:.1f}")

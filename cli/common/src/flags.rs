@@ -15,6 +15,16 @@ pub struct CollectionArg {
     pub collection: String,
 }
 
+/// The collection of a command that is too destructive to fall back on the default collection.
+// If only one option of a command is destructive, use `CollectionArg`, and give that option
+// `requires = "collection"`. A default value does not satisfy this requirement.
+#[derive(Debug, Clone, Args)]
+pub struct RequiredCollectionArg {
+    /// Name of the collection. This command has no default.
+    #[arg(long, short, value_name = "NAME", env = "OMMA_COLLECTION")]
+    pub collection: String,
+}
+
 /// Parses a timeout such as `30s`.
 ///
 /// # Errors

@@ -15,7 +15,7 @@ mod summary;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
-use clap::{ArgGroup, Args};
+use clap::Args;
 use manifest::Manifest;
 use omma_client::Omma;
 pub(crate) use restore::{RestoreArgs, run as run_restore};
@@ -23,19 +23,18 @@ use serde_json::json;
 use series::BackupOrigin;
 use summary::Summary;
 
+use crate::args::CollectionArg;
 use crate::commands::Context;
 use crate::exit::CliError;
 use crate::store::{AccessMode, Store, StoreLocation};
 use crate::text::format_count;
 
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("source").required(true))]
 pub(crate) struct BackupArgs {
-    /// Name or alias of the collection.
-    #[arg(group = "source")]
-    collection: Option<String>,
-    /// Back up all collections and aliases.
-    #[arg(long, group = "source")]
+    #[command(flatten)]
+    collection_arg: CollectionArg,
+    /// Back up all collections and aliases. Overrides --collection.
+    #[arg(long)]
     all: bool,
     /// Destination: a folder, or s3://BUCKET/PREFIX. Use the AWS_* environment variables to set the S3 credentials,
     /// region and endpoint.
@@ -45,7 +44,7 @@ pub(crate) struct BackupArgs {
     to: PathBuf,
     /// Write the backup to a new folder LOCATION/TIMESTAMP, and then delete all but the newest N backups in LOCATION.
     ///
-    /// Only backups that were made with --keep, of the same cluster and with the same COLLECTION or --all argument, are
+    /// Only backups that were made with --keep, of the same cluster and of the same collection (or --all), are
     /// deleted. Unfinished backups are deleted after a day without writes.
     #[arg(long, value_name = "N", value_parser = parse_keep)]
     keep: Option<NonZeroUsize>,
@@ -88,9 +87,10 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
 
     let omma = context.connect().await?;
     // With --all, no snapshots are taken yet: `back_up_all` takes them for one collection at a time.
-    let snapshots = match &args.collection {
-        Some(name) => Some(create::take_snapshots(&omma, name).await?),
-        None => None,
+    let snapshots = if args.all {
+        None
+    } else {
+        Some(create::take_snapshots(&omma, &args.collection_arg.collection).await?)
     };
     // The origin identifies the cluster and collection being backed up. --keep only deletes backups of the same origin.
     let origin = match &snapshots {

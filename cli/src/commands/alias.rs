@@ -4,6 +4,7 @@ use clap::Subcommand;
 use serde_json::json;
 
 use super::Context;
+use crate::args::RequiredCollectionArg;
 use crate::exit::CliError;
 use crate::table::{Column, Table};
 
@@ -16,8 +17,8 @@ pub(crate) enum AliasCommand {
     Set {
         /// Name of the alias. The rules for collection names apply.
         alias: String,
-        /// Name of the collection.
-        collection: String,
+        #[command(flatten)]
+        collection_arg: RequiredCollectionArg,
     },
     /// Print the collection that an alias points to
     Get {
@@ -36,7 +37,8 @@ pub(crate) enum AliasCommand {
 pub(crate) async fn run(context: &Context, command: AliasCommand) -> Result<(), CliError> {
     let omma = context.connect().await?;
     match command {
-        AliasCommand::Set { alias, collection } => {
+        AliasCommand::Set { alias, collection_arg } => {
+            let collection = collection_arg.collection;
             let previous = omma.set_alias(&alias, &collection).await?.previous_collection;
             context.output.print_result(
                 || json!({ "name": alias, "collection": collection, "previous_collection": previous }),

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::nothing_found::{print_attribute_hint, required_attributes};
 use super::{Context, missing_counts};
-use crate::args::CollectionArg;
+use crate::args::RequiredCollectionArg;
 use crate::exit::CliError;
 use crate::job_progress;
 use crate::text::format_count;
@@ -25,7 +25,7 @@ pub(crate) struct DeleteArgs {
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse, conflicts_with = "ids")]
     filter: Option<Filter>,
     #[command(flatten)]
-    collection_arg: CollectionArg,
+    collection_arg: RequiredCollectionArg,
 }
 
 pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), CliError> {

@@ -1,24 +1,20 @@
 //! `omma get`: shows stored images.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
 use omma_client::ReadOptions;
+use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::{Consistency, Image};
-use omma_common::schema::built_in;
+use omma_common::file_attributes::{Attributes, FILE_DIGEST};
 use serde_json::json;
 
 use super::Context;
+use super::image_cells::{computed_values, file_cells, format_time};
 use super::search::consistency_parser;
 use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::output::print_note;
-use crate::table::{Column, Table};
-use crate::text::hex;
-
-/// The table shows only this many leading bytes of an image file's digest.
-const DIGEST_PREFIX_BYTES: usize = 8;
 
 #[derive(Debug, Args)]
 pub(crate) struct GetArgs {
@@ -65,13 +61,7 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
         .collect();
     context.output.print_result(
         || json!({ "images": images, "missing": missing_ids }),
-        || {
-            if images.is_empty() {
-                String::new()
-            } else {
-                image_table(&images) + &describe_file_metadata(&images)
-            }
-        },
+        || images.iter().map(describe_image).collect::<Vec<_>>().join("\n"),
     )?;
 
     // Omma stores only thumbnails. `needs_content` means that a value such as OCR text requires the original file.
@@ -94,31 +84,66 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
     }
 }
 
-/// Formats one line for each image that has file metadata.
-fn describe_file_metadata(images: &[Image]) -> String {
-    images
-        .iter()
-        .filter(|image| !image.file_attributes.is_empty())
-        .map(|image| format!("\nFile metadata of {}: {}", image.id, json!(image.file_attributes)))
-        .collect()
+/// Formats a summary line, followed by the image's values under the names that filters use.
+fn describe_image(image: &Image) -> String {
+    let [_taken, dimensions, size] = file_cells(&image.file_attributes);
+    let mut summary = vec![image.id.clone(), dimensions, size];
+    summary.retain(|part| !part.is_empty());
+    if image.content_digest.is_empty() {
+        summary.push("embedding only".to_owned());
+    }
+    if let Some(time) = image.create_time {
+        summary.push(format!("added {} UTC", format_time(time)));
+    }
+
+    let mut file_attributes = image.file_attributes.clone();
+    file_attributes.remove(FILE_DIGEST);
+    format!(
+        "{}\n{}{}{}",
+        summary.join(", "),
+        describe_values("Attributes", &image.attributes),
+        describe_values("Fields", &computed_values(image)),
+        describe_values("File metadata", &file_attributes)
+    )
 }
 
-pub(super) fn image_table(images: &[Image]) -> String {
-    let mut table = Table::new(&[Column::left("id"), Column::left("BLAKE3"), Column::left("attributes")]);
-    for image in images {
-        let digest = match image.content_digest.as_slice() {
-            // The client stored a precomputed embedding, so there was no file to hash.
-            [] => "(embedding only)".to_owned(),
-            digest => hex(&digest[..digest.len().min(DIGEST_PREFIX_BYTES)]) + "…",
+/// Formats one line for each value, below a heading. Returns an empty string if there are no values.
+fn describe_values(heading: &str, values: &Attributes) -> String {
+    let Some(width) = values.keys().map(|name| name.chars().count()).max() else {
+        return String::new();
+    };
+
+    let mut section = format!("  {heading}:\n");
+    for (name, value) in values {
+        let text = match &value.kind {
+            Some(Kind::StringValue(text)) => text.replace(char::is_whitespace, " "),
+            Some(Kind::StringListValue(list)) => list.values.join(", "),
+            Some(Kind::TimestampValue(time)) => time.to_string(),
+            _ => json!(value).to_string(),
         };
-        // `fields` holds the values that the server has computed, such as tags. Show them together with the attributes,
-        // except for the built-in fields, whose names have a reserved prefix.
-        let user_fields = image
-            .fields
-            .iter()
-            .filter(|(name, _)| !name.starts_with(built_in::PREFIX));
-        let values: BTreeMap<_, _> = user_fields.chain(&image.attributes).collect();
-        table.add_row([image.id.clone(), digest, json!(values).to_string()]);
+        section.push_str(&format!("    {name:width$}  {text}\n"));
     }
-    table.render()
+    section
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_client::attributes::{integer, string};
+
+    use super::*;
+
+    #[test]
+    fn digests_and_empty_sections_are_omitted() {
+        let file_attributes = [("bytes", integer(38_000)), (FILE_DIGEST, string("00ab"))];
+        let image = Image {
+            id: "a.jpg".to_owned(),
+            content_digest: vec![1; 32],
+            file_attributes: file_attributes.map(|(name, value)| (name.to_owned(), value)).into(),
+            ..Image::default()
+        };
+        assert_eq!(
+            describe_image(&image),
+            "a.jpg, 38 KB\n  File metadata:\n    bytes  38000\n"
+        );
+    }
 }

@@ -2,57 +2,41 @@
 
 use omma_client::proto::{Hit, TextMatch};
 use omma_common::boxes;
-use serde_json::json;
 
+use super::image_cells::{file_cells, file_columns, format_attributes};
 use crate::table::{Column, Table};
 
 /// Renders the hits, omitting the columns for which no hit has a value.
 pub(super) fn hit_table(hits: &[Hit]) -> String {
-    // Relevance is the score on a calibrated scale from 0 to 1. Only some models are calibrated.
-    let has_relevance = hits.iter().any(|hit| hit.relevance.is_some());
-    // In recommendations, a hit's seed is the liked image that led to the hit.
-    let has_seeds = hits.iter().any(|hit| !hit.seed_id.is_empty());
-    let has_boxes = hits.iter().any(|hit| hit.r#box.is_some());
-    let has_keyword_matches = hits.iter().any(|hit| !hit.matches.is_empty());
-    let has_attributes = hits.iter().any(|hit| !hit.attributes.is_empty());
-
-    let columns: Vec<_> = [
-        (Column::right("rank"), true),
-        (Column::right("score"), true),
-        (Column::right("relevance"), has_relevance),
-        (Column::left("id"), true),
-        (Column::left("because of"), has_seeds),
-        (Column::left("box"), has_boxes),
-        (Column::left("matched"), has_keyword_matches),
-        (Column::left("attributes"), has_attributes),
-    ]
-    .into_iter()
-    .filter(|(_, is_visible)| *is_visible)
-    .map(|(column, _)| column)
-    .collect();
+    let mut columns = vec![
+        Column::right("rank"),
+        Column::right("score"),
+        // Relevance is the score on a calibrated scale from 0 to 1. Only some models are calibrated.
+        Column::right("relevance"),
+        Column::left("id"),
+        // In recommendations, a hit's seed is the liked image that led to the hit.
+        Column::left("because of"),
+        Column::left("box"),
+    ];
+    columns.extend(file_columns());
+    columns.extend([Column::left("matched"), Column::left("attributes")]);
 
     let mut table = Table::new(&columns);
     for (index, hit) in hits.iter().enumerate() {
-        let mut cells = vec![(index + 1).to_string(), format!("{:.4}", hit.score)];
-        if has_relevance {
-            let relevance = hit.relevance.map(|relevance| format!("{relevance:.2}"));
-            cells.push(relevance.unwrap_or_default());
-        }
-        cells.push(hit.id.clone());
-        if has_seeds {
-            cells.push(hit.seed_id.clone());
-        }
-        if has_boxes {
-            cells.push(format_box(hit));
-        }
-        if has_keyword_matches {
-            cells.push(format_matches(hit));
-        }
-        // If the table has no attributes column, `add_row` drops this surplus cell.
-        cells.push(json!(hit.attributes).to_string());
+        let relevance = hit.relevance.map(|relevance| format!("{relevance:.2}"));
+        let mut cells = vec![
+            (index + 1).to_string(),
+            format!("{:.4}", hit.score),
+            relevance.unwrap_or_default(),
+            hit.id.clone(),
+            hit.seed_id.clone(),
+            format_box(hit),
+        ];
+        cells.extend(file_cells(&hit.file_attributes));
+        cells.extend([format_matches(hit), format_attributes(&hit.attributes)]);
         table.add_row(cells);
     }
-    table.render()
+    table.without_empty_columns().render()
 }
 
 /// Lists the words that a keyword search matched in each attribute, such as "title: red car; caption: car".

@@ -7,7 +7,7 @@ use omma_client::{ListOptions, filter};
 use omma_common::limits::MAX_IDS;
 use serde_json::json;
 
-use super::get::image_table;
+use super::image_table::image_table;
 use super::nothing_found::{print_attribute_hint, required_attributes};
 use super::{Context, missing_counts};
 use crate::args::CollectionArg;
@@ -143,9 +143,16 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
     if args.paths {
         print_paths(&omma, collection, images.into_iter().map(|image| image.id).collect()).await?;
     } else {
+        let order = options.order.unwrap_or_default();
         context.output.print_result(
             || json!({ "images": images, "more": has_more }),
-            || image_table(&images),
+            || {
+                if images.is_empty() {
+                    "No images found.".to_owned()
+                } else {
+                    image_table(&images, &order)
+                }
+            },
         )?;
     }
     if has_more {

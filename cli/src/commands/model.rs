@@ -109,7 +109,7 @@ pub(crate) async fn fetch_if_recommended(model: &Path) -> Result<(), CliError> {
 
 /// Downloads a model with the default options of `omma model get`, and returns its folder.
 pub(crate) async fn fetch_model_by_name(name: &str) -> Result<PathBuf, CliError> {
-    let hub = std::env::var(hub::URL_VARIABLE).unwrap_or_else(|_| hub::DEFAULT_URL.to_owned());
+    let hub = hub::url();
     let args = GetArgs {
         name: name.to_owned(),
         to: None,
@@ -124,7 +124,7 @@ pub(crate) async fn fetch_model_by_name(name: &str) -> Result<PathBuf, CliError>
     }
 }
 
-fn no_cache_error() -> CliError {
+pub(crate) fn no_cache_error() -> CliError {
     CliError::Usage("there is no cache folder for the model: set OMMA_CACHE".into())
 }
 
@@ -247,7 +247,7 @@ async fn get(context: &Context, args: GetArgs) -> Result<(), CliError> {
         let model_arg = if args.to.is_some() { &path } else { name };
         format!(
             "{repository} at commit {revision} is in {path}.\nLicense: {}.\n\n\
-             To add it to a collection:\n  omma collection add-model COLLECTION {model_arg}",
+             To add it to a collection:\n  omma collection add-model {model_arg}",
             license.unwrap_or("see the repository")
         )
     };
@@ -323,7 +323,7 @@ async fn list(context: &Context) -> Result<(), CliError> {
             }
             _ => String::new(),
         };
-        let hint = "`omma collection add-model COLLECTION NAME` adds a model to a collection.";
+        let hint = "`omma collection add-model NAME` adds a model to a collection.";
         format!(
             "{}\n{OTHER_MODELS_HINT}.\n{built_in_models_note}\n{hint}{cluster_models}",
             table.render()
@@ -335,7 +335,6 @@ async fn list(context: &Context) -> Result<(), CliError> {
 fn cluster_table(response: &ListModelsResponse, collections: &[Collection]) -> String {
     let mut table = Table::new(&[
         Column::left("name"),
-        Column::left("vector space"),
         Column::right("dimension"),
         Column::left("used by"),
     ]);
@@ -349,12 +348,7 @@ fn cluster_table(response: &ListModelsResponse, collections: &[Collection]) -> S
         if model.name == response.default_model {
             used_by.push("new collections");
         }
-        table.add_row([
-            model.name.clone(),
-            space.id,
-            space.dimension.to_string(),
-            used_by.join(", "),
-        ]);
+        table.add_row([model.name.clone(), space.dimension.to_string(), used_by.join(", ")]);
     }
     table.render()
 }

@@ -37,7 +37,7 @@ async fn diagnose_query(
 ) -> Result<String, ClientError> {
     if omma.get_collection(collection).await?.image_count() == 0 {
         return Ok(format!(
-            "The collection {collection} is empty. Use `omma index` to add images."
+            "The collection {collection} is empty. Add images with `omma index`, or wait if indexing has just started."
         ));
     }
 
@@ -124,7 +124,11 @@ async fn diagnose_attributes(
                     "No image has a value of {attribute} yet: see `omma jobs`."
                 )));
             }
-            return Ok(Some(describe_missing_attribute(attribute, &sample_images(None).await?)));
+            return Ok(Some(describe_missing_attribute(
+                collection,
+                attribute,
+                &sample_images(None).await?,
+            )));
         }
         if let Some(hint) = value.and_then(|value| describe_type_mismatch(attribute, value, &images)) {
             return Ok(Some(hint));
@@ -165,9 +169,11 @@ pub(super) fn required_attributes(filter: &Filter) -> Vec<(&str, Option<&Attribu
     }
 }
 
-fn describe_missing_attribute(attribute: &str, sample: &[Image]) -> String {
+fn describe_missing_attribute(collection: &str, attribute: &str, sample: &[Image]) -> String {
     if attribute == LOCATION_ATTRIBUTE {
-        return "No image has a location. Run `omma collection update --keep-gps` to store locations.".to_owned();
+        return format!(
+            "No image has a location. Run `omma collection update -c {collection} --keep-gps` to store locations."
+        );
     }
 
     let keys = sample
@@ -238,7 +244,7 @@ mod tests {
 
         let expected = "No image has an attribute prize. Available attributes: price.";
         assert_eq!(
-            describe_missing_attribute("prize", &[image(ten.clone()), image(ten)]),
+            describe_missing_attribute("shop", "prize", &[image(ten.clone()), image(ten)]),
             expected
         );
     }

@@ -19,12 +19,12 @@ use omma_common::boxes;
 use omma_common::error::Reason;
 use omma_common::ids::check_collection_name;
 use omma_common::limits::{DEFAULT_K, MAX_K};
-use omma_common::models::ADD_TEXT_MODEL_HINT;
 use omma_sync::{ImageSizeLimits, scale_to_fit};
 use serde_json::json;
 
 use super::hit_table::hit_table;
-use super::{Context, duplicates, nothing_found};
+use super::query_args::{self, PathKind};
+use super::{Context, duplicates, model_advice, nothing_found};
 use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::originals::print_paths;
@@ -61,10 +61,10 @@ pub(crate) struct SearchArgs {
     without_regions: bool,
     /// Weight of keyword search relative to semantic search, from 0 to 100. Defaults to 1. With 0, matches in file
     /// names, keywords and other text are ignored.
-    #[arg(long, value_name = "WEIGHT", value_parser = float_in_range(0.0, 100.0), requires = "text")]
+    #[arg(long, value_name = "WEIGHT", value_parser = float_in_range(0.0, 100.0))]
     text_weight: Option<f32>,
     /// Treat dates in the text as ordinary words, instead of filtering by when the photo was taken.
-    #[arg(long, requires = "text")]
+    #[arg(long)]
     no_parse_dates: bool,
     /// Number of hits.
     #[arg(
@@ -151,11 +151,13 @@ pub(super) struct PageArgs {
 /// The targets of a search: image files, text, stored images or embeddings. Several targets form a weighted sum.
 #[derive(Debug, Args)]
 struct TargetArgs {
-    /// Image file to search with: JPEG, PNG, GIF, WebP, BMP, TIFF, HEIC or camera raw.
-    #[arg(group = "target")]
-    image: Vec<PathBuf>,
-    /// Search by text, such as "a ship on the sea" or "IMG_0417". Matches image content, recognized text and file
-    /// names.
+    /// Words to search for, or image files to search with.
+    ///
+    /// Words match image content, recognized text and file names. An argument that looks like a path, such as dog.jpg
+    /// or ./dog, must be an existing file.
+    #[arg(group = "target", value_name = "TEXT|IMAGE")]
+    query: Vec<PathBuf>,
+    /// Search for this text, even if it looks like a path. May be repeated.
     #[arg(long, short, group = "target", value_name = "TEXT")]
     text: Vec<String>,
     /// Find images similar to this stored image.
@@ -211,6 +213,15 @@ fn filter_help() -> String {
 
 pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliError> {
     let mut targets = read_targets(args.target).await?;
+    let has_text = targets
+        .iter()
+        .any(|(target, weight)| *weight > 0.0 && matches!(target, Target::Text(_)));
+    if !has_text && (args.text_weight.is_some() || args.no_parse_dates) {
+        return Err(CliError::Usage(
+            "--text-weight and --no-parse-dates need a text query".into(),
+        ));
+    }
+
     shrink_images(&mut targets, ImageSizeLimits::default()).await;
     if args.copies {
         return duplicates::search_duplicates(context, &args.collection_arg.collection, targets).await;
@@ -263,6 +274,12 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     if args.paths {
         return print_paths(&omma, collection, response.hits.into_iter().map(|hit| hit.id).collect()).await;
     }
+
+    let advice = if has_text && page_token.is_empty() && !context.output.json {
+        model_advice::fetch(&omma, collection, &query, &response).await
+    } else {
+        None
+    };
     if response.hits.is_empty() {
         let reason = if !page_token.is_empty() {
             "There are no more hits.".to_owned()
@@ -277,9 +294,9 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
             value["nothing_found"] = json!(reason);
             value
         };
-        return context.output.print_result(render_json, || {
-            render_text(collection, &response, format!("{reason}\n"))
-        });
+        return context
+            .output
+            .print_result(render_json, || render_text(&response, format!("{reason}\n"), advice));
     }
 
     // If no hit has the --group-by attribute, its name may be misspelled.
@@ -294,7 +311,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
 
     context.output.print_result(
         || json!(response),
-        || render_text(collection, &response, hit_table(&response.hits)),
+        || render_text(&response, hit_table(&response.hits), advice),
     )
 }
 
@@ -329,9 +346,10 @@ pub(super) fn parse_box(text: &str) -> Result<BoundingBox, String> {
 
 /// Reads the files that `args` names, and returns each target with its weight.
 async fn read_targets(args: TargetArgs) -> Result<Vec<(Target, f32)>, CliError> {
+    let positional = query_args::classify(args.query, PathKind::from_path).map_err(CliError::Usage)?;
     let negative_weight = -args.negative_weight;
     let mut targets = Vec::new();
-    let positive_files = args.image.iter().map(|path| (path, POSITIVE_WEIGHT));
+    let positive_files = positional.files.iter().map(|path| (path, POSITIVE_WEIGHT));
     let negative_files = args.negative.iter().map(|path| (path, negative_weight));
     for (path, weight) in positive_files.chain(negative_files) {
         let bytes = tokio::fs::read(path).await.map_err(CliError::read_error(path))?;
@@ -349,7 +367,8 @@ async fn read_targets(args: TargetArgs) -> Result<Vec<(Target, f32)>, CliError> 
         ));
     }
 
-    targets.extend(args.text.into_iter().map(|text| (Target::Text(text), POSITIVE_WEIGHT)));
+    let texts = positional.text.into_iter().chain(args.text);
+    targets.extend(texts.map(|text| (Target::Text(text), POSITIVE_WEIGHT)));
     targets.extend(args.id.into_iter().map(|id| (Target::ImageId(id), POSITIVE_WEIGHT)));
     targets.extend(
         args.negative_text
@@ -418,15 +437,15 @@ pub(crate) fn float_in_range(min: f32, max: f32) -> impl Fn(&str) -> Result<f32,
     }
 }
 
-/// Appends the response's warnings, timings and shard group failures to `body`, which shows the hits.
-fn render_text(collection: &str, response: &SearchResponse, body: String) -> String {
+/// Appends the response's warnings, `advice`, timings and shard group failures to `body`, which shows the hits.
+fn render_text(response: &SearchResponse, body: String, advice: Option<String>) -> String {
     let mut out = body;
     if !response.unknown_words.is_empty() {
-        let advice = ADD_TEXT_MODEL_HINT.replace("COLLECTION", collection);
-        out.push_str(&format!(
-            "\nUnknown words, ignored: {}.\n{advice}.\n",
-            response.unknown_words.join(", ")
-        ));
+        let words = response.unknown_words.join(", ");
+        out.push_str(&format!("\nUnknown words, ignored: {words}.\n"));
+    }
+    if let Some(advice) = advice {
+        out.push_str(&format!("\n{advice}\n"));
     }
 
     if let Some(parsed_query) = &response.parsed_query {

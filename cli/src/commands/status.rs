@@ -10,10 +10,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures::future::join_all;
 use indicatif::DecimalBytes;
 use omma_client::Omma;
-use omma_client::proto::{GetClusterStatusResponse, GroupStatus, ModelStatus, NodeState, NodeStatus};
+use omma_client::proto::{GetClusterStatusResponse, GroupStatus, ModelStatus, NodeState, NodeStatus, SyncState};
 use omma_common::models::name_in_cluster;
 
 use super::Context;
@@ -27,7 +26,7 @@ use crate::text::{duration_from_proto, format_duration, format_thousands, hex};
 const MAX_COLLECTIONS: usize = 20;
 /// The timeout for fetching collections. It is short, because `omma status` must also work on an unhealthy cluster.
 const COLLECTIONS_TIMEOUT: Duration = Duration::from_secs(1);
-/// Each replica reports a digest of its data. The table shows only this many leading bytes.
+/// Each replica reports a digest of its data. If replicas have diverged, the table shows this many leading bytes.
 const DIGEST_PREFIX_BYTES: usize = 6;
 /// The ID of the Raft group that stores the cluster's metadata.
 const METADATA_GROUP_ID: u32 = 0;
@@ -57,30 +56,23 @@ async fn collection_table(omma: &Omma) -> String {
     };
     collections.truncate(MAX_COLLECTIONS);
 
-    // `list_collections` returns no image counts, so fetch each collection individually.
-    let requests = collections
-        .into_iter()
-        .map(async |collection| omma.get_collection(&collection.name).await.unwrap_or(collection));
-    let collections = join_all(requests).await;
+    let collections = show::with_counts(omma, collections).await;
     if collections.is_empty() {
         String::new()
     } else {
-        format!("\n{}{hint}", show::field_table(&collections))
+        let table = show::field_table(omma, &collections).await;
+        format!("\n{table}{hint}")
     }
 }
 
 fn render_text(status: &GetClusterStatusResponse) -> String {
-    let space = match &status.vector_space {
-        Some(space) => format!("{} ({} dimensions)", space.id, space.dimension),
-        None => "unknown".to_owned(),
-    };
     format!(
-        "Cluster {}, epoch {}, coordinator {}\nVector space {space}\n{}{}{}\n{}\n{}{}",
+        "Cluster {}, epoch {}, coordinator {}\n{}{}{}\n{}\n{}{}",
         status.cluster_id,
         status.epoch,
         status.version,
         wrong_model_warnings(status),
-        describe_text_encoders(&status.nodes),
+        text_encoder_warning(&status.nodes),
         if status.moves_paused {
             "Moves are paused. Run `omma cluster resume` to continue.\n"
         } else {
@@ -107,17 +99,16 @@ fn wrong_model_warnings(status: &GetClusterStatusResponse) -> String {
     status.nodes.iter().filter_map(line).collect()
 }
 
-/// Describes the nodes' text encoders, if any. Warns if they differ, because the results of a text query then depend
+/// Returns a warning if the nodes' text encoders differ, because the results of a text query then depend
 /// on which node embeds the text.
-fn describe_text_encoders(nodes: &[NodeStatus]) -> String {
+fn text_encoder_warning(nodes: &[NodeStatus]) -> String {
     let encoders = nodes.iter().filter_map(|node| node.encoder.as_ref());
     let names: BTreeSet<&str> = encoders
         .map(|encoder| encoder.text_encoder.as_str())
         .filter(|name| !name.is_empty())
         .collect();
     match names.into_iter().collect::<Vec<_>>().as_slice() {
-        [] => String::new(),
-        [name] => format!("Text encoder {name}\n"),
+        [] | [_] => String::new(),
         names => format!("The text encoders of the nodes differ: {}\n", names.join(", ")),
     }
 }
@@ -295,15 +286,17 @@ fn group_table(status: &GetClusterStatusResponse) -> String {
                     format_thousands(replica.image_count),
                     format_thousands(replica.graph_count),
                     format_thousands(replica.unindexed_count),
-                    hex(&replica.digest[..replica.digest.len().min(DIGEST_PREFIX_BYTES)]),
                 ]);
+                if group.sync_state() == SyncState::Diverged {
+                    row.push(hex(&replica.digest[..replica.digest.len().min(DIGEST_PREFIX_BYTES)]));
+                }
             } else {
                 row.push("unreachable".into());
             }
             table.add_row(row);
         }
     }
-    table.render()
+    table.without_empty_columns().render()
 }
 
 fn describe_sync_state(group: &GroupStatus) -> String {
@@ -336,7 +329,7 @@ fn short_id(node_id: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use omma_client::proto::{EncoderStatus, ReplicaRole, ReplicaStatus, SyncState, VectorSpace};
+    use omma_client::proto::{EncoderStatus, ReplicaRole, ReplicaStatus, VectorSpace};
 
     use super::*;
 
@@ -378,7 +371,6 @@ mod tests {
             vector_space: space("ours"),
             nodes: vec![NodeStatus {
                 encoder: Some(EncoderStatus {
-                    text_encoder: "omma-text-1".into(),
                     vector_space: space("other"),
                     ..Default::default()
                 }),
@@ -408,7 +400,6 @@ mod tests {
             "1,200",
             "leader",
             "up, draining",
-            "omma-text-1",
             "20.47 MB",
         ] {
             assert!(text.contains(part), "{part} in\n{text}");

@@ -17,7 +17,7 @@ use serde_json::json;
 
 use super::Context;
 use super::search::{float_in_range, parse_box};
-use crate::args::CollectionArg;
+use crate::args::{CollectionArg, RequiredCollectionArg};
 use crate::exit::CliError;
 use crate::output::{print_line, print_note};
 use crate::table::{Column, Table};
@@ -35,7 +35,12 @@ pub(crate) enum SubscriptionCommand {
     /// meantime, the output contains {"missed":true}.
     Follow(FollowArgs),
     /// Delete a subscription and its events
-    Delete(NameArgs),
+    Delete {
+        /// Name of the subscription.
+        name: String,
+        #[command(flatten)]
+        collection_arg: RequiredCollectionArg,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -134,7 +139,7 @@ pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Resu
                 .print_result(|| json!({ "subscriptions": subscriptions }), text)
         }
         SubscriptionCommand::Follow(args) => follow(&omma, args).await,
-        SubscriptionCommand::Delete(NameArgs { name, collection_arg }) => {
+        SubscriptionCommand::Delete { name, collection_arg } => {
             omma.delete_subscription(&collection_arg.collection, &name).await?;
             let text = || format!("Deleted the subscription {name} and its events.");
             context

@@ -34,7 +34,8 @@ pub(crate) struct UpdateArgs {
     #[arg(long, group = "change", value_name = "NAME=VALUE", value_parser = parse_assignment)]
     set: Vec<(String, AttributeValue)>,
     /// Remove an attribute that you have set. File metadata, such as a caption, cannot be removed. May be repeated.
-    #[arg(long, group = "change", value_name = "NAME")]
+    /// Requires --collection.
+    #[arg(long, group = "change", value_name = "NAME", requires = "collection")]
     remove: Vec<String>,
     /// Update each of the given IDs only if its image matches this filter. Images that do not match count as failed.
     #[arg(long = "if", value_name = "FILTER", value_parser = filter::parse, conflicts_with_all = ["filter", "all"])]

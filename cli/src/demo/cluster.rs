@@ -18,7 +18,7 @@ use crate::exit::CliError;
 use crate::processes::{coordinator_flags, shard_flags};
 
 pub(super) const NODE_COUNT: usize = 3;
-pub(super) const GROUP_COUNT: u32 = 3;
+const GROUP_COUNT: u32 = 3;
 /// The `leader_node_id` of a group without a leader.
 const NO_LEADER: u64 = 0;
 /// Interval between two status requests.

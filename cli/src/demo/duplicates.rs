@@ -1,59 +1,93 @@
-//! Demonstrates duplicate detection by storing altered copies of some images.
+//! Demonstrates duplicate detection by storing altered copies of one image.
+
+use std::path::Path;
 
 use omma_client::proto::{DuplicateGroup, DuplicateKind};
 use omma_client::{Omma, image_from_content};
 use omma_sync::SourceFile;
 
-use super::image_search::{alter_image, evenly_spaced_indexes};
-use super::transforms::TRANSFORMS;
-use crate::commands::duplicates::{group_table, list_groups};
+use super::COLLECTION;
+use super::image_search::evenly_spaced_indexes;
+use super::transforms::{TRANSFORMS, Transform, UNSUPPORTED_FORMAT_NOTE};
+use crate::commands::duplicates::{explain_verdict, list_groups};
 use crate::exit::CliError;
-use crate::job_progress::describe_job_result;
+use crate::job_progress::{describe_job_result, follow_job};
+use crate::json::enum_name;
 use crate::output::Output;
+use crate::table::{Column, Table};
 
-const MAX_PRINTED_GROUPS: usize = 12;
+/// The maximum number of files to try, in case the demo cannot decode some of them.
+const MAX_ATTEMPTS: usize = 4;
 
-/// Stores altered copies of some images, runs duplicate detection, and prints the duplicate groups. Returns the groups
-/// and a one-sentence summary.
+/// Stores altered copies of one image, runs duplicate detection, and prints the verdicts for the image and its copies.
+/// Returns all duplicate groups of the collection.
 pub(super) async fn detect_altered_copies(
     omma: &Omma,
-    collection: &str,
     stored_files: &[SourceFile],
     output: Output,
-) -> Result<(Vec<DuplicateGroup>, String), CliError> {
-    let mut copy_and_original_ids = Vec::new();
-    for (transform, index) in TRANSFORMS
-        .iter()
-        .zip(evenly_spaced_indexes(stored_files.len(), TRANSFORMS.len()))
-    {
-        let Some((copy, _thumbnail)) = alter_image(&stored_files[index], transform).await else {
-            continue;
-        };
-        let id = format!("copies/{}.jpg", transform.label);
-        omma.upsert_images(collection, vec![image_from_content(&id, copy)])
-            .await?;
-        copy_and_original_ids.push([id, stored_files[index].id.clone()]);
-    }
+) -> Result<Vec<DuplicateGroup>, CliError> {
+    let Some(original_id) = store_copies(omma, stored_files).await? else {
+        output.print_status(format!("\nDuplicates: {UNSUPPORTED_FORMAT_NOTE}"))?;
+        return Ok(Vec::new());
+    };
 
-    let job = omma
-        .wait_for_job(omma.find_duplicates(collection).await?.job_id, |_| {})
-        .await?;
+    let job_id = omma.find_duplicates(COLLECTION).await?.job_id;
+    let job = follow_job(omma, job_id).await?;
     // Return an error if the job has failed or was cancelled. The description of a successful job is not needed.
     describe_job_result(omma, &job).await?;
 
     // `Unspecified` selects the default kinds of duplicates: copies and crops.
-    let groups = list_groups(omma, collection, DuplicateKind::Unspecified).await?;
-    let contains = |group: &DuplicateGroup, id: &String| group.images.iter().any(|image| image.id == *id);
-    let match_count = copy_and_original_ids
-        .iter()
-        .filter(|pair| groups.iter().any(|group| pair.iter().all(|id| contains(group, id))))
-        .count();
-    let summary = format!(
-        "`omma duplicates` grouped {match_count} of {} altered copies with their originals.",
-        copy_and_original_ids.len()
-    );
+    let groups = list_groups(omma, COLLECTION, DuplicateKind::Unspecified).await?;
+    output.print_status(format!(
+        "\nDuplicates: after adding {} copies of {original_id}\n{}",
+        TRANSFORMS.len(),
+        verdict_table(&original_id, &groups)
+    ))?;
+    Ok(groups)
+}
 
-    let table = group_table(&groups[..groups.len().min(MAX_PRINTED_GROUPS)]);
-    output.print_status(format!("\n{summary} The web UI shows them under Duplicates.\n{table}"))?;
-    Ok((groups, summary))
+/// Chooses an image, and stores a copy of it for each transform. Returns its ID, or `None` if no file can be decoded.
+async fn store_copies(omma: &Omma, stored_files: &[SourceFile]) -> Result<Option<String>, CliError> {
+    for index in evenly_spaced_indexes(stored_files.len(), MAX_ATTEMPTS) {
+        let original = &stored_files[index];
+        let mut copies = Vec::new();
+        for transform in &TRANSFORMS {
+            if let Some(content) = transform.apply_to_file(&original.path).await {
+                copies.push(image_from_content(copy_id(&original.id, transform), content));
+            }
+        }
+
+        if copies.len() == TRANSFORMS.len() {
+            for copy in copies {
+                omma.upsert_images(COLLECTION, vec![copy]).await?;
+            }
+            return Ok(Some(original.id.clone()));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the ID of an altered copy. It keeps the original's file name, because duplicate detection treats additional
+/// words in a name as information that deleting the copy would lose.
+fn copy_id(original_id: &str, transform: &Transform) -> String {
+    let stem = Path::new(original_id).file_stem().unwrap_or_default().to_string_lossy();
+    format!("demo copies/{}/{stem}.jpg", transform.label)
+}
+
+fn verdict_table(original_id: &str, groups: &[DuplicateGroup]) -> String {
+    let mut labeled_ids = vec![("original", original_id.to_owned())];
+    for transform in &TRANSFORMS {
+        labeled_ids.push((transform.label, copy_id(original_id, transform)));
+    }
+
+    let mut table = Table::new(&[Column::left("  image"), Column::left("verdict"), Column::left("reason")]);
+    for (label, id) in labeled_ids {
+        let mut images = groups.iter().flat_map(|group| &group.images);
+        let (verdict, reason) = match images.find(|image| image.id == id) {
+            Some(image) => (enum_name(image.verdict()), explain_verdict(image)),
+            None => ("none".to_owned(), "not detected as a duplicate".to_owned()),
+        };
+        table.add_row([format!("  {label}"), verdict, reason]);
+    }
+    table.render()
 }

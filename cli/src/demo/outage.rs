@@ -10,15 +10,13 @@ use omma_sync::SourceFile;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::attributes::attributes;
 use super::cluster::{Cluster, all_in_sync, has_leaders, is_ready};
 use super::probe::{ProbeStats, probe};
 use crate::exit::CliError;
 use crate::output::Output;
+use crate::progress;
 use crate::text::{format_count, format_duration};
 
-/// The ID of the Raft group that stores the cluster's metadata. All other groups are shard groups, which store images.
-const METADATA_GROUP_ID: u32 = 0;
 /// The maximum time to wait for new leaders. Elections are normally much faster.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum time to wait for a restarted node to catch up.
@@ -27,13 +25,6 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(180);
 const OBSERVATION_TIME: Duration = Duration::from_millis(700);
 /// A search that takes longer than this counts as failed, and is sent again.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
-
-#[derive(Debug)]
-pub(super) struct OutageReport {
-    /// Sentences that describe what happened, for the demo's HTML report.
-    pub(super) observations: Vec<String>,
-    pub(super) json: Value,
-}
 
 /// The node to kill, which is the one that leads the most groups.
 #[derive(Debug, PartialEq, Eq)]
@@ -60,33 +51,17 @@ fn choose_victim(status: &GetClusterStatusResponse) -> Option<Victim> {
     candidates.max_by_key(|victim| (victim.led_groups.len(), victim.node_id))
 }
 
-/// Formats a list of groups, such as "the metadata group and shard group 3".
-fn format_groups(groups: &[u32]) -> String {
-    let name = |id: &u32| {
-        if *id == METADATA_GROUP_ID {
-            "the metadata group".to_owned()
-        } else {
-            format!("shard group {id}")
-        }
-    };
-    let names: Vec<String> = groups.iter().map(name).collect();
-    match names.as_slice() {
-        [] => "no group".into(),
-        [name] => name.clone(),
-        [rest @ .., last] => format!("{} and {last}", rest.join(", ")),
-    }
-}
-
 /// Kills a node, continues to search and write, restarts the node, and waits until all replicas are in sync.
 ///
-/// The searches use the stored embedding of `query_file`. The writes upsert `files_to_write`.
+/// The searches use the stored embedding of `query_file`. The writes upsert `files_to_write`. Returns the
+/// measurements for `--json`.
 pub(super) async fn simulate_outage(
     cluster: &mut Cluster,
     collection: &str,
     query_file: &SourceFile,
     files_to_write: Vec<SourceFile>,
     output: Output,
-) -> Result<OutageReport, CliError> {
+) -> Result<Value, CliError> {
     let (status, _) = cluster
         .wait_until("the cluster is ready", ELECTION_TIMEOUT, is_ready)
         .await?;
@@ -103,40 +78,23 @@ pub(super) async fn simulate_outage(
         .map(|embedding| embedding.values)
         .unwrap_or_default();
     let measurements = kill_and_measure(cluster, collection, &victim, vector, files_to_write, output).await?;
-    let lines = measurements.describe();
-    output.print_status(lines.join("\n"))?;
+    output.print_status(measurements.describe())?;
 
-    let process = cluster.server_at(&victim.address)?;
-    let name = process.name.clone();
-    output.print_status(format!("\nStarting {name} again …"))?;
-    process.start()?;
-
-    let (status, catch_up_time) = cluster
+    cluster.server_at(&victim.address)?.start()?;
+    let (_, catch_up_time) = cluster
         .wait_until("all replicas are in sync", CATCH_UP_TIMEOUT, all_in_sync)
         .await?;
     let missing_ids = find_missing(&cluster.omma, collection, &measurements.writes.acknowledged_ids).await?;
-    let images: u64 = status
-        .groups
-        .iter()
-        .filter_map(|group| group.replicas.iter().map(|replica| replica.image_count).max())
-        .sum();
-    let restart_summary = format!(
-        "{name} was restarted. After {}, all replicas of each group had the same applied index and digest, with {} in \
-         total.",
-        format_duration(catch_up_time),
-        format_count(images, "image", "images")
-    );
-
-    let durability_summary = match missing_ids.len() {
-        0 => "Every image that was acknowledged during the outage is there.".into(),
-        n => format!(
-            "LOST: {} that had been acknowledged.",
-            format_count(n as u64, "image", "images")
-        ),
+    let lost_writes = match missing_ids.len() {
+        0 => "No acknowledged write was".to_owned(),
+        count => format_count(count as u64, "acknowledged write was", "acknowledged writes were"),
     };
-    output.print_status(format!("{restart_summary}\n{durability_summary}"))?;
+    output.print_status(format!(
+        "  Restarted the node. All replicas were identical after {}. {lost_writes} lost.",
+        format_duration(catch_up_time)
+    ))?;
 
-    let json = json!({
+    Ok(json!({
         "killed": { "address": victim.address, "node_id": victim.node_id.to_string(), "led_groups": victim.led_groups },
         "seconds_until_all_groups_had_leaders": measurements.election_time.as_secs_f64(),
         "search_any": measurements.any_replica_searches.to_json(),
@@ -148,14 +106,7 @@ pub(super) async fn simulate_outage(
         },
         "acknowledged_but_missing": missing_ids,
         "seconds_until_replicas_were_in_sync": catch_up_time.as_secs_f64(),
-    });
-
-    let mut observations = vec![format!(
-        "{name} was killed with SIGKILL while it led {}.",
-        format_groups(&victim.led_groups)
-    )];
-    observations.extend(lines.into_iter().chain([restart_summary, durability_summary]));
-    Ok(OutageReport { observations, json })
+    }))
 }
 
 /// The behavior of searches and writes during the failover.
@@ -193,10 +144,9 @@ async fn kill_and_measure(
         let process = cluster.server_at(&victim.address)?;
         let name = &process.name;
         let pid = process.pid().unwrap_or_default();
-        let led_groups = format_groups(&victim.led_groups);
+        let led_groups = format_count(victim.led_groups.len() as u64, "Raft group", "Raft groups");
         output.print_status(format!(
-            "\nKilling {name} (process {pid}, {}) with SIGKILL. It led {led_groups}.",
-            victim.address
+            "\nFailover: killing {name} (process {pid}), the leader of {led_groups}, with SIGKILL"
         ))?;
         start_writes.fire();
         process.kill().await?;
@@ -242,7 +192,8 @@ struct WriteStats {
 async fn upsert_files(omma: &Omma, collection: &str, files: Vec<SourceFile>, start_signal: Shutdown) -> WriteStats {
     start_signal.wait().await;
     let mut writes = WriteStats::default();
-    for file in files {
+    let bar = progress::bar(files.len() as u64, "write");
+    for file in bar.wrap_iter(files.into_iter()) {
         let start = Instant::now();
         match upsert_file(omma, collection, &file).await {
             Ok(_) => writes.acknowledged_ids.push(file.id),
@@ -255,8 +206,7 @@ async fn upsert_files(omma: &Omma, collection: &str, files: Vec<SourceFile>, sta
 
 async fn upsert_file(omma: &Omma, collection: &str, file: &SourceFile) -> Result<WriteEffect, String> {
     let bytes = tokio::fs::read(&file.path).await.map_err(|error| error.to_string())?;
-    let mut image = image_from_content(file.id.clone(), bytes);
-    image.attributes = attributes(file);
+    let image = image_from_content(file.id.clone(), bytes);
     let outcomes = omma
         .upsert_images(collection, vec![image])
         .await
@@ -283,35 +233,33 @@ async fn find_missing(omma: &Omma, collection: &str, ids: &[String]) -> Result<V
 }
 
 impl Measurements {
-    fn describe(&self) -> Vec<String> {
+    fn describe(&self) -> String {
         let describe_searches = |name: &str, stats: &ProbeStats| {
             format!(
-                "{name} searches: {} succeeded, {} failed; the longest gap between responses was {}.",
+                "  {name}: {} succeeded, {} failed, longest pause {}.",
                 stats.success_count,
                 stats.failure_count,
                 format_duration(stats.longest_gap)
             )
         };
-        let writes = &self.writes;
-        let election_time = format_duration(self.election_time);
         let mut lines = vec![
-            format!("The status showed a leader for every group {election_time} after the kill."),
-            describe_searches("ANY", &self.any_replica_searches),
-            describe_searches("LINEARIZABLE", &self.linearizable_searches),
+            describe_searches("Searches on any replica", &self.any_replica_searches),
+            describe_searches("Linearizable searches", &self.linearizable_searches),
         ];
+
+        let writes = &self.writes;
         if !writes.acknowledged_ids.is_empty() || !writes.errors.is_empty() {
             lines.push(format!(
-                "{} acknowledged after the kill, with a maximum latency of {}.",
-                format_count(
-                    writes.acknowledged_ids.len() as u64,
-                    "more image was",
-                    "more images were"
-                ),
+                "  Writes: {} succeeded, {} failed, highest latency {}.",
+                writes.acknowledged_ids.len(),
+                writes.errors.len(),
                 format_duration(writes.max_latency)
             ));
         }
-        lines.extend(writes.errors.iter().map(|error| format!("Not stored: {error}")));
-        lines
+        if let Some(error) = writes.errors.first() {
+            lines.push(format!("  First failed write: {error}"));
+        }
+        lines.join("\n")
     }
 }
 
@@ -353,15 +301,5 @@ mod tests {
             ("a:2", &[0, 1][..])
         );
         assert_eq!(choose_victim(&GetClusterStatusResponse::default()), None);
-    }
-
-    #[test]
-    fn groups_are_formatted_as_a_list() {
-        assert_eq!(format_groups(&[]), "no group");
-        assert_eq!(format_groups(&[2]), "shard group 2");
-        assert_eq!(
-            format_groups(&[0, 1, 3]),
-            "the metadata group, shard group 1 and shard group 3"
-        );
     }
 }

@@ -1,4 +1,4 @@
-//! The image transforms with which the demo makes altered copies to use as queries.
+//! The image transforms with which the demo makes altered copies, to use as queries and as duplicates.
 
 use std::io::Cursor;
 use std::path::Path;
@@ -7,9 +7,8 @@ use image::codecs::jpeg::JpegEncoder;
 use image::imageops::FilterType;
 use image::{DynamicImage, GenericImageView, ImageDecoder, ImageReader};
 
-/// Longest side of a thumbnail, in pixels.
-const THUMBNAIL_SIZE: u32 = 240;
-const THUMBNAIL_JPEG_QUALITY: u8 = 80;
+/// Explains why a step has no altered copies. The demo decodes fewer formats than the server.
+pub(super) const UNSUPPORTED_FORMAT_NOTE: &str = "skipped, because the demo cannot make altered copies of these files.";
 /// The JPEG quality for transforms that are not meant to add compression artifacts.
 const HIGH_JPEG_QUALITY: u8 = 90;
 
@@ -25,56 +24,41 @@ const fn transform(label: &'static str, quality: u8, alter: fn(&DynamicImage) ->
     Transform { label, alter, quality }
 }
 
-pub(super) static TRANSFORMS: [Transform; 8] = [
-    transform("cropped to the middle 70 %", HIGH_JPEG_QUALITY, |image| {
-        let margin_of_15_percent = |full_length: u32, _crop_length: u32| full_length * 15 / 100;
-        crop(image, 70, margin_of_15_percent)
+pub(super) static TRANSFORMS: [Transform; 4] = [
+    transform("half size", HIGH_JPEG_QUALITY, |image| {
+        image.resize(
+            image.width().div_ceil(2),
+            image.height().div_ceil(2),
+            FilterType::Triangle,
+        )
     }),
-    transform("recompressed as JPEG of quality 25", 25, DynamicImage::clone),
+    transform("cropped", HIGH_JPEG_QUALITY, crop_center),
     transform("mirrored", HIGH_JPEG_QUALITY, DynamicImage::fliph),
-    transform("shrunk to 160 pixels", HIGH_JPEG_QUALITY, |image| {
-        image.resize(160, 160, FilterType::Triangle)
-    }),
-    transform("cropped to its lower right", HIGH_JPEG_QUALITY, |image| {
-        crop(image, 75, |full_length, crop_length| full_length - crop_length)
-    }),
-    transform("brightened, with less contrast", HIGH_JPEG_QUALITY, |image| {
-        image.brighten(35).adjust_contrast(-20.0)
-    }),
-    transform("converted to grayscale", HIGH_JPEG_QUALITY, DynamicImage::grayscale),
-    transform("blurred", HIGH_JPEG_QUALITY, |image| {
-        // Scale the blur with the image, so that it looks equally strong at any resolution.
-        let shorter_side = image.width().min(image.height()) as f32;
-        let sigma_pixels = (shorter_side / 200.0).max(0.8);
-        image.fast_blur(sigma_pixels)
-    }),
+    transform("JPEG quality 25", 25, DynamicImage::clone),
 ];
 
-/// Crops to `percent` of the width and height. `offset` computes where the crop starts on each axis, from the full and
-/// the cropped length.
-fn crop(image: &DynamicImage, percent: u32, offset: fn(u32, u32) -> u32) -> DynamicImage {
+/// Crops 15 % from each side.
+fn crop_center(image: &DynamicImage) -> DynamicImage {
     let (width, height) = image.dimensions();
-    let [crop_width, crop_height] = [width, height].map(|side| (side * percent / 100).max(1));
-    image.crop_imm(
-        offset(width, crop_width),
-        offset(height, crop_height),
-        crop_width,
-        crop_height,
-    )
+    let [left, top] = [width, height].map(|side| side * 15 / 100);
+    image.crop_imm(left, top, width - 2 * left, height - 2 * top)
 }
 
 impl Transform {
-    pub(super) fn apply_and_encode(&self, image: &DynamicImage) -> image::ImageResult<Vec<u8>> {
+    /// Returns an altered copy of an image file as JPEG, or `None` if the file cannot be decoded.
+    pub(super) async fn apply_to_file(&'static self, path: &Path) -> Option<Vec<u8>> {
+        let path = path.to_owned();
+        let task = tokio::task::spawn_blocking(move || self.apply_and_encode(&open_image(&path)?));
+        task.await.ok()?.ok()
+    }
+
+    fn apply_and_encode(&self, image: &DynamicImage) -> image::ImageResult<Vec<u8>> {
         encode_jpeg(&(self.alter)(image), self.quality)
     }
 }
 
-pub(super) fn thumbnail(image: &DynamicImage) -> image::ImageResult<Vec<u8>> {
-    encode_jpeg(&image.thumbnail(THUMBNAIL_SIZE, THUMBNAIL_SIZE), THUMBNAIL_JPEG_QUALITY)
-}
-
 /// Decodes a file and applies its EXIF orientation.
-pub(super) fn open_image(path: &Path) -> image::ImageResult<DynamicImage> {
+fn open_image(path: &Path) -> image::ImageResult<DynamicImage> {
     let mut decoder = ImageReader::open(path)?.with_guessed_format()?.into_decoder()?;
     let orientation = decoder.orientation()?;
     let mut image = DynamicImage::from_decoder(decoder)?;
@@ -106,9 +90,8 @@ mod tests {
         for transform in &TRANSFORMS {
             let decoded = image::load_from_memory(&transform.apply_and_encode(&image).unwrap()).unwrap();
             let expected = match transform.label {
-                "cropped to the middle 70 %" => (224, 168),
-                "cropped to its lower right" => (240, 180),
-                "shrunk to 160 pixels" => (160, 120),
+                "cropped" => (224, 168),
+                "half size" => (160, 120),
                 _ => (320, 240),
             };
             assert_eq!(decoded.dimensions(), expected, "{}", transform.label);
@@ -133,6 +116,5 @@ mod tests {
         for transform in &TRANSFORMS {
             assert!(transform.apply_and_encode(&dot).is_ok(), "{}", transform.label);
         }
-        assert!(thumbnail(&dot).is_ok());
     }
 }

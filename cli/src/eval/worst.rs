@@ -36,7 +36,6 @@ pub(super) async fn write_contact_sheet(
         title: "Omma: the worst queries".into(),
         introduction,
         rows,
-        observations: Vec::new(),
     }
     .write(path)
 }
@@ -74,7 +73,7 @@ async fn build_row(variant: &Variant, result: &QueryResult, labels: &Labels) -> 
     Ok(Row {
         title: result.class.clone(),
         note: format!("average precision {:.3}", result.quality.average_precision),
-        query: Query::Image {
+        query: Query {
             caption: result.id.clone(),
             thumbnail: query_thumbnail,
         },

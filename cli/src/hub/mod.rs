@@ -15,6 +15,8 @@ mod selection;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
+use indicatif::ProgressBar;
+
 use crate::exit::CliError;
 use crate::http_client::{HttpClient, Settings, without_password};
 use crate::output::print_note;
@@ -28,6 +30,11 @@ pub(crate) use resized::create_resized;
 pub(crate) const DEFAULT_URL: &str = "https://huggingface.co";
 /// The environment variable that selects a mirror.
 pub(crate) const URL_VARIABLE: &str = "HF_ENDPOINT";
+
+/// Returns the URL of the mirror that the environment selects, or else that of the Hub.
+pub(crate) fn url() -> String {
+    std::env::var(URL_VARIABLE).unwrap_or_else(|_| DEFAULT_URL.to_owned())
+}
 
 /// Returns the path of the local Hugging Face cache, which may not exist.
 pub(crate) fn cache_folder() -> Option<PathBuf> {
@@ -43,6 +50,7 @@ pub(crate) struct Repository<'a> {
     cached_repository: Option<CachedRepository>,
     /// The files to download. If empty, they are derived from the model's configuration.
     paths: &'a [&'a str],
+    progress: Option<ProgressBar>,
 }
 
 impl<'a> Repository<'a> {
@@ -56,7 +64,16 @@ impl<'a> Repository<'a> {
             name,
             cached_repository,
             paths: &[],
+            progress: None,
         })
+    }
+
+    /// Reports the downloaded bytes on `bar`, and leaves it to the caller to announce the download.
+    pub(crate) fn with_progress(self, bar: ProgressBar) -> Self {
+        Self {
+            progress: Some(bar),
+            ..self
+        }
     }
 
     /// Restricts the download to the given files.
@@ -158,8 +175,8 @@ impl<'a> Repository<'a> {
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    /// Links or downloads `files` into `folder`, and verifies them.
-    async fn download_files(&self, folder: &Path, commit: &str, files: &[HubFile]) -> Result<(), CliError> {
+    /// Prints how much will be downloaded, and returns a new progress bar.
+    fn announce_download(&self, files: &[HubFile]) -> ProgressBar {
         let name = self.name;
         let hub_url = without_password(self.hub_url);
         match total_size(files.iter().filter(|file| self.cached_blob_path(file).is_none())) {
@@ -171,8 +188,13 @@ impl<'a> Repository<'a> {
                 format_thousands((bytes / 1_000_000).max(1))
             )),
         }
+        progress::byte_bar(0)
+    }
 
-        let progress = progress::byte_bar(total_size(files.iter()));
+    /// Links or downloads `files` into `folder`, and verifies them.
+    async fn download_files(&self, folder: &Path, commit: &str, files: &[HubFile]) -> Result<(), CliError> {
+        let progress = self.progress.clone().unwrap_or_else(|| self.announce_download(files));
+        progress.set_length(total_size(files.iter()));
         for file in files {
             let destination = folder.join(&file.path);
             progress.set_message(file.path.clone());

@@ -83,6 +83,11 @@ pub(crate) fn extension(name: &Path) -> String {
     }
 }
 
+/// Returns whether `name` has the extension of an image, video or archive format, whether or not it is supported.
+pub fn has_media_extension(name: &Path) -> bool {
+    classify_extension(&extension(name)).is_some_and(|kind| kind != FileKind::Other)
+}
+
 pub(crate) fn is_archive(name: &Path) -> bool {
     classify_extension(&extension(name)) == Some(FileKind::Archive)
 }

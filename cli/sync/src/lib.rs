@@ -48,6 +48,8 @@ pub use attributes::{Attributes, AttributesById, read_column};
 pub use changes::missing_images::PruneMode;
 pub use error::{SyncError, is_unavailable};
 use job::IndexJob;
+pub use job::ensure_collection;
+pub use kind::has_media_extension;
 pub use observer::{Event, Observer};
 pub use options::Options;
 pub use pass_results::{ContainerOutcome, MissingImages, NotPrunedReason, PassResults};
@@ -57,7 +59,7 @@ pub use sources::failure::{Failure, UnsupportedFile};
 pub use sources::file_stat::FileStat;
 pub use sources::listing::{SourceFile, list_image_files};
 pub use sources::prepare::{ImageSizeLimits, scale_to_fit};
-pub use sources::skipped::{CountWithExample, SkipReason, SkippedFiles};
+pub use sources::skipped::{CountWithExample, SkipReason, SkippedFiles, parse_pattern};
 use watch::{FolderHistory, watch};
 
 /// Indexes the source in `options`, once or (with `watch`) until stopped. Creates the collection if it does not exist.
@@ -95,6 +97,11 @@ pub async fn run(
     let has_no_images = results.indexed_nothing();
     let result = match (results.fatal_error, prune_result) {
         (Some(error), _) => Err(error.into()),
+        // If pruning is rejected because too many files are missing, keep watching, as after any later pass.
+        (None, Err(SyncError::Failed(rejection))) if options.watch.is_some() => {
+            job.observer.note(&rejection);
+            Ok(())
+        }
         (None, Ok(())) if has_no_images => Err(SyncError::Incomplete(failure_count)),
         (None, prune_result) => prune_result.and_then(|()| job.final_result(failure_count)),
     };

@@ -82,6 +82,31 @@ pub struct Options {
     pub keep_going: bool,
 }
 
+impl Options {
+    /// Returns the options of `omma index FOLDER --watch`.
+    pub fn watch_folder(folder: PathBuf, target: CollectionArg) -> Self {
+        Self {
+            paths: vec![folder],
+            urls: None,
+            target,
+            prefix: None,
+            exclude: Vec::new(),
+            no_videos: false,
+            video_timeout: Duration::from_hours(2),
+            attributes: None,
+            replace_attributes: false,
+            replace: false,
+            moved_from: None,
+            include_expired: false,
+            prune: None,
+            watch: Some(Duration::from_secs(2)),
+            check_all: false,
+            reencode: false,
+            keep_going: false,
+        }
+    }
+}
+
 fn long_help() -> String {
     format!(
         "IDs:\n  A path that is not valid UTF-8, or exceeds 256 bytes with the prefix, is shortened to ~DIGEST/ and \

@@ -1,4 +1,4 @@
-//! Finds the original file of an image, and renders it for display. All functions block.
+//! Finds the original file of an image, to display or download it. All functions block.
 //!
 //! Image IDs are untrusted, because any writer can choose them. A file is therefore only served if its canonical path
 //! is inside the folder, and its digest matches the indexed one.
@@ -6,6 +6,8 @@
 //! If only a downscaled copy or one page of a file was uploaded, the server has never seen the original, and the writer
 //! could have claimed any digest for it. In that case the copy is rendered again from the file, and must match the
 //! stored content.
+
+mod verified_file;
 
 use std::collections::HashMap;
 use std::io::Read;
@@ -16,6 +18,7 @@ use omma_common::duplicates::FileAttributesView;
 use omma_common::file_attributes::FILE_DIGEST;
 use omma_decode::Renderer;
 
+pub use self::verified_file::VerifiedFile;
 use crate::clean::folders::{IndexedFolders, is_safe_relative_path};
 use crate::error::SyncError;
 use crate::ids::{page_index, source_file_id};
@@ -24,17 +27,47 @@ use crate::sources::prepare::ImageSizeLimits;
 /// The maximum size of an original file.
 const MAX_FILE_BYTES: u64 = 512 << 20;
 
+/// The file from which an image was indexed.
+struct Original {
+    path: PathBuf,
+    bytes: Vec<u8>,
+    /// The zero-based page that the image shows.
+    page: u32,
+}
+
 /// Renders the original of `image` as a JPEG whose longer side is at most `size` pixels. The file must be in one of
 /// `folders`, which must be canonical paths.
 ///
 /// # Errors
 /// Fails if no matching file is found or it cannot be decoded. The message is meant for users, and contains no path.
 pub fn render<'a>(folders: impl Iterator<Item = &'a Path>, image: &Image, size: u32) -> Result<Vec<u8>, String> {
-    let page = page_index(&image.id).ok_or("it is a part of a video or an archive")?;
-    let bytes = folders.filter_map(|folder| read_original(folder, image)).next();
-    let bytes = bytes.ok_or("its file has changed, or is not in any folder of `omma serve --originals`")?;
-
     let mut renderer = Renderer::default();
+    let original = find_and_verify(folders, image, &mut renderer)?;
+    renderer
+        .render_preview(&original.bytes, original.page, size)
+        .map_err(|reason| format!("its file cannot be shown: {reason}"))
+}
+
+/// Opens the original of `image` for a download. For a page, this is the whole document. The file must be in one of
+/// `folders`, which must be canonical paths.
+///
+/// # Errors
+/// Fails if no matching file is found. The message is meant for users, and contains no path.
+pub fn open<'a>(folders: impl Iterator<Item = &'a Path>, image: &Image) -> Result<VerifiedFile, String> {
+    let original = find_and_verify(folders, image, &mut Renderer::default())?;
+    VerifiedFile::open(&original.path, &original.bytes).map_err(|error| format!("its file cannot be read: {error}"))
+}
+
+fn find_and_verify<'a>(
+    mut folders: impl Iterator<Item = &'a Path>,
+    image: &Image,
+    renderer: &mut Renderer,
+) -> Result<Original, String> {
+    let page = page_index(&image.id).ok_or("it is a part of a video or an archive")?;
+    let (path, bytes) = folders
+        .find_map(|folder| read_original(folder, image))
+        .ok_or("its file has changed, or is not in any folder of `omma serve --originals`")?;
+
     // `content_digest` is the hash of the bytes that the server received.
     let was_uploaded_unchanged = original_digest(image).is_some_and(|digest| digest == image.content_digest[..]);
     if page > 0 || !was_uploaded_unchanged {
@@ -47,13 +80,11 @@ pub fn render<'a>(folders: impl Iterator<Item = &'a Path>, image: &Image, size: 
         }
     }
 
-    renderer
-        .render_preview(&bytes, page, size)
-        .map_err(|reason| format!("its file cannot be shown: {reason}"))
+    Ok(Original { path, bytes, page })
 }
 
-/// Reads the original of `image` from `folder`, if it is unchanged since it was indexed.
-fn read_original(folder: &Path, image: &Image) -> Option<Vec<u8>> {
+/// Returns the path and content of the original of `image` in `folder`, if it is unchanged since it was indexed.
+fn read_original(folder: &Path, image: &Image) -> Option<(PathBuf, Vec<u8>)> {
     let file = source_file_id(&image.id);
     let digest = original_digest(image)?;
     // An ID is a user-chosen prefix followed by the file's relative path. The prefix is unknown here, so try every
@@ -65,8 +96,8 @@ fn read_original(folder: &Path, image: &Image) -> Option<Vec<u8>> {
     let paths = names.filter_map(|name| folder.join(name).canonicalize().ok());
     paths
         .filter(|path| path.starts_with(folder))
-        .filter_map(|path| read_file_within_limit(&path))
-        .find(|bytes| blake3::hash(bytes) == digest)
+        .filter_map(|path| read_file_within_limit(&path).map(|bytes| (path, bytes)))
+        .find(|(_, bytes)| blake3::hash(bytes) == digest)
 }
 
 fn read_file_within_limit(path: &Path) -> Option<Vec<u8>> {

@@ -113,6 +113,8 @@ pub struct PassResults {
     pub bytes_sent: u64,
     /// The IDs of the images that were downscaled before the upload.
     pub downscaled_ids: BTreeSet<String>,
+    /// By ID, the warnings for images that were stored, but could not be rendered or read in full.
+    pub warnings: BTreeMap<String, Vec<String>>,
     /// Files that could not be read or stored.
     pub failures: Vec<Failure>,
     /// The IDs of the failed files for which a retry may succeed even if the file does not change.

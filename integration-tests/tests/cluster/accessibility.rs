@@ -11,7 +11,9 @@ use crate::browser::Browser;
 
 const AXE_VERSION: &str = "4.10.3";
 
-const FIND_VIOLATIONS: &str = "axe.run({ resultTypes: ['violations'] }).then(({ violations }) => violations
+/// Preloading is off, because it copies imported style sheets into the page, which the content security policy forbids.
+const FIND_VIOLATIONS: &str = "axe.run({ resultTypes: ['violations'], preload: false })
+    .then(({ violations }) => violations
     .filter(({ impact }) => ['serious', 'critical'].includes(impact))
     .map(({ id, nodes }) => `${id}: ${nodes.map(({ target }) => target).join(', ')}`).join('; '))";
 

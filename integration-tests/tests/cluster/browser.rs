@@ -72,9 +72,15 @@ impl Browser {
         for domain in ["Page", "Runtime", "Log", "Network"] {
             browser.call(&format!("{domain}.enable"), json!({})).await?;
         }
-        let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 500 });
-        browser.call("Emulation.setDeviceMetricsOverride", size).await?;
+        browser.resize(width, height).await?;
         Ok(Some(browser))
+    }
+
+    /// Sets the size of the page in pixels. A narrow page emulates a phone.
+    pub(crate) async fn resize(&mut self, width: u32, height: u32) -> Result<()> {
+        let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 500 });
+        self.call("Emulation.setDeviceMetricsOverride", size).await?;
+        Ok(())
     }
 
     /// Calls a DevTools method, and records any problems that are reported while waiting for its response.
@@ -175,6 +181,7 @@ impl Browser {
         // Dialogs and forms need the key's code.
         let (text, code) = match key {
             "Enter" => ("\r", 13),
+            "Tab" => ("", 9),
             "Escape" => ("", 27),
             _ => (if key.len() == 1 { key } else { "" }, 0),
         };

@@ -45,6 +45,27 @@ async fn pages_are_searchable_by_text_and_only_identical_documents_are_redundant
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn incomplete_pages_are_stored_with_a_warning_that_names_them() -> Result<()> {
+    let home = Home::start("document_warnings").await?;
+    let folder = home.folder.join("papers");
+    std::fs::create_dir(&folder)?;
+    let linked_image = svg("<circle r='40'/><image width='9' height='9' href='photo.png'/>");
+    std::fs::write(folder.join("linked.svg"), linked_image)?;
+    home.expect_success("index papers", "warning: linked.svg: some content is not rendered")?;
+
+    // The server renders the first page of a PDF, and the CLI renders the others.
+    let lines = format!("({}) ' ", "item ".repeat(60)).repeat(70);
+    let dense_page = format!("BT /F 1 Tf 1.2 TL 5 95 Td {lines} ET");
+    std::fs::write(folder.join("prices.pdf"), pdf(&["0 0 90 40 re f", &dense_page]))?;
+    let warnings = &home.json("index papers")?["warnings"];
+    ensure!(
+        warnings["prices.pdf"].is_null() && warnings["prices.pdf#page=2"].to_string().contains("16 KiB"),
+        "{warnings}"
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn malicious_document_fails_only_itself() -> Result<()> {
     let cluster =
         Cluster::start(ClusterOptions::single("hostile_documents").shard_flags(&["--max-decode-seconds", "3"])).await?;

@@ -161,7 +161,7 @@ async fn check_name_collisions(shell: &Shell) -> Result<()> {
     shell.write_image("camera-a/IMG_0001.png", 3)?;
     let (report, _) = shell.omma(&["index", "camera-a", "-c", "cards"]).await?;
     ensure!(select(&report, &["created", "replaced"]) == json!([0, 1]), "{report}");
-    ensure!(shell.omma(&["collection", "get", "cards"]).await?.0["image_count"] == 2);
+    ensure!(shell.omma(&["collection", "get", "-c", "cards"]).await?.0["image_count"] == 2);
     Ok(())
 }
 

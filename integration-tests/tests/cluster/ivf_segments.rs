@@ -45,6 +45,7 @@ async fn ivf_searches_match_brute_force_throughout_the_life_of_a_collection() ->
     let create = [
         "collection",
         "create",
+        "-c",
         COLLECTION,
         "--vector-space=random",
         &format!("--dimension={DIMENSION}"),
@@ -86,7 +87,7 @@ async fn ivf_searches_match_brute_force_throughout_the_life_of_a_collection() ->
 
     let location = backups.location("backup")?;
     backups
-        .expect_success(&cluster, &["backup", COLLECTION, "--to", &location])
+        .expect_success(&cluster, &["backup", "-c", COLLECTION, "--to", &location])
         .await?;
     backups
         .expect_success(&cluster, &["restore", "--from", &location, "--as", "copy"])

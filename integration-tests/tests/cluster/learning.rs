@@ -101,7 +101,7 @@ async fn learned_projection_improves_search_and_recommendations_interleave_inter
     );
     omma.upsert_images("photos", images(200..210)).await?;
     ensure!([search_classes("--id 3")?, search_classes("--id 203")?] == ["3".repeat(10), "3".repeat(10)]);
-    home.expect_failure("collection drop-field photos default", "drop that first")?;
+    home.expect_failure("collection drop-field -c photos default", "drop that first")?;
 
     let recommendations = home.json("recommend 1 11 21 2 12 7 --dislike 31 -k 6")?;
     let hit_classes = classes(&recommendations, "id");
@@ -117,12 +117,12 @@ async fn learned_projection_improves_search_and_recommendations_interleave_inter
     home.expect_failure("recommend gone", "none of the likes")?;
     ensure!(search_classes("--id 3 -k 3 --diverse=1")?.matches('3').count() == 1);
 
-    home.expect_success("backup photos --to backups", "")?;
-    home.expect_success("collection delete photos", "")?;
+    home.expect_success("backup -c photos --to backups", "")?;
+    home.expect_success("collection delete -c photos --yes", "")?;
     home.expect_success("restore --from backups", "")?;
     omma.upsert_images("photos", images(210..220)).await?;
     ensure!(search_classes("--id 213")? == "3".repeat(10));
-    home.expect_success("collection drop-field photos learned", "The default is default")?;
+    home.expect_success("collection drop-field -c photos learned", "The default is default")?;
     Ok(())
 }
 

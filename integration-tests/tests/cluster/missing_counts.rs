@@ -23,7 +23,7 @@ fn mark_request(condition: &str) -> Result<UpdateMatchingImagesRequest> {
 async fn every_request_that_names_an_unfinished_field_reports_it() -> Result<()> {
     let home = Home::start("missing_counts").await?;
     home.expect_success("index pictures", "")?;
-    home.expect_success("collection add-field photos sharpness", "")?;
+    home.expect_success("collection add-field sharpness", "")?;
     let omma = home.client().await?;
 
     // Without its file, this image can never get a sharpness.
@@ -101,7 +101,7 @@ async fn every_request_that_names_an_unfinished_field_reports_it() -> Result<()>
     for command in [
         "list --order-by sharpness",
         "count --by sharpness",
-        "delete --where sharpness>2",
+        "delete -c photos --where sharpness>2",
     ] {
         home.expect_success(command, "sharpness has no value for 1 image")?;
     }

@@ -30,13 +30,10 @@ fn render_sign(content: &str) -> Result<bytes::Bytes> {
     let file = svg(&format!(
         "<rect width='200' height='100' fill='#ffe'/><g font-size='16'>{content}</g>"
     ));
-    let decode = omma_decode::DecodeRequest {
-        max_pixels: 200_000,
-        min_short_side: 1,
-        page: 0,
-        reserve_memory: &mut |_| Ok(()),
-    };
-    jpeg(&decode.run(file.as_bytes())?.pixels, 90)
+    let page = 0;
+    let width = 632;
+    let jpeg_bytes = omma_decode::Renderer::default().render_preview(file.as_bytes(), page, width);
+    Ok(jpeg_bytes.map_err(anyhow::Error::msg)?.into())
 }
 
 fn lines(home: &Home, collection: &str, id: &str) -> Result<Value> {
@@ -56,9 +53,9 @@ async fn ocr_text_is_searchable_after_a_backfill_and_a_restore() -> Result<()> {
     )?;
     save("b.jpg", jpeg(&scene(1), 90)?)?;
     home.expect_success("index signs", "")?;
-    home.expect_failure("collection add-field photos ocr", "add-model")?;
+    home.expect_failure("collection add-field ocr", "add-model")?;
     home.expect_success(
-        &format!("collection add-model photos {} --prefilter", model.display()),
+        &format!("collection add-model {} --prefilter", model.display()),
         "2 images need their original files",
     )?;
     home.expect_success("search --text bakery", "ocr has no value for 2 images")?;
@@ -93,8 +90,8 @@ async fn ocr_text_is_searchable_after_a_backfill_and_a_restore() -> Result<()> {
         "{ocr_lines}"
     );
 
-    home.expect_success("backup photos --to saved", "")?;
-    home.expect_success("collection drop-model photos ocr", "")?;
+    home.expect_success("backup -c photos --to saved", "")?;
+    home.expect_success("collection drop-model -c photos ocr", "")?;
     ensure!(
         home.json("search --text zorbix")?["hits"][0].is_null(),
         "a dropped field is searched"

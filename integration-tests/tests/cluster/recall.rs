@@ -81,7 +81,7 @@ async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> 
     let found = count_true_neighbors(&omma, rng).await?;
     ensure!(found >= 1_460, "new queries have found {found} of 1,500");
 
-    let output = run(&cluster, "collection show noise")?;
+    let output = run(&cluster, "collection show -c noise")?;
     ensure!(
         output.contains("The measured recall is") && output.contains("the target is 0.99."),
         "{output}"
@@ -120,7 +120,7 @@ async fn count_true_neighbors(omma: &Omma, rng: &mut rand::rngs::StdRng) -> Resu
 
 fn measure_with_cli(cluster: &Cluster) -> Result<f64> {
     let report: serde_json::Value =
-        serde_json::from_str(&run(cluster, "collection recall noise --queries 150 --json")?)?;
+        serde_json::from_str(&run(cluster, "collection recall -c noise --queries 150 --json")?)?;
     report["recall"]
         .as_f64()
         .filter(|_| report["queries"] == 150)

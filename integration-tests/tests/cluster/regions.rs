@@ -61,12 +61,9 @@ async fn the_ends_of_wide_images_are_searchable_after_a_migration() -> Result<()
         "the center crops of the strips must be identical"
     );
 
+    home.expect_success("collection add-model efficientnet-lite0", "It is the default now")?;
     home.expect_success(
-        "collection add-model photos efficientnet-lite0",
-        "It is the default now",
-    )?;
-    home.expect_success(
-        "collection drop-model photos efficientnet-lite0",
+        "collection drop-model -c photos efficientnet-lite0",
         "The default is efficientnet-lite0-whole",
     )?;
     ensure!(top_score()? < 0.999);
@@ -93,10 +90,7 @@ async fn an_object_is_located_in_its_scene() -> Result<()> {
     save(&home, "later/pasted.jpg", &pasted)?;
     home.expect_success("index scenes", "")?;
     ensure!(hits(&home, "thing.jpg")?.iter().all(|hit| hit["box"].is_null()));
-    home.expect_success(
-        "collection update photos --regions on",
-        "also find and locate objects inside",
-    )?;
+    home.expect_success("collection update --regions on", "also find and locate objects inside")?;
     home.expect_success("index later", "")?;
 
     let check_both_located = || {
@@ -143,13 +137,13 @@ async fn an_object_is_located_in_its_scene() -> Result<()> {
         "use that field instead",
     )?;
 
-    home.expect_success("backup photos --to backups", "")?;
-    home.expect_success("collection delete photos", "")?;
+    home.expect_success("backup -c photos --to backups", "")?;
+    home.expect_success("collection delete -c photos --yes", "")?;
     home.expect_success("restore --from backups", "")?;
     check_both_located()?;
     home.expect_success("duplicates", "Scanned 5 images")?;
     ensure!(
-        home.json("collection update photos --regions off")?["fields"]
+        home.json("collection update -c photos --regions off")?["fields"]
             .as_array()
             .map(Vec::len)
             == Some(1)
@@ -186,7 +180,7 @@ async fn supplied_boxes_are_kept_with_their_image() -> Result<()> {
             .await
             .is_err_and(|error| error.to_string().contains("--regions on"))
     );
-    home.expect_success("collection update photos --regions on", "")?;
+    home.expect_success("collection update --regions on", "")?;
     ensure!(
         [
             upsert(&[OBJECT_BOX]).await?,
@@ -195,8 +189,8 @@ async fn supplied_boxes_are_kept_with_their_image() -> Result<()> {
         ] == [WriteEffect::Created, WriteEffect::Unchanged, WriteEffect::Unchanged]
     );
     ensure!(is_found_at("thing", OBJECT_BOX)?);
-    home.expect_success("collection update photos --regions off", "")?;
-    home.expect_success("collection update photos --regions background", "")?;
+    home.expect_success("collection update -c photos --regions off", "")?;
+    home.expect_success("collection update --regions background", "")?;
     ensure!(
         is_found_at("thing", OBJECT_BOX)?,
         "the backfill ignored the supplied boxes"

@@ -101,7 +101,7 @@ async fn sharpness_is_computed_filtered_sorted_and_restored() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
     backups
-        .expect_success(&cluster, &["backup", "photos", "--to", &backups.location("one")?])
+        .expect_success(&cluster, &["backup", "-c", "photos", "--to", &backups.location("one")?])
         .await?;
     backups
         .expect_success(

@@ -57,9 +57,9 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
     ensure!(reader.log()?.matches("\"cursor\"").count() == 2, "{}", reader.log()?);
 
     // None of these stores a new image.
-    home.expect_success("collection add-model photos tiny/dinov2", "")?;
+    home.expect_success("collection add-model tiny/dinov2", "")?;
     home.expect_success("duplicates", "")?;
-    home.expect_success("backup photos --to backups", "")?;
+    home.expect_success("backup -c photos --to backups", "")?;
     let all_events = events(&home, "")?;
     let cursor = all_events[0]["cursor"].as_str().context("no cursor")?;
     ensure!(
@@ -67,9 +67,9 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
         "{all_events:?}"
     );
     ensure!(events(&home, " --only-new")?.is_empty());
-    home.expect_failure("collection drop-model photos efficientnet-lite0", "drop that first")?;
+    home.expect_failure("collection drop-model -c photos efficientnet-lite0", "drop that first")?;
 
-    home.expect_success("subscription delete twos", "Deleted")?;
+    home.expect_success("subscription delete -c photos twos", "Deleted")?;
     wait_for_log(&reader, "no subscription").await?;
     home.expect_success("subscription create twos --id 2.jpg", "")?;
     home.expect_failure(&format!("subscription follow twos --cursor {cursor}"), "omit it")?;
@@ -82,9 +82,9 @@ async fn subscriptions_use_regions_added_later_and_do_not_delay_shutdown() -> Re
     let mut canvas = image::RgbImage::from_fn(1600, 1200, |x, _| [(x / 40 % 2 * 200) as u8; 3].into());
     image::imageops::replace(&mut canvas, &scene(2), 0, 0);
     std::fs::write(home.folder.join("thing.jpg"), jpeg(&scene(2), 90)?)?;
-    home.expect_success("collection create photos", "")?;
+    home.expect_success("collection create -c photos", "")?;
     home.expect_success("subscription create twos thing.jpg --min-score -1", "")?;
-    home.expect_success("collection update photos --regions on", "")?;
+    home.expect_success("collection update --regions on", "")?;
     let boxes = vec![omma_common::boxes::from_array([0.0, 0.0, 0.25, 0.25])];
     let image = NewImage {
         boxes,

@@ -124,7 +124,10 @@ async fn replicas_groups_and_a_restore_give_the_same_hits() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
     backups
-        .expect_success(&replicated, &["backup", "photos", "--to", &backups.location("one")?])
+        .expect_success(
+            &replicated,
+            &["backup", "-c", "photos", "--to", &backups.location("one")?],
+        )
         .await?;
     backups
         .expect_success(&single_node, &["restore", "--from", &backups.location("one")?])

@@ -24,6 +24,7 @@ use serde_json::json;
 
 use super::show::describe_collection;
 use super::{estimate, query_sample};
+use crate::args::{CollectionArg, RequiredCollectionArg};
 use crate::commands::Context;
 use crate::commands::search::float_in_range;
 use crate::exit::CliError;
@@ -33,8 +34,8 @@ use crate::output::print_note;
 
 #[derive(Debug, Args)]
 pub(crate) struct AddModelArgs {
-    /// Name of the collection.
-    collection: String,
+    #[command(flatten)]
+    collection_arg: CollectionArg,
     #[arg(help = MODEL_HELP)]
     model: String,
     /// Name of the new field. Defaults to the model's name. If another model in the cluster already has the model's
@@ -62,8 +63,8 @@ pub(crate) struct AddModelArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct AddFieldArgs {
-    /// Name of the collection.
-    collection: String,
+    #[command(flatten)]
+    collection_arg: CollectionArg,
     /// Name of the field, as used in filters, upserts and searches.
     #[arg(value_parser = parse_field_name)]
     name: String,
@@ -74,7 +75,8 @@ pub(crate) struct AddFieldArgs {
     /// For the source `tags`: the candidate tags, such as dog,cat,bird.
     #[arg(long, value_name = "WORD,…", value_delimiter = ',', conflicts_with = "dimension")]
     tags: Vec<String>,
-    /// For the source `map`: the words from which to choose cluster names. The default is a list of everyday words.
+    /// For the source `map`: the words from which to choose cluster names. The default is the images' labels, or else a
+    /// list of everyday words.
     #[arg(long, value_name = "WORD,…", value_delimiter = ',', conflicts_with = "dimension")]
     cluster_names: Vec<String>,
     /// For the source `tags`: the minimum score for a tag to apply, from -1 to 1. With -1, every image gets a tag.
@@ -111,8 +113,8 @@ pub(crate) struct AddFieldArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct DropArgs {
-    /// Name of the collection.
-    collection: String,
+    #[command(flatten)]
+    collection_arg: RequiredCollectionArg,
     /// Name of the field, as shown by `omma collection get`. This is usually the model's name.
     name: String,
 }
@@ -125,7 +127,7 @@ fn parse_field_name(text: &str) -> Result<String, String> {
 }
 
 pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs) -> Result<(), CliError> {
-    let collection = omma.get_collection(&args.collection).await?;
+    let collection = omma.get_collection(&args.collection_arg.collection).await?;
     check_can_add_model(&collection, &args).map_err(CliError::Failed)?;
     let model = model_upload::ensure_model(omma, &args.model, args.name.as_deref()).await?;
     let query_sample = query_sample::read(args.query_sample.as_deref(), model.vector_space.as_ref())?;
@@ -176,7 +178,7 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
         ocr: args.prefilter.then_some(OcrSettings { prefilter: true }),
         ..Field::default()
     };
-    add_computed_field(context, omma, &args.collection, field, args.no_wait).await
+    add_computed_field(context, omma, &collection.name, field, args.no_wait).await
 }
 
 /// Adds a computed field, and waits for its backfill job unless `no_wait` is set.
@@ -214,10 +216,10 @@ pub(super) async fn add_computed_field(
 fn check_can_add_model(collection: &Collection, args: &AddModelArgs) -> Result<(), String> {
     let name = &collection.name;
     let model = name_in_cluster(&args.model);
-    if *name != args.collection {
+    if *name != args.collection_arg.collection {
         return Err(format!(
             "{} is an alias: use the collection name {name}",
-            args.collection
+            args.collection_arg.collection
         ));
     }
     if args.background && collection.without_thumbnails {
@@ -240,7 +242,7 @@ fn check_can_add_model(collection: &Collection, args: &AddModelArgs) -> Result<(
 
 pub(super) async fn add_field(context: &Context, omma: &Omma, args: AddFieldArgs) -> Result<(), CliError> {
     let AddFieldArgs {
-        collection,
+        collection_arg: CollectionArg { collection },
         name,
         source,
         background,
@@ -284,14 +286,13 @@ pub(super) async fn add_field(context: &Context, omma: &Omma, args: AddFieldArgs
         )
         .await?;
 
-    context.output.print_result(
-        || json!(response),
-        || describe_collection(&response.collection.clone().unwrap_or_default()),
-    )
+    let text = describe_collection(omma, &response.collection.clone().unwrap_or_default()).await;
+    context.output.print_result(|| json!(response), || text)
 }
 
 pub(super) async fn drop_field(context: &Context, omma: &Omma, args: DropArgs) -> Result<(), CliError> {
-    let DropArgs { collection, name } = args;
+    let collection = args.collection_arg.collection;
+    let name = args.name;
     let updated_collection = omma.drop_field(&collection, &name).await?;
     let text = || {
         format!(

@@ -6,8 +6,10 @@
 //!
 //! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
+mod delete;
 mod estimate;
 mod fields;
+mod incomplete;
 mod query_sample;
 mod recall;
 mod regions;
@@ -22,28 +24,28 @@ use omma_client::{CollectionChanges, CollectionOptions, Omma};
 use omma_common::limits::MAX_DIMENSION;
 use regions::RegionsMode;
 use serde_json::json;
-use show::{count_expired, describe_collection, describe_with_expired_count, field_table};
+use show::{count_expired, describe_collection, describe_with_expired_count, field_table, with_counts};
 
 use super::Context;
+use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::model_upload;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CollectionCommand {
     /// Create a collection
+    ///
+    /// A name has 1 to 64 characters from a-z, 0-9, '-' and '_', and starts with a letter or digit.
     Create(CreateArgs),
     /// Show one collection with its fields, and count its images
     #[command(visible_alias = "show")]
-    Get {
-        /// Name of the collection.
-        name: String,
-    },
+    Get(CollectionArg),
     /// List all collections
     List,
     /// Change settings of a collection
     Update {
-        /// Name of the collection.
-        name: String,
+        #[command(flatten)]
+        collection_arg: CollectionArg,
         #[command(flatten)]
         changes: UpdateArgs,
     },
@@ -53,12 +55,12 @@ pub(crate) enum CollectionCommand {
     /// to 0.3 s per million images. The queries are stored images, which tend to have a higher recall than images from
     /// outside the collection. `omma collection show` reports the recall for outside images.
     Recall(recall::RecallArgs),
-    /// Add a model to a collection without downtime
+    /// Add an embedding model or OCR to a collection without downtime
     ///
     /// Downloads the model if necessary, and uploads it to the cluster. A background job computes its embeddings from
     /// the thumbnails. When the job finishes, the model becomes the default. Ctrl-C leaves the job running.
     AddModel(fields::AddModelArgs),
-    /// Add a computed field, or a field for precomputed embeddings
+    /// Add a computed field, such as tags, a map or outlier scores, or a field for precomputed embeddings
     ///
     /// Omma computes the field for each new image, and a background job backfills existing images. Numeric fields can
     /// be used in filters by name.
@@ -67,16 +69,15 @@ pub(crate) enum CollectionCommand {
     #[command(visible_alias = "drop-field")]
     DropModel(fields::DropArgs),
     /// Delete a collection and every image in it
-    Delete {
-        /// Name of the collection.
-        name: String,
-    },
+    ///
+    /// Asks for confirmation first. The original files are not deleted.
+    Delete(delete::DeleteArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct CreateArgs {
-    /// Name of the collection: 1 to 64 characters from a-z, 0-9, '-' and '_', starting with a letter or digit.
-    name: String,
+    #[command(flatten)]
+    collection_arg: CollectionArg,
     /// Embedding model, as for `omma collection add-model`. May be repeated, in which case the first is the default.
     /// Defaults to the model that the cluster was started with.
     #[arg(long = "model", value_name = "MODEL", conflicts_with = "vector_space")]
@@ -128,8 +129,13 @@ pub(crate) struct CreateArgs {
 #[group(required = true, multiple = true)]
 pub(crate) struct UpdateArgs {
     /// Attribute that holds each image's expiration time (see `omma collection create --help`). Images whose time has
-    /// already passed expire immediately.
-    #[arg(long, value_name = "ATTRIBUTE", conflicts_with = "no_expiry")]
+    /// already passed expire immediately, so this option requires --collection.
+    #[arg(
+        long,
+        value_name = "ATTRIBUTE",
+        conflicts_with = "no_expiry",
+        requires = "collection"
+    )]
     expiry_attribute: Option<String>,
     /// Disable expiration.
     #[arg(long)]
@@ -152,7 +158,7 @@ pub(crate) struct UpdateArgs {
     /// Transfer the collection to another tenant. Requires admin permission for all collections.
     #[arg(long, value_name = "NAME")]
     tenant: Option<String>,
-    #[arg(long, value_name = "WHEN", help = regions::HELP)]
+    #[arg(long, value_name = "WHEN", help = regions::HELP, requires_if("off", "collection"))]
     regions: Option<RegionsMode>,
     /// With --regions, return as soon as the job has started. Use `omma jobs` to check its progress.
     #[arg(long, requires = "regions")]
@@ -186,32 +192,35 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
     let omma = context.connect().await?;
     match command {
         CollectionCommand::Create(args) => create(context, &omma, args).await,
-        CollectionCommand::Get { name } => {
-            let collection = omma.get_collection(&name).await?;
+        CollectionCommand::Get(collection_arg) => {
+            let collection = omma.get_collection(&collection_arg.collection).await?;
             let expired_count = count_expired(&omma, &collection).await?;
             let render_json = || {
                 let mut value = json!(collection);
                 value["expired_count"] = json!(expired_count);
                 value
             };
-            context
-                .output
-                .print_result(render_json, || describe_with_expired_count(&collection, expired_count))
+            let text = describe_with_expired_count(&omma, &collection, expired_count).await;
+            context.output.print_result(render_json, || text)
         }
         CollectionCommand::List => {
-            let collections = omma.list_collections().await?;
-            context.output.print_result(
-                || json!({ "collections": collections }),
-                || {
-                    if collections.is_empty() {
-                        "There are no collections yet.".into()
-                    } else {
-                        field_table(&collections)
-                    }
-                },
-            )
+            let mut collections = omma.list_collections().await?;
+            if !context.output.json {
+                collections = with_counts(&omma, collections).await;
+            }
+            let text = if collections.is_empty() {
+                "There are no collections yet.".to_owned()
+            } else {
+                field_table(&omma, &collections).await
+            };
+            context
+                .output
+                .print_result(|| json!({ "collections": collections }), || text)
         }
-        CollectionCommand::Update { name, changes } => {
+        CollectionCommand::Update {
+            collection_arg,
+            changes,
+        } => {
             let regions = changes.regions;
             let no_wait = changes.no_wait;
             let changes = CollectionChanges {
@@ -224,37 +233,32 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
                 text_attributes: changes.text_attributes.as_deref().map(unique_names),
                 target_recall: changes.target_recall,
             };
-            let collection = omma.update_collection(&name, changes).await?;
+            let collection = omma.update_collection(&collection_arg.collection, changes).await?;
             match regions {
                 Some(regions) => regions::set_mode(context, &omma, collection, regions, no_wait).await,
-                None => context
-                    .output
-                    .print_result(|| json!(collection), || describe_collection(&collection)),
+                None => {
+                    let text = describe_collection(&omma, &collection).await;
+                    context.output.print_result(|| json!(collection), || text)
+                }
             }
         }
         CollectionCommand::Recall(args) => recall::run(context, &omma, args).await,
         CollectionCommand::AddModel(args) => fields::add_model(context, &omma, args).await,
         CollectionCommand::AddField(args) => fields::add_field(context, &omma, args).await,
         CollectionCommand::DropModel(args) => fields::drop_field(context, &omma, args).await,
-        CollectionCommand::Delete { name } => {
-            omma.delete_collection(&name).await?;
-            let text = || format!("Deleted the collection {name} and every image in it.");
-            context
-                .output
-                .print_result(|| json!({ "name": name, "deleted": true }), text)
-        }
+        CollectionCommand::Delete(args) => delete::run(context, &omma, args).await,
     }
 }
 
 async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), CliError> {
+    let name = &args.collection_arg.collection;
     // Check the name first, because downloading a model can take a long time.
     if !args.models.is_empty() {
-        let name = &args.name;
         omma_common::ids::check_collection_name(name)
             .map_err(|error| CliError::Usage(format!("the name {name:?} {error}")))?;
         if omma.get_collection(name).await.is_ok() {
             return Err(CliError::Failed(format!(
-                "{name} exists: use `omma collection add-model` to add a model to it"
+                "{name} exists: use `omma collection add-model -c {name} MODEL` to add a model to it"
             )));
         }
     }
@@ -301,10 +305,9 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
         text_attributes: unique_names(&args.text_attributes),
         target_recall: args.target_recall,
     };
-    let collection = omma.create_collection_with(&args.name, options).await?;
-    context
-        .output
-        .print_result(|| json!(collection), || describe_collection(&collection))
+    let collection = omma.create_collection_with(name, options).await?;
+    let text = describe_collection(omma, &collection).await;
+    context.output.print_result(|| json!(collection), || text)
 }
 
 /// Trims, sorts and deduplicates the items of a comma-separated list, and drops empty ones.

@@ -8,6 +8,7 @@ use omma_client::{ListOptions, Omma, SearchOptions, query};
 use omma_common::limits::{DEFAULT_TARGET_RECALL, EXACT_ACCURACY};
 use serde_json::json;
 
+use crate::args::CollectionArg;
 use crate::commands::Context;
 use crate::exit::CliError;
 use crate::progress;
@@ -18,8 +19,8 @@ const MAX_PAGES: usize = 2_000;
 
 #[derive(Debug, Args)]
 pub(crate) struct RecallArgs {
-    /// Name of the collection.
-    name: String,
+    #[command(flatten)]
+    collection_arg: CollectionArg,
     /// Number of queries. They are sampled from the first two million stored images. Each search runs as if its query
     /// image were not in the index.
     #[arg(long, default_value_t = 400, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
@@ -36,8 +37,9 @@ pub(crate) struct RecallArgs {
 }
 
 pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Result<(), CliError> {
+    let collection = &args.collection_arg.collection;
     let max_queries = usize::from(args.queries);
-    let target_recall = omma.get_collection(&args.name).await?.target_recall;
+    let target_recall = omma.get_collection(collection).await?.target_recall;
     let queries: Vec<Query> = match &args.texts {
         Some(path) => {
             let text = std::fs::read_to_string(path)
@@ -48,7 +50,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
                 .map(|line| query::text(line.to_owned(), args.k))
                 .collect()
         }
-        None => sample_ids(omma, &args.name, max_queries)
+        None => sample_ids(omma, collection, max_queries)
             .await?
             .into_iter()
             .map(|id| query::image_id(id, args.k))
@@ -81,7 +83,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
             ..query.clone()
         });
         let responses = omma
-            .batch_search(&args.name, query_pair.into(), &SearchOptions::default())
+            .batch_search(collection, query_pair.into(), &SearchOptions::default())
             .await?;
         // A query can fail because its image was deleted after sampling, or has no embedding for the model. Such
         // queries are skipped, and the error is only reported if no query yields a recall.

@@ -51,9 +51,8 @@ pub(super) async fn set_mode(
         {
             collection = omma.drop_field(&collection.name, &field.name).await?;
         }
-        return context
-            .output
-            .print_result(|| json!(collection), || describe_collection(&collection));
+        let text = describe_collection(omma, &collection).await;
+        return context.output.print_result(|| json!(collection), || text);
     }
 
     // Find the default model's regions field, if any. The default field may be derived from another field, as a learned

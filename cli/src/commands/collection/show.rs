@@ -1,15 +1,23 @@
 //! Formats collections and their fields as text. A field stores one kind of value for each image, such as an embedding.
 
-use indicatif::DecimalBytes;
+use std::time::Duration;
+
+use futures::StreamExt;
 use omma_client::Omma;
 use omma_client::proto::{Collection, IndexType};
 use omma_common::limits::DEFAULT_TARGET_RECALL;
 use omma_common::schema::{FieldView, Schema};
 
+use super::incomplete::{self, IncompleteField};
 use crate::exit::CliError;
 use crate::json;
 use crate::table::{Column, Table};
-use crate::text::{format_count, format_thousands};
+use crate::text::{format_count, format_size, format_thousands};
+
+/// The time limit for counting the images of a list of collections. Listing must also work on an unhealthy cluster.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The number of collections that are counted concurrently.
+const COUNT_CONCURRENCY: usize = 20;
 
 /// Whether a table of fields starts with a column for the collection's name.
 #[derive(Clone, Copy)]
@@ -19,12 +27,15 @@ enum CollectionColumn {
 }
 
 /// Describes one collection, without mentioning expired images.
-pub(super) fn describe_collection(collection: &Collection) -> String {
-    describe_with_expired_count(collection, 0)
+pub(super) async fn describe_collection(omma: &Omma, collection: &Collection) -> String {
+    describe_with_expired_count(omma, collection, 0).await
 }
 
 /// Describes one collection. `expired_count` is the number of images that have expired but are not deleted yet.
-pub(super) fn describe_with_expired_count(collection: &Collection, expired_count: u64) -> String {
+pub(super) async fn describe_with_expired_count(omma: &Omma, collection: &Collection, expired_count: u64) -> String {
+    let collections = std::slice::from_ref(collection);
+    let incomplete_fields = incomplete::find(omma, collections).await;
+
     let images = collection
         .image_count
         .map(|n| format!(", with {}", format_count(n, "image", "images")));
@@ -50,7 +61,7 @@ pub(super) fn describe_with_expired_count(collection: &Collection, expired_count
         collection.name,
         create_time.unwrap_or_default(),
         images.unwrap_or_default(),
-        render_fields(std::slice::from_ref(collection), CollectionColumn::Hide),
+        render_fields(collections, &incomplete_fields, CollectionColumn::Hide),
         describe_expiry(collection, expired_count),
         if collection.keep_gps {
             "\nGPS locations are stored."
@@ -85,14 +96,31 @@ fn describe_recall(collection: &Collection) -> String {
     }
 }
 
-/// Renders a table with one row for each field of each collection.
-pub(in crate::commands) fn field_table(collections: &[Collection]) -> String {
-    render_fields(collections, CollectionColumn::Show)
+/// Adds image counts and memory usage, which `list_collections` omits, to the collections that respond in time.
+pub(in crate::commands) async fn with_counts(omma: &Omma, mut collections: Vec<Collection>) -> Vec<Collection> {
+    let requests = futures::stream::iter(&mut collections).for_each_concurrent(COUNT_CONCURRENCY, |entry| async move {
+        let response = omma.get_collection(&entry.name).await;
+        if let Ok(collection) = response {
+            *entry = collection;
+        }
+    });
+    // After a timeout, the remaining collections are shown without counts.
+    let _ = tokio::time::timeout(COUNT_TIMEOUT, requests).await;
+    collections
 }
 
-fn render_fields(collections: &[Collection], collection_column: CollectionColumn) -> String {
-    let has_counts = collections.iter().any(|collection| collection.image_count.is_some());
-    let columns = [
+/// Renders a table with one row for each field of each collection.
+pub(in crate::commands) async fn field_table(omma: &Omma, collections: &[Collection]) -> String {
+    let incomplete_fields = incomplete::find(omma, collections).await;
+    render_fields(collections, &incomplete_fields, CollectionColumn::Show)
+}
+
+fn render_fields(
+    collections: &[Collection],
+    incomplete_fields: &[IncompleteField],
+    collection_column: CollectionColumn,
+) -> String {
+    let mut table = Table::new(&[
         Column::left("collection"),
         Column::left("field"),
         Column::left("model"),
@@ -101,43 +129,42 @@ fn render_fields(collections: &[Collection], collection_column: CollectionColumn
         Column::left("vector space"),
         Column::right("images"),
         Column::right("memory"),
-    ];
-
-    let first_column = match collection_column {
-        CollectionColumn::Show => 0,
-        CollectionColumn::Hide => 1,
-    };
-    // The last two columns, images and memory, are omitted if the server has sent no counts.
-    let end_column = if has_counts { columns.len() } else { columns.len() - 2 };
-    let visible_columns = first_column..end_column;
-    let mut table = Table::new(&columns[visible_columns.clone()]);
+    ]);
     for collection in collections {
         // The collection's name and total memory usage only appear in its first row.
-        let mut name = collection.name.clone();
+        let mut name = match collection_column {
+            CollectionColumn::Show => collection.name.clone(),
+            CollectionColumn::Hide => String::new(),
+        };
         let mut memory = collection.memory_bytes;
         for field in Schema::from(collection).user_fields() {
             let space = field.vector_space.clone().unwrap_or_default();
-            let cells = [
+            table.add_row([
                 std::mem::take(&mut name),
                 field.name.clone(),
                 describe_producer(field),
-                describe_state(field, collection),
+                describe_state(field, collection, incomplete_fields),
                 if field.has_embeddings() {
                     space.dimension.to_string()
                 } else {
                     String::new()
                 },
-                space.id,
+                // Users choose the ID of their own vector space. For a computed field, it is only a digest.
+                if field.is_computed() { String::new() } else { space.id },
                 field.image_count.map(format_thousands).unwrap_or_default(),
-                memory
-                    .take()
-                    .map(|bytes| DecimalBytes(bytes).to_string())
-                    .unwrap_or_default(),
-            ];
-            table.add_row(cells[visible_columns.clone()].to_vec());
+                memory.take().map(format_size).unwrap_or_default(),
+            ]);
         }
     }
-    table.render()
+
+    let mut text = table.without_empty_columns().render();
+    for field in incomplete_fields {
+        text += &format!(
+            "\n{} is incomplete in {}. {}\n",
+            field.name, field.collection, field.advice
+        );
+    }
+    text
 }
 
 /// Describes what produces a field's values, for the "model" column. Anything other than a model is in parentheses.
@@ -161,7 +188,16 @@ fn describe_producer(field: FieldView) -> String {
 /// - `query sample`: the index is optimized for queries that the user has supplied.
 /// - `background`: the values are computed by a background job instead of during writes.
 /// - `default`: searches use this field unless they name another one.
-fn describe_state(field: FieldView, collection: &Collection) -> String {
+fn describe_state(field: FieldView, collection: &Collection, incomplete_fields: &[IncompleteField]) -> String {
+    let is_incomplete = incomplete_fields
+        .iter()
+        .any(|other| other.collection == collection.name && other.name == field.name);
+    let state = if is_incomplete {
+        "incomplete".to_owned()
+    } else {
+        json::enum_name(field.state())
+    };
+
     let background = if field.background { ", background" } else { "" };
     let default = if field.name == collection.default_field {
         ", default"
@@ -171,10 +207,7 @@ fn describe_state(field: FieldView, collection: &Collection) -> String {
     let regions = if field.is_regions() { ", regions" } else { "" };
     let prefilter = if field.has_ocr_prefilter() { ", prefilter" } else { "" };
     let query_sample = field.query_sample.as_ref().map_or("", |_| ", query sample");
-    format!(
-        "{}{regions}{prefilter}{query_sample}{background}{default}",
-        json::enum_name(field.state())
-    )
+    format!("{state}{regions}{prefilter}{query_sample}{background}{default}")
 }
 
 /// Returns the number of images that have expired but are not deleted yet.

@@ -38,7 +38,7 @@ pub(super) fn format_relation(relation: &Relation) -> String {
 
 /// Explains why an image is redundant or needs review. The text is printed next to the image's ID, so "it" refers to
 /// `image`. Returns an empty string if there is nothing to explain.
-pub(super) fn explain_verdict(image: &DuplicateImage) -> String {
+pub(crate) fn explain_verdict(image: &DuplicateImage) -> String {
     // `reason` says why the kept copy is preferred. For example, `NotCropped` means that `image` is the cropped one.
     let explanation = match (image.review_reason(), image.reason()) {
         (ReviewReason::ExtraData, KeepReason::NotUpscaled) => "it has more pixels, but seems to be upscaled",

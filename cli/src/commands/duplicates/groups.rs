@@ -222,7 +222,7 @@ fn csv_row(group: &DuplicateGroup, image: &DuplicateImage) -> [String; 16] {
     ]
 }
 
-pub(crate) fn group_table(groups: &[DuplicateGroup]) -> String {
+fn group_table(groups: &[DuplicateGroup]) -> String {
     // The untitled first column shows the decision or verdict.
     let mut table = Table::new(&[
         Column::left(""),

@@ -11,7 +11,8 @@ use omma_client::proto::DuplicateKind;
 
 pub(super) use self::copies::search_duplicates;
 use self::decisions::{Visibility, set_visibility};
-pub(crate) use self::groups::{group_table, list_groups};
+pub(crate) use self::display::explain_verdict;
+pub(crate) use self::groups::list_groups;
 use super::Context;
 use crate::args::CollectionArg;
 use crate::exit::CliError;

@@ -17,6 +17,8 @@ use crate::text::{format_count, format_duration, format_thousands};
 
 /// The maximum number of distinct failure reasons in the text report. The JSON report lists every failed file.
 const MAX_FAILURE_REASONS: usize = 20;
+/// The maximum number of images whose warnings are in the text report. The JSON report lists all.
+const MAX_IMAGES_WITH_WARNINGS: usize = 20;
 const PRUNE_HINT: &str = " (--prune deletes them)";
 /// A lower bound for the elapsed time, which prevents division by zero in throughput figures.
 const MIN_ELAPSED_SECONDS: f64 = 1e-6;
@@ -67,6 +69,7 @@ fn render_json(collection: &str, results: &PassResults) -> Value {
         "unchanged": results.unchanged_count,
         "expired": results.expired.count,
         "failed": failed,
+        "warnings": results.warnings,
         "unreadable": unreadable,
         "non_images": results.skipped.count(SkipReason::NotAnImage),
         "skipped": skipped,
@@ -128,6 +131,18 @@ impl Report {
             let description = items.describe(noun, &format!("{noun}s"));
             self.lines.push(format!("{label} {description}{hint}"));
         }
+    }
+
+    /// Reports the images that could not be rendered or read in full.
+    fn add_warnings(&mut self, results: &PassResults) {
+        for (id, warnings) in results.warnings.iter().take(MAX_IMAGES_WITH_WARNINGS) {
+            for warning in warnings {
+                self.lines.push(format!("warning: {id}: {warning}"));
+            }
+        }
+
+        let omitted = count_with_example(results.warnings.keys().skip(MAX_IMAGES_WITH_WARNINGS));
+        self.add("warnings for", &omitted, "more image", " (use --json to list all)");
     }
 
     /// Reports the files and attributes that could not be used.
@@ -247,6 +262,7 @@ fn render_text(collection: &str, results: &PassResults) -> String {
     let mut report = Report {
         lines: describe_failures(&results.failures),
     };
+    report.add_warnings(results);
     report.add_skipped(results);
     report.add_changes(results);
     report.add_containers(results);

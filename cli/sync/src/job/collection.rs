@@ -10,11 +10,10 @@ use crate::error::SyncError;
 use crate::observer::{Event, Observer};
 
 /// Creates the collection if it is missing, with the cluster's default model.
-pub(super) async fn ensure_collection(
-    omma: &Omma,
-    name: &str,
-    observer: &dyn Observer,
-) -> Result<Collection, SyncError> {
+///
+/// # Errors
+/// Fails if the collection can be neither read nor created.
+pub async fn ensure_collection(omma: &Omma, name: &str, observer: &dyn Observer) -> Result<Collection, SyncError> {
     let not_found = match omma.get_collection(name).await {
         Err(error) if error.reason() == Some(Reason::CollectionNotFound) => error,
         result => return Ok(result?),

@@ -16,7 +16,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-use collection::{ensure_collection, newest_incomplete_field};
+pub use collection::ensure_collection;
+use collection::newest_incomplete_field;
 use id_conflicts::{find_conflict, warn_about_mirror};
 use omma_client::proto::Collection;
 use omma_client::{Builder, Omma};

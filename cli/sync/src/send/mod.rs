@@ -46,8 +46,8 @@ const QUEUE_CAPACITY: usize = 4;
 /// The maximum number of retry passes for rejected images.
 const MAX_RETRY_PASSES: usize = 10;
 
-/// The time that a run waits for an unresponsive server.
-const SERVER_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time that a run waits for an unresponsive server, in addition to the request timeout (`--timeout`).
+const SERVER_GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 /// The options and the context of one upload.
 #[derive(Debug, Clone, Copy)]
@@ -106,7 +106,8 @@ pub(crate) async fn upload_files(
     stop: impl Future<Output = ()>,
 ) -> PassResults {
     let started_at = Instant::now();
-    let omma = &omma.with_unlimited_retries(SERVER_TIMEOUT);
+    let image_timeout = omma.timeout();
+    let omma = &omma.with_unlimited_retries(image_timeout.saturating_add(SERVER_GRACE_PERIOD));
 
     // Process new files first, so that renames are detected before other files overwrite the old IDs.
     let was_indexed = |file: &SourceFile| settings.sync_state.indexed.contains_key(&file.id);
@@ -127,6 +128,7 @@ pub(crate) async fn upload_files(
             omma,
             collection,
             settings,
+            image_timeout,
             limits: ImageSizeLimits::default(),
             retry_ids: None,
             results: &results,
@@ -280,7 +282,8 @@ async fn run_pass(uploader: &uploader::Uploader<'_>, inputs: InputFiles) -> Resu
 
     let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let options = IngestOptions {
-        response_timeout: SERVER_TIMEOUT,
+        image_timeout: uploader.image_timeout,
+        response_timeout: uploader.omma.timeout(),
         retry_when_full: false,
         ..IngestOptions::default()
     };
@@ -294,8 +297,12 @@ async fn run_pass(uploader: &uploader::Uploader<'_>, inputs: InputFiles) -> Resu
                 id,
                 result,
                 dropped_fields,
+                warnings,
                 ..
             } = outcome?;
+            if !warnings.is_empty() {
+                uploader.results.lock().warnings.insert(id.clone(), warnings);
+            }
             for field in dropped_fields {
                 uploader
                     .results

@@ -53,6 +53,8 @@ pub(super) struct Uploader<'a> {
     pub(super) omma: &'a Omma,
     pub(super) collection: &'a str,
     pub(super) settings: &'a UploadSettings<'a>,
+    /// The time that the server may spend on each image.
+    pub(super) image_timeout: Duration,
     pub(super) limits: ImageSizeLimits,
     /// In a retry pass, the IDs to send again. Other parts of the same containers are skipped.
     pub(super) retry_ids: Option<&'a HashSet<String>>,

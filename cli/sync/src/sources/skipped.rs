@@ -187,7 +187,10 @@ pub(crate) struct ExcludePatterns {
 }
 
 /// Parses a glob pattern. Strips the leading "./" and trailing "/" that shell completion adds.
-pub(crate) fn parse_pattern(text: &str) -> Result<Pattern, String> {
+///
+/// # Errors
+/// Fails if the pattern's syntax is invalid.
+pub fn parse_pattern(text: &str) -> Result<Pattern, String> {
     Pattern::new(text.trim_start_matches("./").trim_end_matches('/')).map_err(|e| e.to_string())
 }
 

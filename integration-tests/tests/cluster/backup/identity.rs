@@ -78,20 +78,30 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
 
     switch("a").await?;
     let report = parse_output(
-        &backup_with_concurrent_change(command("live", "one")?, &backups.folder("one"), async || {
-            switch("b").await
-        })
+        &backup_with_concurrent_change(
+            command("--collection=live", "one")?,
+            &backups.folder("one"),
+            async || switch("b").await,
+        )
         .await?,
     )?;
     ensure!(report["images"] == 1 && report["collection"] == "a", "{report}");
 
     let recreate = async || {
-        check_failure(&output(command("a", "recreated")?).await?, "another backup")?;
+        check_failure(
+            &output(command("--collection=a", "recreated")?).await?,
+            "another backup",
+        )?;
         omma.delete_collection("d").await?;
         create(&cluster, "d", &["new"]).await
     };
     check_failure(
-        &backup_with_concurrent_change(command("d", "recreated")?, &backups.folder("recreated"), recreate).await?,
+        &backup_with_concurrent_change(
+            command("--collection=d", "recreated")?,
+            &backups.folder("recreated"),
+            recreate,
+        )
+        .await?,
         "no longer",
     )?;
     ensure!(!backups.folder("recreated/manifest.json").exists());
@@ -172,7 +182,7 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
     let first = omma.update_collection("a", changes).await?;
     omma.set_alias("live", "a").await?;
     backups
-        .expect_success(&cluster, &["backup", "live", "--to", &single_location])
+        .expect_success(&cluster, &["backup", "-c", "live", "--to", &single_location])
         .await?;
     cluster.client()?.create("empty", Some(2)).await?;
     backups
@@ -264,19 +274,19 @@ async fn backups_of_another_cluster_are_neither_continued_nor_deleted() -> Resul
     let staging = start("backup_staging").await?;
     create(&staging, "a", &["test"]).await?;
     backups
-        .expect_success(&staging, &["backup", "a", "--to", &single_location])
+        .expect_success(&staging, &["backup", "-c", "a", "--to", &single_location])
         .await?;
     std::fs::remove_file(backups.folder("one/manifest.json"))?;
     backups
         .expect_success(
             &staging,
-            &["backup", "a", "--to", &format!("{full_location}/collections/a")],
+            &["backup", "-c", "a", "--to", &format!("{full_location}/collections/a")],
         )
         .await?;
 
     let back_up_series = async |cluster: &Cluster| {
         backups
-            .expect_success(cluster, &["backup", "a", "--to", &series, "--keep", "1"])
+            .expect_success(cluster, &["backup", "-c", "a", "--to", &series, "--keep", "1"])
             .await?;
         backups
             .expect_success(cluster, &["backup", "--all", "--to", &series, "--keep", "1"])
@@ -288,7 +298,7 @@ async fn backups_of_another_cluster_are_neither_continued_nor_deleted() -> Resul
     let production = start("backup_production").await?;
     create(&production, "a", &["1", "2", "3"]).await?;
     let report = backups
-        .expect_success(&production, &["backup", "a", "--to", &single_location])
+        .expect_success(&production, &["backup", "-c", "a", "--to", &single_location])
         .await?;
     ensure!(report["images"] == 3, "{report}");
 

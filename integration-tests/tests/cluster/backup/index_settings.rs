@@ -22,6 +22,7 @@ async fn the_index_type_and_query_samples_survive_backup_and_restore() -> Result
     let create = [
         "collection",
         "create",
+        "-c",
         "original",
         "--vector-space=own",
         "--dimension=2",
@@ -36,6 +37,7 @@ async fn the_index_type_and_query_samples_survive_backup_and_restore() -> Result
         [
             "collection",
             "add-field",
+            "-c",
             "original",
             "second",
             dimension,
@@ -47,12 +49,12 @@ async fn the_index_type_and_query_samples_survive_backup_and_restore() -> Result
         .await?;
     backups.expect_success(&cluster, &add_field("--dimension=2")).await?;
     // Adding the field again without a sample keeps the existing sample.
-    let add_again = ["collection", "add-field", "original", "second", "--dimension=2"];
+    let add_again = ["collection", "add-field", "-c", "original", "second", "--dimension=2"];
     backups.expect_success(&cluster, &add_again).await?;
 
     let location = backups.location("backup")?;
     backups
-        .expect_success(&cluster, &["backup", "original", "--to", &location])
+        .expect_success(&cluster, &["backup", "-c", "original", "--to", &location])
         .await?;
     backups
         .expect_success(&cluster, &["restore", "--from", &location, "--as", "copy"])
@@ -60,7 +62,9 @@ async fn the_index_type_and_query_samples_survive_backup_and_restore() -> Result
 
     let expected = vector::to_bytes(&[3.0, 4.0].repeat(32));
     for name in ["original", "copy"] {
-        let shown = backups.expect_success(&cluster, &["collection", "show", name]).await?;
+        let shown = backups
+            .expect_success(&cluster, &["collection", "show", "-c", name])
+            .await?;
         ensure!(shown["index"] == "hnsw", "{shown}");
         for field in ["default", "second"] {
             ensure!(omma.get_field_weights(name, field).await?.data == expected);

@@ -51,14 +51,21 @@ async fn check_retention(backups: &Backups, name: &str) -> Result<()> {
     };
 
     create(&cluster, "a", &["1"]).await?;
-    let deleted_collection_backup = back_up("a", "1").await?;
+    let deleted_collection_backup = back_up("--collection=a", "1").await?;
     omma.delete_collection("a").await?;
     backups
-        .expect_failure(&cluster, &["backup", "a", "--to", &location, "--keep", "1"], "\"a\"")
+        .expect_failure(
+            &cluster,
+            &["backup", "-c", "a", "--to", &location, "--keep", "1"],
+            "\"a\"",
+        )
         .await?;
     create(&cluster, "a", &["2"]).await?;
 
-    let single_backups = [back_up("a", "1").await?, back_up("a", "1").await?];
+    let single_backups = [
+        back_up("--collection=a", "1").await?,
+        back_up("--collection=a", "1").await?,
+    ];
     let full_backups = [
         back_up("--all", "2").await?,
         back_up("--all", "2").await?,
@@ -80,7 +87,11 @@ async fn check_retention(backups: &Backups, name: &str) -> Result<()> {
 
     let unfinished = format!("{location}/{}", full_backups[2]);
     backups
-        .expect_failure(&cluster, &["backup", "a", "--to", &unfinished], "of other collections")
+        .expect_failure(
+            &cluster,
+            &["backup", "-c", "a", "--to", &unfinished],
+            "of other collections",
+        )
         .await?;
     backups
         .expect_success(&cluster, &["backup", "--all", "--to", &unfinished])

@@ -225,7 +225,10 @@ async fn back_up_during_writes(backups: &Backups, source: &Cluster, seed: u64) -
 
     let count_before = ingest.count();
     let report = backups
-        .expect_success(source, &["backup", COLLECTION, "--to", &backups.location("first")?])
+        .expect_success(
+            source,
+            &["backup", "-c", COLLECTION, "--to", &backups.location("first")?],
+        )
         .await?;
     let images = report["images"].as_u64().context("no count")?;
     delete_task.await??;
@@ -245,7 +248,7 @@ async fn back_up_during_writes(backups: &Backups, source: &Cluster, seed: u64) -
 /// Checks that an unfinished backup cannot be restored, and that `omma backup` continues it.
 async fn check_interrupted_backup(backups: &Backups, source: &Cluster) -> Result<()> {
     let location = backups.location("quiet")?;
-    let backup = ["backup", COLLECTION, "--to", &location];
+    let backup = ["backup", "-c", COLLECTION, "--to", &location];
     if let Some(store) = &backups.store {
         store.stall_after(10)?;
         let mut child = backups.command(source, &backup)?.spawn()?;
@@ -339,7 +342,7 @@ async fn restore_into_new_cluster(backups: &Backups, name: &str, report: &Value)
     ensure!(restored["images"].as_u64() == Some(images));
 
     let second_report = backups
-        .expect_success(&target, &["backup", "again", "--to", &backups.location("again")?])
+        .expect_success(&target, &["backup", "-c", "again", "--to", &backups.location("again")?])
         .await?;
     ensure!(
         second_report["digest"] == report["digest"] && second_report["images"] == report["images"],
@@ -469,7 +472,7 @@ async fn object_store_failures_produce_clear_errors() -> Result<()> {
     for (location, store, variables, code, hint) in cases {
         for arguments in [
             ["restore", "--from", location, "--as", "y"],
-            ["backup", "y", "--to", location, "--json"],
+            ["backup", "-c", "y", "--to", location],
         ] {
             // A missing manifest is only an error for a restore.
             if hint.contains("not finished") && arguments[0] == "backup" {

@@ -49,7 +49,7 @@ async fn an_admin_restores_a_tenant_beyond_its_share_and_its_storage_limit() -> 
     let backups = Backups::in_folder(folder.path());
     let location = backups.location("large")?;
     backups
-        .expect_success(&cluster, &["backup", "large", "--to", &location])
+        .expect_success(&cluster, &["backup", "-c", "large", "--to", &location])
         .await?;
     backups
         .expect_success(&cluster, &["restore", "--from", &location, "--as", "copy"])

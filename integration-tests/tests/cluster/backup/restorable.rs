@@ -48,7 +48,7 @@ async fn random_collections_survive_backup_and_restore() -> Result<()> {
     let single_location = backups.location("one")?;
     let full_location = backups.location("all")?;
     backups
-        .expect_success(&source, &["backup", alias, "--to", &single_location])
+        .expect_success(&source, &["backup", "-c", alias, "--to", &single_location])
         .await?;
     backups
         .expect_success(&source, &["restore", "--from", &single_location, "--as", "again"])
@@ -131,7 +131,7 @@ async fn largest_images_are_restored_with_smallest_message_limit() -> Result<()>
     }
 
     backups
-        .expect_success(&cluster, &["backup", "a", "--to", &location])
+        .expect_success(&cluster, &["backup", "-c", "a", "--to", &location])
         .await?;
     ensure!(
         backups

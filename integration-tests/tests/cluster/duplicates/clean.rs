@@ -143,7 +143,7 @@ async fn only_copy_of_a_file_is_never_redundant() -> Result<()> {
     home.expect_success("index library", "")?;
     ensure!(home.json("duplicates")?["redundant_files"] == 0, "one file has two ids");
 
-    home.expect_success("delete 1.jpg", "")?;
+    home.expect_success("delete -c photos 1.jpg", "")?;
     std::fs::rename(path("library/new"), path("library/renamed"))?;
     home.expect_success("index library", "missing")?;
     home.expect_success("duplicates --csv", "new/1.jpg,false,not_missing")?;
@@ -184,7 +184,7 @@ async fn cleaning_a_backup_folder_keeps_library_images_and_is_reversible() -> Re
     for command in [
         "index library",
         "index backup",
-        "delete b.jpg",
+        "delete -c photos b.jpg",
         "index backup --prefix backup/",
         "duplicates",
     ] {

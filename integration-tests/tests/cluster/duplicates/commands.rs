@@ -80,8 +80,8 @@ async fn groups_recommend_a_copy_and_decisions_persist() -> Result<()> {
     home.expect_failure("duplicates hide 2.jpg", "no group")?;
     home.expect_failure("duplicates hide 1-small.jpg", "no visible copy")?;
     home.expect_success("index shots --replace", "")?;
-    home.expect_success("backup photos --to backups", "")?;
-    home.expect_success("collection delete photos", "")?;
+    home.expect_success("backup -c photos --to backups", "")?;
+    home.expect_success("collection delete -c photos --yes", "")?;
     home.expect_success("restore --from backups", "")?;
 
     let groups = home.json("duplicates")?["groups"].take();
@@ -91,7 +91,7 @@ async fn groups_recommend_a_copy_and_decisions_persist() -> Result<()> {
     );
     ensure!((hit_count(&home, "")?, hit_count(&home, " --hidden")?) == (3, 6));
 
-    home.expect_success("delete 1-small.jpg", "")?;
+    home.expect_success("delete -c photos 1-small.jpg", "")?;
     ensure!(
         hit_count(&home, "")? == 5,
         "the hidden images have no kept copy until the next job"
@@ -103,7 +103,7 @@ async fn groups_recommend_a_copy_and_decisions_persist() -> Result<()> {
         "an image is shown again once its kept copy is gone"
     );
 
-    home.expect_success("delete 1.jpg", "")?;
+    home.expect_success("delete -c photos 1.jpg", "")?;
     home.expect_success("duplicates unhide --all", "2 images")?;
     home.expect_success("duplicates", "")?;
     std::fs::copy(home.folder.join("shots/3.jpg"), home.folder.join("new.jpg"))?;
@@ -152,7 +152,7 @@ async fn duplicates_are_found_on_upsert_and_across_collections() -> Result<()> {
     );
 
     home.expect_success("model add tiny/dinov2", "")?;
-    home.expect_success("collection create test --model dinov2", "")?;
+    home.expect_success("collection create -c test --model dinov2", "")?;
     omma.upsert_images(
         "test",
         vec![with_duplicate_check("leaked", 3)?, with_duplicate_check("fresh", 5)?],

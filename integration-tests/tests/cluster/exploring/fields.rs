@@ -185,7 +185,7 @@ async fn derived_fields_are_computed_restored_and_dropped() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
     backups
-        .expect_success(&cluster, &["backup", "shop", "--to", &backups.location("one")?])
+        .expect_success(&cluster, &["backup", "-c", "shop", "--to", &backups.location("one")?])
         .await?;
     backups
         .expect_success(

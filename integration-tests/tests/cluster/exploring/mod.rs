@@ -12,22 +12,16 @@ use crate::home::{Home, SAMPLE_IMAGE_COUNT};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<()> {
     let home = Home::start("exploring").await?;
-    home.expect_success("collection create photos", "photos")?;
-    home.expect_failure("collection add-field photos map", "which no image has")?;
+    home.expect_success("collection create -c photos", "photos")?;
+    home.expect_failure("collection add-field map", "which no image has")?;
     home.expect_success("index pictures -c photos", "")?;
-    home.expect_failure("collection add-field photos tags", "must name the tags")?;
+    home.expect_failure("collection add-field tags", "must name the tags")?;
     home.expect_failure(
-        "collection add-field photos tags --tags dog,xqzzy",
+        "collection add-field tags --tags dog,xqzzy",
         "\"xqzzy\", which the model",
     )?;
-    home.expect_failure(
-        "collection add-field photos sharpness --tags dog",
-        "does not apply to a field",
-    )?;
-    home.expect_failure(
-        "collection add-field photos mislabeled --labels kind",
-        "which no image has",
-    )?;
+    home.expect_failure("collection add-field sharpness --tags dog", "does not apply to a field")?;
+    home.expect_failure("collection add-field mislabeled --labels kind", "which no image has")?;
 
     for arguments in [
         "tags --tags dog,boat --min-score -1",
@@ -37,16 +31,13 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
         "map",
     ] {
         home.expect_success(
-            &format!("collection add-field photos {arguments}"),
+            &format!("collection add-field {arguments}"),
             "has processed every image",
         )?;
     }
 
-    home.expect_failure("collection add-field photos tags --tags dog,cat", "")?;
-    home.expect_success(
-        "collection add-field photos none --source tags --tags dog --min-score 1",
-        "",
-    )?;
+    home.expect_failure("collection add-field tags --tags dog,cat", "")?;
+    home.expect_success("collection add-field none --source tags --tags dog --min-score 1", "")?;
     let count =
         |filter: &str| anyhow::Ok(home.json(&format!("count -c photos --where {filter}"))?["image_count"].clone());
     ensure!(

@@ -18,8 +18,8 @@ use tokio::net::TcpStream;
 
 use crate::home::wait_for_log;
 
-/// Requests an original file. Returns the HTTP status, and the image's dimensions if the body is an image.
-async fn get_original(http: &str, key: &str, path: &str) -> Result<(u16, Option<(u32, u32)>)> {
+/// Sends a GET request, and returns the head and the body of the response.
+async fn fetch(http: &str, key: &str, path: &str) -> Result<(String, Vec<u8>)> {
     let mut stream = TcpStream::connect(http).await?;
     let mut response = Vec::new();
     let request = format!("GET /v1/collections/{path} HTTP/1.0\r\nhost: {http}\r\nauthorization: Bearer {key}\r\n\r\n");
@@ -30,12 +30,21 @@ async fn get_original(http: &str, key: &str, path: &str) -> Result<(u16, Option<
         .position(|window| window == b"\r\n\r\n")
         .context("invalid HTTP response")?
         + 4;
-    Ok((
-        std::str::from_utf8(&response[9..12])?.parse()?,
-        image::load_from_memory(&response[body_start..])
-            .ok()
-            .map(|image| image.dimensions()),
-    ))
+    let body = response.split_off(body_start);
+    Ok((String::from_utf8(response)?, body))
+}
+
+/// Requests an original file. Returns the HTTP status, and the image's dimensions if the body is an image.
+///
+/// For a path without parameters, also checks that downloading the file has the same status.
+async fn get_original(http: &str, key: &str, path: &str) -> Result<(u16, Option<(u32, u32)>)> {
+    let (head, body) = fetch(http, key, path).await?;
+    if let Some(image_path) = path.strip_suffix("/original") {
+        let (download_head, _) = fetch(http, key, &format!("{image_path}/download")).await?;
+        ensure!(download_head.lines().next() == head.lines().next(), "{download_head}");
+    }
+    let dimensions = image::load_from_memory(&body).ok().map(|image| image.dimensions());
+    Ok((head[9..12].parse()?, dimensions))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -141,6 +150,13 @@ async fn originals_require_read_permission_and_stay_within_the_folder() -> Resul
         let response = get_original(&http, key, &format!("{collection}/images/2024/a.png/original")).await?;
         ensure!(response == (status, None), "{collection}: {response:?}");
     }
+
+    let (head, body) = fetch(&http, &admin.key, "live/images/2024/a.png/download").await?;
+    ensure!(body == public, "the download differs from the file");
+    for expected in ["attachment; filename=\"a.png\"", "application/octet-stream", "nosniff"] {
+        ensure!(head.contains(expected), "{head}");
+    }
+    crate::web_ui::viewer::check(&http, &admin.key, public.len()).await?;
 
     std::fs::write(folder.join("2024/a.png"), secret)?;
     ensure!(

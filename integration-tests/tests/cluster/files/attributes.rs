@@ -36,7 +36,7 @@ fn photo(n: u64, year: u32) -> Result<Vec<u8>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn user_attributes_take_precedence_and_file_metadata_follows_content() -> Result<()> {
     let home = Home::start("file-attributes").await?;
-    home.expect_success("collection create photos", "photos")?;
+    home.expect_success("collection create -c photos", "photos")?;
     let omma = home.client().await?;
     let upsert = async |content: Vec<u8>, attribute_names: &[&str]| {
         let attributes = attribute_names
@@ -74,10 +74,10 @@ async fn user_attributes_take_precedence_and_file_metadata_follows_content() -> 
 
     // File metadata cannot serve as the expiry attribute.
     home.expect_failure(
-        "collection update photos --expiry-attribute taken",
+        "collection update -c photos --expiry-attribute taken",
         "choose another name",
     )?;
-    home.expect_success("collection update photos --keep-gps", "GPS locations are stored")?;
+    home.expect_success("collection update --keep-gps", "GPS locations are stored")?;
     upsert(photo(3, 2019)?, &["camera"]).await?;
     ensure!(home.ids(MUNICH).await? == ["a"] && home.ids("place within 5 km of (48.2, 11.58)").await?.is_empty());
 
@@ -88,10 +88,10 @@ async fn user_attributes_take_precedence_and_file_metadata_follows_content() -> 
     );
 
     let before = home.image("a")?;
-    let backup = home.json("backup photos --to first")?;
-    home.expect_success("collection delete photos", "Deleted")?;
+    let backup = home.json("backup -c photos --to first")?;
+    home.expect_success("collection delete -c photos --yes", "Deleted")?;
     home.expect_success("restore --from first", "1 image restored")?;
-    ensure!(home.image("a")? == before && home.json("backup photos --to second")?["digest"] == backup["digest"]);
+    ensure!(home.image("a")? == before && home.json("backup -c photos --to second")?["digest"] == backup["digest"]);
     ensure!(home.ids(MUNICH).await? == ["a"]);
     Ok(())
 }
@@ -123,7 +123,7 @@ async fn index_adds_folders_and_sidecars() -> Result<()> {
     ensure!(home.ids("camera = 'Box' and (year = 2001 or price = 7)").await? == ["b.jpg", "trip/a.jpg"]);
 
     std::fs::rename(home.folder.join("in/trip"), home.folder.join("in/moved"))?;
-    home.expect_success("collection update photos --keep-gps", "photos")?;
+    home.expect_success("collection update --keep-gps", "photos")?;
     home.expect_success("index in --prune --reencode", "1 new")?;
     ensure!(
         home.ids(&format!("rating = 5 and folder = 'moved' and {MUNICH}"))

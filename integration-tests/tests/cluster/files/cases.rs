@@ -115,7 +115,7 @@ async fn large_heics_are_scaled_down() -> Result<()> {
         return Ok(());
     };
     if index(&home, "heic-too-large", "pictures")? {
-        home.expect_success("get 108-megapixels.heic -c heic-too-large", r#""width":11776"#)?;
+        home.expect_success("get 108-megapixels.heic -c heic-too-large", "11776x")?;
         let small = std::fs::read(home.folder.join("cases/heic-too-large/small.heic"))?;
         home.write(
             "17-mib.heic",

@@ -28,7 +28,7 @@ async fn compromised_decoder_fails_only_its_own_image() -> Result<()> {
     // On a busy machine, the default of 10 s of CPU time can outlast the request's deadline.
     let flags = ["--shard-flag=max-decode-seconds=2"];
     let home = Home::start_with("sandbox", &flags, &environment).await?;
-    home.expect_success("collection create photos", "photos")?;
+    home.expect_success("collection create -c photos", "photos")?;
 
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let port = listener.local_addr()?.port().to_be_bytes();

@@ -87,7 +87,7 @@ async fn a_backup_taken_during_changes_restores_exactly_in_any_cluster() -> Resu
 
     let backups = Backups::in_folder(folder.path());
     let place = backups.location("one")?;
-    let backup = backups.command(cluster, &["backup", COLLECTION, "--to", &place])?;
+    let backup = backups.command(cluster, &["backup", "-c", COLLECTION, "--to", &place])?;
     let report = parse_output(
         &backup_with_concurrent_change(backup, &backups.folder("one"), async || change(omma).await).await?,
     )?;
@@ -167,7 +167,10 @@ async fn the_backfill_after_a_restore_keeps_the_default_field() -> Result<()> {
 
     let backups = Backups::in_folder(folder.path());
     backups
-        .expect_success(&cluster, &["backup", COLLECTION, "--to", &backups.location("one")?])
+        .expect_success(
+            &cluster,
+            &["backup", "-c", COLLECTION, "--to", &backups.location("one")?],
+        )
         .await?;
     backups
         .expect_success(

@@ -106,7 +106,10 @@ async fn restore(cluster: &Cluster, omma: &Omma) -> Result<()> {
 
     let backups = Backups::in_folder(folder.path());
     backups
-        .expect_success(cluster, &["backup", COLLECTION, "--to", &backups.location("one")?])
+        .expect_success(
+            cluster,
+            &["backup", "-c", COLLECTION, "--to", &backups.location("one")?],
+        )
         .await?;
     backups
         .expect_success(

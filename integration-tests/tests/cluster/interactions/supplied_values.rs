@@ -20,7 +20,7 @@ async fn supplied_file_attributes_survive_reencoding_and_renaming() -> Result<()
         r#"{"title": "1.jpg", "description": "from a sidecar", "photoTakenTime": {"timestamp": "1"}}"#,
     )?;
     home.expect_success("index pictures", "")?;
-    home.expect_success("collection update photos --regions on", "")?;
+    home.expect_success("collection update --regions on", "")?;
 
     let omma = home.client().await?;
     let file_attributes = async |id: &str| {

@@ -8,15 +8,15 @@ use super::{BUILT_IN, Home, SAMPLE_IMAGE_COUNT, copy_model, wait_for_log};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_model_is_added_evaluated_and_becomes_the_default() -> Result<()> {
     let home = Home::start("adding").await?;
-    home.expect_failure("collection add-model photos siglip2", "no collection")?;
+    home.expect_failure("collection add-model siglip2", "no collection")?;
     home.expect_success("index pictures", "6 new")?;
-    home.expect_failure("collection add-model photos tiny/mistyped", "there is no folder")?;
-    home.expect_failure("collection add-model photos pictures", "has no model.onnx")?;
+    home.expect_failure("collection add-model tiny/mistyped", "there is no folder")?;
+    home.expect_failure("collection add-model pictures", "has no model.onnx")?;
     home.expect_success(
-        "collection add-model photos tiny/siglip",
-        "default now. Run `omma collection drop-model photos eff",
+        "collection add-model tiny/siglip",
+        "default now. Run `omma collection drop-model -c photos eff",
     )?;
-    let output = home.expect_success("collection add-model photos tiny/siglip", "It is the default now")?;
+    let output = home.expect_success("collection add-model tiny/siglip", "It is the default now")?;
     ensure!(!output.contains("Uploading"), "{output}");
 
     for (flags, fields) in [
@@ -47,7 +47,7 @@ async fn a_model_is_added_evaluated_and_becomes_the_default() -> Result<()> {
 
     // Without its first field, the collection still follows renamed and new files.
     home.expect_success(
-        "collection drop-model photos efficientnet-lite0",
+        "collection drop-model -c photos efficientnet-lite0",
         "The default is siglip",
     )?;
     std::fs::rename(
@@ -64,7 +64,7 @@ async fn a_model_is_added_evaluated_and_becomes_the_default() -> Result<()> {
 
     // A folder with the same name but different weights is not mistaken for the cluster's model.
     copy_model("dinov2", &home.folder.join("siglip"))?;
-    home.expect_failure("collection add-model photos ./siglip", "--as")?;
+    home.expect_failure("collection add-model ./siglip", "--as")?;
     home.expect_success("model add ./siglip --as other", "has the model other")?;
     home.expect_failure("model delete siglip", "siglip")?;
     home.expect_success("model delete other", "Deleted")?;
@@ -75,14 +75,11 @@ async fn a_model_is_added_evaluated_and_becomes_the_default() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn index_uploads_only_the_images_without_a_thumbnail() -> Result<()> {
     let home = Home::start("thumbnails").await?;
-    home.expect_success("collection create photos --without-thumbnails", "photos")?;
+    home.expect_success("collection create -c photos --without-thumbnails", "photos")?;
     home.expect_success("index pictures", "6 new")?;
     home.expect_success("index pictures", "6 unchanged")?;
-    home.expect_failure(
-        "collection add-model photos tiny/dinov2 --background",
-        "needs thumbnails",
-    )?;
-    let output = home.expect_success("collection add-model photos tiny/dinov2", "6 images have no thumbnail")?;
+    home.expect_failure("collection add-model tiny/dinov2 --background", "needs thumbnails")?;
+    let output = home.expect_success("collection add-model tiny/dinov2", "6 images have no thumbnail")?;
     ensure!(
         home.expect_success("jobs skipped 1", "REASON")?
             .matches("no thumbnail")
@@ -106,7 +103,7 @@ async fn index_uploads_only_the_images_without_a_thumbnail() -> Result<()> {
     let image_folder = home.folder.join("pictures").display().to_string();
     let watcher = home.spawn("watch", &["index", &image_folder, "--watch=100ms"])?;
     wait_for_log(&watcher, "Watching").await?;
-    home.expect_success("collection add-model photos tiny/clip --no-wait", "omma jobs wait 2")?;
+    home.expect_success("collection add-model tiny/clip --no-wait", "omma jobs wait 2")?;
     wait_for_log(&watcher, "with new embeddings").await?;
     home.expect_success("jobs wait 2", "It is the default now").map(drop)
 }
@@ -115,9 +112,9 @@ async fn index_uploads_only_the_images_without_a_thumbnail() -> Result<()> {
 async fn jobs_can_be_paused_detached_resumed_and_cancelled() -> Result<()> {
     let home = Home::start("jobs").await?;
     home.expect_success("jobs", "There are no jobs")?;
-    home.expect_success("collection create photos", "photos")?;
+    home.expect_success("collection create -c photos", "photos")?;
     home.expect_success(
-        "collection add-model photos tiny/dinov2 --background --as slow",
+        "collection add-model tiny/dinov2 --background --as slow",
         "in the background",
     )?;
     home.expect_success("jobs pause 1", "paused")?;
@@ -138,13 +135,16 @@ async fn jobs_can_be_paused_detached_resumed_and_cancelled() -> Result<()> {
     home.expect_failure("jobs wait 1", "was cancelled")?;
     home.write_image(SAMPLE_IMAGE_COUNT)?;
     home.expect_success("index pictures", "1 new")?;
+    let description = home.expect_success("collection get", "slow is incomplete in photos")?;
+    let resume_command = description.split('`').find_map(|text| text.strip_prefix("omma "));
+    home.expect_success(resume_command.unwrap_or_default(), "slow has processed every image")?;
     home.expect_success(
-        "collection add-model photos dinov2",
+        "collection add-model dinov2",
         "slow has processed every image in photos (7)",
     )?;
 
     std::fs::write(home.folder.join("sizes.csv"), "file,size\n1.jpg,3\n2.jpg,4\n")?;
     home.expect_success("index pictures --attributes sizes.csv", "2 with new attributes")?;
-    home.expect_success("delete --where size>0", "Deleted 2 images")?;
+    home.expect_success("delete -c photos --where size>0", "Deleted 2 images")?;
     home.expect_success("jobs", "delete by filter").map(drop)
 }

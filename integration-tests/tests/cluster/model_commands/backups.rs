@@ -27,18 +27,18 @@ async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
     let home = Home::start("backups").await?;
     let omma = home.client().await?;
     home.expect_success("index pictures", "6 new")?;
-    home.expect_success("collection add-field photos own --dimension 2", "(supplied)")?;
+    home.expect_success("collection add-field own --dimension 2", "(supplied)")?;
     omma.upsert_images("photos", vec![embedding_update("1.jpg", "own", vec![3.0, 4.0])])
         .await?
         .remove(0)
         .result?;
-    home.expect_success("collection add-model photos tiny/siglip --as words", "default now")?;
+    home.expect_success("collection add-model tiny/siglip --as words", "default now")?;
     home.expect_success(
-        "collection drop-model photos efficientnet-lite0",
+        "collection drop-model -c photos efficientnet-lite0",
         "The default is words",
     )?;
-    let backup = home.json("backup photos --to first")?;
-    home.expect_success("collection delete photos", "Deleted")?;
+    let backup = home.json("backup -c photos --to first")?;
+    home.expect_success("collection delete -c photos --yes", "Deleted")?;
     let started_at = tokio::time::Instant::now();
     while home.models().await? != [BUILT_IN] {
         ensure!(
@@ -58,7 +58,10 @@ async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
         "restore --from first --as bare --without-models",
         "no model for the field words",
     )?;
-    home.expect_success("collection add-model bare efficientnet-lite0", "It is the default now")?;
+    home.expect_success(
+        "collection add-model -c bare efficientnet-lite0",
+        "It is the default now",
+    )?;
     std::fs::remove_dir_all(&cached_model)?;
     copy_model("siglip", &cached_model)?;
     home.expect_success("restore --from first --as again", "6 images restored")?;
@@ -69,7 +72,7 @@ async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
         "{restored:?}"
     );
     ensure!(restored.default_field == "words");
-    ensure!(home.json("backup again --to second")?["digest"] == backup["digest"]);
+    ensure!(home.json("backup -c again --to second")?["digest"] == backup["digest"]);
     ensure!(home.json("search pictures/2.jpg -c again")?["hits"][0]["id"] == "2.jpg");
 
     let unnamed = omma
@@ -86,10 +89,10 @@ async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_resumes_an_unfinished_backfill() -> Result<()> {
     let home = Home::start("filling").await?;
-    home.expect_success("collection create photos --without-thumbnails", "photos")?;
+    home.expect_success("collection create -c photos --without-thumbnails", "photos")?;
     home.expect_success("index pictures", "6 new")?;
-    home.expect_success("collection add-model photos tiny/dinov2", "no thumbnail")?;
-    home.expect_success("backup photos --to backup", "6 images")?;
+    home.expect_success("collection add-model tiny/dinov2", "no thumbnail")?;
+    home.expect_success("backup -c photos --to backup", "6 images")?;
     home.expect_success("restore --from backup --as again", "job 2 backfills it")?;
     home.expect_success("jobs wait 2", "6 images have no thumbnail")?;
     home.expect_success("index pictures -c again", "6 with new embeddings")?;

@@ -29,8 +29,8 @@ async fn supplied_embedding(home: &Home, id: &str) -> Result<Option<Vec<f32>>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn supplied_embeddings_follow_their_images() -> Result<()> {
     let home = Home::start("supplied").await?;
-    home.expect_success("collection create photos", "photos")?;
-    home.expect_success("collection add-field photos own --dimension 2", "(supplied)")?;
+    home.expect_success("collection create -c photos", "photos")?;
+    home.expect_success("collection add-field own --dimension 2", "(supplied)")?;
     let supplied = [
         ("0.jpg", [1.0, 0.0]),
         ("1.jpg", [0.0, 1.0]),
@@ -97,7 +97,7 @@ async fn supplied_embeddings_follow_their_images() -> Result<()> {
 async fn a_model_lost_on_all_nodes_can_be_uploaded_again() -> Result<()> {
     let home = Home::start("lost").await?;
     home.expect_success("index pictures", "6 new")?;
-    home.expect_success("collection add-model photos tiny/dinov2", "default now")?;
+    home.expect_success("collection add-model tiny/dinov2", "default now")?;
     home.server.kill();
     std::fs::remove_dir_all(home.folder.join("data/models"))?;
     home.server.start()?;

@@ -11,7 +11,7 @@ use crate::home::Home;
 async fn an_update_changes_only_attributes_and_dropped_fields_are_reported() -> Result<()> {
     let home = Home::start("updates").await?;
     home.expect_success("index pictures", "")?;
-    home.expect_success("collection add-field photos own --dimension 2", "")?;
+    home.expect_success("collection add-field own --dimension 2", "")?;
     let omma = home.client().await?;
     let upsert = async |image| anyhow::Ok(omma.upsert_images("photos", vec![image]).await?.remove(0));
     upsert(embedding_update("1.jpg", "own", vec![1.0, 0.0])).await?.result?;
@@ -26,9 +26,12 @@ async fn an_update_changes_only_attributes_and_dropped_fields_are_reported() -> 
     home.expect_success("subscription create cheap --where price<5", "satisfy the filter")?;
     home.expect_success("subscription create alike --id 1.jpg --min-score 0.999", "")?;
     home.expect_success("update --all --set price=9 --set kind=hat", "Updated")?;
-    home.expect_failure("update 1.jpg gone.jpg --set price=4.5 --remove kind", "Updated 1 image")?;
+    home.expect_failure(
+        "update -c photos 1.jpg gone.jpg --set price=4.5 --remove kind",
+        "Updated 1 image",
+    )?;
     home.expect_failure("update 1.jpg --set price=1 --if price>5", "condition")?;
-    let (_, _, stderr) = home.run("update 1.jpg --remove width")?;
+    let (_, _, stderr) = home.run("update -c photos 1.jpg --remove width")?;
     ensure!(stderr.contains("the image's file stays"), "{stderr}");
 
     let event = |name: &str| {
@@ -40,7 +43,7 @@ async fn an_update_changes_only_attributes_and_dropped_fields_are_reported() -> 
     ensure!(
         event("cheap")?["attributes"] == json!({ "price": 4.5 }) && event("alike")?["relevance"].as_f64() > Some(0.9)
     );
-    home.expect_success("backup photos --to backups", "")?;
+    home.expect_success("backup -c photos --to backups", "")?;
     home.expect_success("restore --from backups --as again", "")?;
     home.expect_success("update -c again --where price<5 --set price=3", "Updated 1 image")?;
     ensure!(event("cheap -c again")?["image_id"] == "1.jpg" && event("alike -c again")?["relevance"].is_number());

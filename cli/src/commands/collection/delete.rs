@@ -1,0 +1,56 @@
+//! `omma collection delete`: deletes a collection after confirmation.
+
+use clap::Args;
+use omma_client::Omma;
+use omma_sync::Observer;
+use serde_json::json;
+
+use crate::args::RequiredCollectionArg;
+use crate::commands::Context;
+use crate::exit::CliError;
+use crate::text::format_count;
+
+#[derive(Debug, Args)]
+pub(crate) struct DeleteArgs {
+    #[command(flatten)]
+    collection_arg: RequiredCollectionArg,
+    /// Do not ask for confirmation. Required if there is no terminal.
+    #[arg(long, short)]
+    yes: bool,
+}
+
+pub(super) async fn run(context: &Context, omma: &Omma, args: DeleteArgs) -> Result<(), CliError> {
+    let name = &args.collection_arg.collection;
+    if !args.yes {
+        confirm(context, omma, name).await?;
+    }
+
+    omma.delete_collection(name).await?;
+    context.output.print_result(
+        || json!({ "name": name, "deleted": true }),
+        || format!("Deleted the collection {name} and every image in it."),
+    )
+}
+
+/// Asks whether to delete the collection. Fails if the user declines, or if there is no terminal.
+async fn confirm(context: &Context, omma: &Omma, name: &str) -> Result<(), CliError> {
+    let collection = omma.get_collection(name).await?;
+    if collection.name != name {
+        return Err(CliError::Failed(format!(
+            "{name} is an alias of {}: use `omma alias delete {name}` to delete the alias",
+            collection.name
+        )));
+    }
+
+    let images = match collection.image_count {
+        Some(count) => format_count(count, "image", "images"),
+        None => "images".to_owned(),
+    };
+    let question = format!("Permanently delete the collection {name} and its {images}?");
+    if context.output.confirm(&question) {
+        return Ok(());
+    }
+    Err(CliError::Failed(format!(
+        "nothing was deleted; pass --yes to delete the collection {name} and its {images} without confirmation"
+    )))
+}

@@ -1,0 +1,202 @@
+//! `omma serve`: a coordinator and a shard node in one process, with all data in one folder.
+//!
+//! The coordinator serves the public API. The shard node stores and searches the images, in Raft groups that are called
+//! shard groups. One more Raft group, the metadata group, stores the list of nodes and collections.
+
+mod args;
+mod data_folder;
+mod folder;
+mod readiness;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(crate) use args::ServeArgs;
+use folder::ServedFolder;
+use omma_common::admin::{self, Admin, Probes};
+use omma_common::rpc::InProcessChannel;
+use omma_common::shutdown::{self, Shutdown};
+use omma_coordinator::Activities;
+use readiness::wait_until_ready;
+use tokio::net::TcpListener;
+use tokio::sync::oneshot;
+
+use super::Context;
+use super::model::fetch_if_recommended;
+use crate::args::EncoderArgs;
+use crate::exit::CliError;
+use crate::originals::OriginalsFolders;
+use crate::output::print_note;
+use crate::processes::{bind, init_telemetry, run_coordinator, run_shard};
+use crate::runtime_library;
+
+const DEFAULT_HTTP_ADDRESS: &str = "127.0.0.1:8080";
+const ANY_LOOPBACK_PORT: &str = "127.0.0.1:0";
+/// How long a shutdown waits for the indexer to finish its uploads and to save its progress.
+const INDEXER_STOP_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl EncoderArgs {
+    /// Downloads the ONNX Runtime library and the model if necessary, because shard nodes never download anything.
+    pub(crate) async fn fetch_missing(self) -> Result<Self, CliError> {
+        let onnxruntime = Some(runtime_library::locate(self.onnxruntime).await?);
+        if let Some(model) = &self.model {
+            fetch_if_recommended(model).await?;
+        }
+        Ok(Self { onnxruntime, ..self })
+    }
+}
+
+pub(crate) async fn run(context: &Context, mut args: ServeArgs) -> Result<(), CliError> {
+    let data_folder = args.data_folder()?;
+    std::fs::create_dir_all(&data_folder).map_err(CliError::write_error(&data_folder))?;
+    let activities = Activities::default();
+    let served_folder = ServedFolder::from_args(context, &args, &data_folder, &activities)?;
+
+    let mut telemetry = args.telemetry();
+    telemetry.log_json |= context.global.json;
+    let _telemetry = init_telemetry("omma", &telemetry)?;
+    let probes = [Probes::default(), Probes::default()];
+    let _admin = Admin::serve(&args.admin_listen, probes.to_vec()).await?;
+
+    args.encoder = tokio::select! {
+        encoder = args.encoder.clone().fetch_missing() => encoder?,
+        () = wait_for_stdin_eof(), if args.exit_on_stdin_eof => return Ok(()),
+    };
+    let http = bind_http(&args).await?;
+    let web_ui_address = http.as_ref().and_then(|http| http.local_addr().ok());
+    let web_ui_url = web_ui_address.map(|address| format!("{}://{address}", args.security.public_tls.scheme()));
+
+    let (request_stop, stop) = shutdown::channel();
+    let handle_signals = async {
+        tokio::select! {
+            () = Shutdown::on_signals().wait() => {}
+            () = wait_for_stdin_eof(), if args.exit_on_stdin_eof => {}
+        }
+        print_note("omma: stopping …");
+        request_stop.fire();
+        tokio::time::sleep(INDEXER_STOP_TIMEOUT).await;
+    };
+    let serve_until_stopped = async {
+        tokio::select! {
+            result = wait_until_ready(&args, &probes) => result?,
+            () = stop.clone().wait() => return Ok(()),
+        }
+        // Ignore a failure to print, because the servers should keep running even if standard output is closed.
+        let _ = context
+            .output
+            .print_status(ready_message(&args, &data_folder, web_ui_url.as_deref()));
+        if let Some(folder) = served_folder {
+            folder.run(web_ui_url.as_deref(), &stop).await;
+        }
+        stop.wait().await;
+        Ok(())
+    };
+    let foreground = async {
+        tokio::select! {
+            result = serve_until_stopped => result,
+            () = handle_signals => Ok(()),
+        }
+    };
+    run_servers(&args, &data_folder, probes.clone(), activities, http, foreground).await
+}
+
+/// Runs the coordinator and the shard node until `foreground` completes, or one of the servers exits.
+///
+/// The coordinator stops before the shard node, because its in-flight requests need the shard node.
+async fn run_servers(
+    args: &ServeArgs,
+    data_folder: &Path,
+    [shard_probes, coordinator_probes]: [Probes; 2],
+    activities: Activities,
+    http: Option<TcpListener>,
+    foreground: impl Future<Output = Result<(), CliError>>,
+) -> Result<(), CliError> {
+    let mut originals = args.originals.clone();
+    if let Some(folder) = &args.folder {
+        originals.push((args.folder_args.target.collection.clone(), folder.clone()));
+    }
+
+    let (stop_coordinator, coordinator_shutdown) = shutdown::channel();
+    let (stop_shard, shard_shutdown) = shutdown::channel();
+    let channel = InProcessChannel::new(&args.shard_listen);
+    let shard = run_shard(
+        args.shard_flags(data_folder),
+        shard_probes,
+        Some(channel.clone()),
+        shard_shutdown,
+    );
+    let coordinator = run_coordinator(
+        args.coordinator_flags(),
+        coordinator_probes,
+        Some(channel),
+        Some(Arc::new(OriginalsFolders(originals))),
+        activities,
+        http,
+        coordinator_shutdown.clone(),
+    );
+    let foreground = async {
+        tokio::select! {
+            result = foreground => result,
+            () = coordinator_shutdown.wait() => Ok(()),
+        }
+    };
+
+    let (shard_result, coordinator_result, foreground_result) = tokio::join!(
+        run_then_signal_stop(shard, &stop_coordinator),
+        run_then_signal_stop(coordinator, &stop_shard),
+        run_then_signal_stop(foreground, &stop_coordinator),
+    );
+    shard_result.and(coordinator_result).and(foreground_result)
+}
+
+/// Runs `task`, and fires `stop` when it completes.
+async fn run_then_signal_stop(
+    task: impl Future<Output = Result<(), CliError>>,
+    stop: &shutdown::Trigger,
+) -> Result<(), CliError> {
+    let result = task.await;
+    stop.fire();
+    result
+}
+
+fn ready_message(args: &ServeArgs, data_folder: &Path, web_ui_url: Option<&str>) -> String {
+    let web_ui = web_ui_url
+        .map(|url| format!(", with the web UI at {url}"))
+        .unwrap_or_default();
+    format!(
+        "Omma is listening at {}://{}{web_ui}; its data is in {}. Press Ctrl-C to stop.",
+        args.security.public_tls.scheme(),
+        args.listen,
+        data_folder.display()
+    )
+}
+
+async fn wait_for_stdin_eof() {
+    let (sender, receiver) = oneshot::channel();
+    // Use a plain thread, because the runtime would wait for the blocking read when it shuts down.
+    std::thread::spawn(move || {
+        // A read error is treated as EOF.
+        let _ = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
+        let _ = sender.send(());
+    });
+    let _ = receiver.await;
+}
+
+/// Binds the HTTP port, unless it is disabled. If the default port is in use, falls back to a free one.
+async fn bind_http(args: &ServeArgs) -> Result<Option<TcpListener>, CliError> {
+    let listener = match args.http.as_deref() {
+        Some(admin::OFF) => return Ok(None),
+        Some(address) => bind(address).await?,
+        None => match bind(DEFAULT_HTTP_ADDRESS).await {
+            Ok(listener) => listener,
+            Err(error) => {
+                print_note(format!(
+                    "omma: {error}; the web UI uses a free port instead, unless you set --http"
+                ));
+                bind(ANY_LOOPBACK_PORT).await?
+            }
+        },
+    };
+    Ok(Some(listener))
+}
