@@ -473,7 +473,7 @@ fn render_text(response: &SearchResponse, body: String, advice: Option<String>) 
 }
 
 /// Formats the total latency and its breakdown on one line. Steps with zero duration are omitted.
-pub(crate) fn format_timings(timings: &SearchTimings) -> String {
+fn format_timings(timings: &SearchTimings) -> String {
     let format_step = |name: &str, value: &Option<prost_types::Duration>| {
         let elapsed = duration_from_proto(value.as_ref());
         (!elapsed.is_zero()).then(|| format!("{name} {}", format_duration(elapsed)))
