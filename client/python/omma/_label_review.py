@@ -7,6 +7,8 @@ from typing import Any
 
 # Above this score, another label has more votes than the image's own.
 _OUTVOTED_SCORE = 0.5
+# Above this score, the margin is more than two to one. Closer votes mostly come from classes that the model confuses.
+_REVIEW_SCORE = 2 / 3
 
 
 def reviewed_attribute(label_attribute: str) -> str:
@@ -21,10 +23,10 @@ def apply_review(row: Mapping[str, Any]) -> dict[str, Any]:
     """
     cells = dict(row)
     reviewed_label = cells.pop("reviewed_label")
-    is_outvoted = cells["score"] is not None and cells["score"] > _OUTVOTED_SCORE
+    score = cells["score"] or 0.0
     is_resolved = cells["label"] in (None, cells["suggested_label"], reviewed_label)
 
-    cells["needs_review"] = is_outvoted and not is_resolved
-    if is_outvoted and is_resolved:
+    cells["needs_review"] = score > _REVIEW_SCORE and not is_resolved
+    if score > _OUTVOTED_SCORE and is_resolved:
         cells["score"] = 0.0
     return cells

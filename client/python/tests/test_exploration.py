@@ -125,6 +125,18 @@ def test_corrected_and_reviewed_labels_need_no_review(pets: omma.Collection) -> 
     assert pets.mislabeled("kind", refresh=True).score[0] < 0.5
 
 
+@pytest.mark.parametrize(("dog_votes", "needs_review"), [(5, False), (7, True)])
+def test_review_requires_a_margin_of_two_to_one(db: omma.Client, dog_votes: int, needs_review: bool) -> None:
+    # The embeddings are equal, so all votes have the same weight. Each cat gets the votes of the three other cats.
+    images = db.collection(f"votes-{dog_votes}", create=True, dimension=8)
+    kinds = ["cat"] * 4 + ["dog"] * dog_votes
+    images.ingest((str(n), AXES[0], {"kind": kind}) for n, kind in enumerate(kinds))
+
+    cats = images.mislabeled("kind").query("label == 'cat'")
+    assert [*cats.suggested_label] == ["dog"] * 4
+    assert [*cats.needs_review] == [needs_review] * 4
+
+
 def test_outliers_cover_new_images_and_warn_about_missing_input(pets: omma.Collection) -> None:
     assert pets.outliers().id[0] == "stranger"
     pets.upsert("opposite", -AXES[0] - AXES[1] - AXES[7])

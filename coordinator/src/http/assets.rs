@@ -44,6 +44,7 @@ const STARTUP_MODULES: &[(&str, &str)] = embed![
     "order.js",
     "originals.js",
     "panel.js",
+    "poller.js",
     "query.js",
     "refresh.js",
     "route.js",

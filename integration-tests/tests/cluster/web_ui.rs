@@ -21,6 +21,25 @@ use crate::{accessibility, thousand_images};
 /// The comma-separated IDs of the displayed images, in order.
 const DISPLAYED_IDS: &str = "[...document.querySelectorAll('.hit')].map((tile) => tile.hit.id).join()";
 
+/// Makes the first hit of each subsequent search its only good match.
+const MOCK_ONE_GOOD_MATCH: &str = "(() => {
+    const { fetch } = window;
+    window.fetch = async (...args) => {
+        const response = await fetch(...args);
+        if (!args[0].includes('/search')) return response;
+        const results = await response.json();
+        const hits = results.hits.map((hit, rank) => ({ ...hit, relevance: rank === 0 ? 1 : 0.1 }));
+        return Response.json({ ...results, hits });
+    };
+})()";
+
+/// Whether the divider is shown, with the good matches above it and all other hits below it.
+const DIVIDER_SEPARATES_HITS: &str = "(() => {
+    const divider = document.querySelector('.divider');
+    const isOnItsSide = (tile) => tile.matches('.less-relevant') === (tile.offsetTop > divider.offsetTop);
+    return divider !== null && [...document.querySelectorAll('#hits .hit')].every(isOnItsSide);
+})()";
+
 /// Drops the thumbnail of a stored image onto the page as a file.
 const DROP_FILE: &str =
     "fetch('v1/collections/samples/images/%3Cscript%3E/thumbnail').then((response) => response.blob()).then((blob) => {
@@ -69,6 +88,7 @@ pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
         .await?;
     accessibility::check(&mut browser, "the cluster").await?;
 
+    less_relevant_hits(&mut browser, port).await?;
     navigation::check(&mut browser, port).await?;
     progress::check(&mut browser, port).await?;
     thousand_images::check(&mut browser, port, omma).await?;
@@ -105,6 +125,20 @@ async fn search_and_crop(browser: &mut Browser) -> Result<()> {
         .evaluate("document.querySelector('#reset-crop').click()")
         .await?;
     browser.wait(&format!("{DISPLAYED_IDS} === {result_ids}")).await?;
+    Ok(())
+}
+
+/// Checks that less relevant hits stay below the divider, even if there is space beside the query image.
+async fn less_relevant_hits(browser: &mut Browser, port: u16) -> Result<()> {
+    browser.evaluate("window.isOldPage = true").await?;
+    browser
+        .open(&format!("http://127.0.0.1:{port}/?collection=samples"))
+        .await?;
+    browser.wait(&format!("!window.isOldPage && {DISPLAYED_IDS}")).await?;
+
+    browser.evaluate(MOCK_ONE_GOOD_MATCH).await?;
+    browser.evaluate(DROP_FILE).await?;
+    browser.wait(DIVIDER_SEPARATES_HITS).await?;
     Ok(())
 }
 

@@ -115,8 +115,8 @@ class CollectionExploration(CollectionFields):
         """Returns the columns `id`, `label`, `suggested_label`, `score` and `needs_review`, most likely mistake first.
 
         The nearest labeled neighbors vote on the suggested label. The score ranges from 0 to 1, and exceeds 0.5 if
-        another label outvotes the current one. Such rows have `needs_review` set. Review them from the top, and stop
-        when mistakes become rare: scores near 0.5 often belong to classes that the model cannot tell apart.
+        another label outvotes the current one. `needs_review` is set above 2/3, which is a margin of two to one. Closer
+        votes mostly come from classes that the model confuses.
 
         A label no longer needs a review, and its score drops to 0, once it equals the suggestion or the attribute
         `<labels>_reviewed`. To record a review, set that attribute to the resulting label, as the web UI does. Pass

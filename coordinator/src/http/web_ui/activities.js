@@ -1,12 +1,7 @@
 // Polls the current collection, and shows what `omma serve FOLDER` is doing for it, such as indexing files.
 import { collectionPath, fetchJson } from './api.js';
+import { CollectionPoller } from './poller.js';
 import { el, formatMegabytes, formatNumber, pluralize } from './ui.js';
-
-const POLL_INTERVAL_MS = 1500;
-const IDLE_POLL_INTERVAL_MS = 10000;
-const REQUEST_TIMEOUT_MS = 10000;
-/** Delays the first request, so that it does not compete with the first thumbnails. */
-const INITIAL_DELAY_MS = 500;
 
 const TITLES = {
   indexing: 'Indexing',
@@ -37,8 +32,6 @@ function renderActivity(activity) {
 }
 
 export class ActivityBanner {
-  /** @type {Maybe<string>} */
-  collection = null;
   /** @type {Rest.Activity[]} */
   activities = [];
 
@@ -49,40 +42,29 @@ export class ActivityBanner {
   constructor(root, onUpdate) {
     this.root = root;
     this.onUpdate = onUpdate;
-    document.addEventListener('visibilitychange', () => this.#poll());
+    /** @type {CollectionPoller<Rest.Activities>} */
+    this.poller = new CollectionPoller({
+      request: (collection, options) => fetchJson(collectionPath(collection, '/activities'), options),
+      onReset: () => this.#show([]),
+      onResponse: (response) => this.#update(response),
+    });
   }
 
   /** @param {Maybe<string>} collection */
   track(collection) {
-    if (collection === this.collection) return;
-    this.collection = collection;
-    this.#show([]);
-    this.#schedulePoll(INITIAL_DELAY_MS);
+    this.poller.track(collection);
   }
 
-  /** @param {number} delayMs */
-  #schedulePoll(delayMs) {
-    clearTimeout(this.timer);
-    this.timer = setTimeout(() => this.#poll(), delayMs);
-  }
-
-  async #poll() {
-    const { collection } = this;
-    if (!collection || document.hidden) return;
-    /** @type {Promise<Rest.Activities>} */
-    const request = fetchJson(collectionPath(collection, '/activities'), {
-      noKeyPrompt: true,
-      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
-    });
-    const response = await request.catch(() => null);
-    if (collection !== this.collection) return;
-
+  /**
+   * Shows a response, and returns whether more changes are expected soon.
+   * @param {Rest.Activities | null} response
+   */
+  #update(response) {
     // One activity often follows another, so poll once more at the short interval after the last one has ended.
     const wasActive = this.activities.length > 0;
     this.#show(response?.activities ?? []);
-    const expectsChanges = wasActive || this.activities.length > 0 || response?.collection.image_count === 0;
-    this.#schedulePoll(expectsChanges ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS);
     if (response) this.onUpdate(response.collection);
+    return wasActive || this.activities.length > 0 || response?.collection.image_count === 0;
   }
 
   /** @param {Rest.Activity[]} activities */

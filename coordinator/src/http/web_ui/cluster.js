@@ -1,4 +1,4 @@
-// The cluster status view: a health summary, followed by jobs, nodes and replicas.
+// The cluster status view: a health summary, followed by nodes, replicas and jobs.
 //
 // A group is a Raft group: either a shard group, which stores images, or the metadata group. Images are assigned to
 // shard groups by hash slot.
@@ -255,7 +255,7 @@ export class ClusterView {
     this.text = el('p', { className: 'lead' });
     this.details = el('div');
     this.jobs = new JobList(() => this.#poll());
-    root.append(el('div', { role: 'status' }, this.title, this.text), this.jobs.root, this.details);
+    root.append(el('div', { role: 'status' }, this.title, this.text), this.details, this.jobs.root);
     document.addEventListener('visibilitychange', () => {
       if (!document.hidden) {
         this.#poll();

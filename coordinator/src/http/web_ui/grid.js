@@ -25,8 +25,6 @@ const HEADER_HEIGHT_PIXELS = 60;
 const HEADER_CLEARANCE_PIXELS = 80;
 const DIVIDER_HEIGHT_PIXELS = 56;
 const MIN_WIDTH_FRACTION_BESIDE_PANEL = 0.35;
-/** With fewer good matches than this, less relevant hits also fill the space beside the panel. */
-const MIN_MATCHES_BESIDE_PANEL = 6;
 /** A row is stretched to fit exactly if its width is off by less than this fraction. */
 const MAX_STRETCH_FRACTION = 0.12;
 
@@ -213,11 +211,8 @@ export class Grid {
     this.pendingChildren = [];
 
     const hasSpaceBeside = width - panelWidth > width * MIN_WIDTH_FRACTION_BESIDE_PANEL && panelWidth > 0;
-    // The number of hits that may be placed beside the panel.
-    const candidateCount =
-      this.goodMatchCount < MIN_MATCHES_BESIDE_PANEL
-        ? this.hits.length
-        : Math.min(this.goodMatchCount, this.hits.length);
+    // The space beside the panel is above the divider, so it only holds good matches. Without any, there is no divider.
+    const candidateCount = Math.min(this.goodMatchCount || this.hits.length, this.hits.length);
     if (hasSpaceBeside && candidateCount) {
       const thumbnails = this.hits
         .slice(0, Math.min(candidateCount, MAX_TILES_BESIDE_PANEL))

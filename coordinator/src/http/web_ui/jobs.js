@@ -3,12 +3,9 @@
 // A backfill job computes a new field for existing images. A job in the state `waiting` has caught up, and waits for
 // new images.
 import { controlJob, listJobs } from './api.js';
+import { CollectionPoller } from './poller.js';
 import { $, announce, el, formatDuration, formatNumber, nonNull, pluralize, setText, showToast } from './ui.js';
 
-const POLL_INTERVAL_MS = 2000;
-const IDLE_POLL_INTERVAL_MS = 15000;
-/** Delays the first request, so that it does not compete with the first thumbnails. */
-const INITIAL_DELAY_MS = 500;
 const MAX_ENDED_JOBS = 3;
 
 /** @param {Rest.Job} job */
@@ -90,8 +87,6 @@ export function updateProgressBar(bar, job) {
 
 /** Shows the progress of a collection's newest active job. It floats above the content to avoid layout shifts. */
 export class JobBanner {
-  /** @type {Maybe<string>} */
-  collection = null;
   /** @type {Map<number, string> | null} */
   previousStates = null;
 
@@ -103,35 +98,30 @@ export class JobBanner {
   constructor(root, onChange) {
     this.root = root;
     this.onChange = onChange;
-    document.addEventListener('visibilitychange', () => this.#poll());
+    /** @type {CollectionPoller<Rest.Job[]>} */
+    this.poller = new CollectionPoller({
+      request: listJobs,
+      onReset: () => this.#reset(),
+      onResponse: (jobs) => this.#update(jobs),
+    });
   }
 
   /** @param {Maybe<string>} collection */
   track(collection) {
-    if (collection === this.collection) return;
-    this.collection = collection;
+    this.poller.track(collection);
+  }
+
+  #reset() {
     this.previousStates = null;
     this.root.hidden = true;
-    this.#schedulePoll(INITIAL_DELAY_MS);
   }
 
-  /** @param {number} delayMs */
-  #schedulePoll(delayMs) {
-    clearTimeout(this.timer);
-    this.timer = setTimeout(() => this.#poll(), delayMs);
-  }
-
-  async #poll() {
-    const { collection } = this;
-    if (!collection || document.hidden) return;
-    const jobs = await listJobs(collection, {
-      noKeyPrompt: true,
-      signal: AbortSignal.timeout(IDLE_POLL_INTERVAL_MS),
-    }).catch(() => null);
-    if (collection !== this.collection) return;
-
+  /**
+   * Shows the newest active job, and returns whether there is one.
+   * @param {Rest.Job[] | null} jobs
+   */
+  #update(jobs) {
     const job = jobs?.find((item) => isActive(item) && item.state !== 'queued');
-    this.#schedulePoll(job ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS);
     this.root.hidden = !job;
     if (job) {
       setText($('b', this.root), jobTitle(job));
@@ -139,6 +129,7 @@ export class JobBanner {
       updateProgressBar($('progress', this.root), job);
     }
     if (jobs) this.#reportChanges(jobs);
+    return Boolean(job);
   }
 
   /** @param {Rest.Job[]} jobs */
@@ -146,7 +137,7 @@ export class JobBanner {
     const { previousStates } = this;
     this.previousStates = new Map(jobs.map(({ job_id: id, state }) => [id, state]));
     const changedJobs = previousStates ? jobs.filter(({ job_id: id, state }) => previousStates.get(id) !== state) : [];
-    const collectionInfo = changedJobs.length ? await this.onChange(nonNull(this.collection)) : null;
+    const collectionInfo = changedJobs.length ? await this.onChange(nonNull(this.poller.collection)) : null;
     const completedJob = changedJobs.find(({ field, state }) => field && state === 'done');
     if (!completedJob) return;
 

@@ -18,8 +18,11 @@ import { updateCachedAttributes } from './thumbnails.js';
  * }} LabelIssue
  */
 
-/** Above this score, another label has more votes among the image's neighbors than its own label. */
-const MIN_SCORE = 0.5;
+/**
+ * Above this score, the image's neighbors outvote its label by more than two to one. Closer votes mostly come from
+ * classes that the model confuses. The Python client uses the same threshold.
+ */
+const MIN_SCORE = 2 / 3;
 const PAGE_SIZE = 1000;
 
 /**

@@ -141,7 +141,7 @@ export class LabelReview {
     const title = openCount ? 'End of the list' : 'All done';
     const text = openCount
       ? `${pluralize(openCount, 'label is', 'labels are')} still unreviewed.`
-      : 'Every label that was checked agrees with similar images, or has been reviewed.';
+      : 'No likely mistakes are left among the labels that were checked.';
     return el('div', { className: 'placeholder' }, el('h2', {}, title), el('p', {}, text));
   }
 

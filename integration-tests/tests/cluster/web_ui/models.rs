@@ -123,6 +123,8 @@ async fn pause_and_resume_job(browser: &mut Browser) -> Result<()> {
     browser
         .wait("document.querySelector('.jobs li').innerText.includes('Adding tiny')")
         .await?;
+    let first_heading = "document.querySelector('#cluster h2').textContent";
+    ensure!(browser.evaluate(first_heading).await? == "Nodes");
     accessibility::check(browser, "the cluster with a job").await?;
 
     browser

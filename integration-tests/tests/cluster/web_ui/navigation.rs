@@ -1,10 +1,18 @@
-//! Tests the navigation tabs, and the order of the keyboard focus.
+//! Tests the navigation tabs, the width of the search box, and the order of the keyboard focus.
 
 use super::*;
 
 /// The centers of the tabs, rounded to pixels.
 const TAB_POSITIONS: &str = "[...document.querySelectorAll('#tabs a')].map((tab) => tab.getBoundingClientRect())
     .map(({ x, y, width, height }) => [x + width / 2, y + height / 2].map(Math.round)).join(' ')";
+/// Whether the search box is wide enough for the placeholder that is shown on devices with a mouse.
+const PLACEHOLDER_FITS: &str = "(() => {
+    const input = document.querySelector('#text');
+    input.value = 'Search, or drop an image';
+    const fits = input.scrollWidth <= input.clientWidth;
+    input.value = '';
+    return fits;
+})()";
 const IS_IMAGE_FOCUSED: &str = "document.activeElement.matches('.tile-button')";
 const MAX_TAB_PRESSES: usize = 4;
 
@@ -20,6 +28,14 @@ pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
         leave_the_filter(browser).await?;
         visit_every_view(browser).await?;
         accessibility::check(browser, "the navigation tabs").await?;
+    }
+
+    // After a search, the search box also holds the button for a search by image.
+    browser.evaluate(DROP_FILE).await?;
+    browser.wait("document.querySelector('.query-image') !== null").await?;
+    for width in [1200, 1280] {
+        browser.resize(width, 900).await?;
+        browser.wait(PLACEHOLDER_FITS).await?;
     }
     Ok(())
 }
