@@ -106,3 +106,16 @@ func TestUnresponsiveServerStopsAnInfiniteSource(t *testing.T) {
 		t.Errorf("the upload has taken %d images without a response", n)
 	}
 }
+
+func TestAnUploadReportsWarnings(t *testing.T) {
+	want := []string{"some content is not rendered"}
+	c := newFakeClient(t, ingestHandler(func(int32, *ommav1.IngestImagesRequest) *ommav1.WriteResult {
+		return &ommav1.WriteResult{Effect: created.Effect, Warnings: want}
+	})).Collection("c")
+	images := []omma.NewImage{{ID: "a.svg", Content: []byte("<svg/>")}}
+	var got []string
+	for result, err := range c.Upload(ctx, slices.Values(images)) {
+		got = append(got, must(result, err).Warnings...)
+	}
+	assertEqual(t, got, want)
+}

@@ -86,7 +86,9 @@ type Result struct {
 	Effect Effect
 	// DroppedFields lists the fields whose values were lost because the image was replaced.
 	DroppedFields []string
-	Err           error
+	// Warnings describes the parts of a stored image that could not be rendered or read.
+	Warnings []string
+	Err      error
 }
 
 func decodeResult(id string, result *ommav1.WriteResult) Result {
@@ -97,7 +99,7 @@ func decodeResult(id string, result *ommav1.WriteResult) Result {
 		return Result{ID: id, Err: err}
 	}
 	effect := strings.ToLower(strings.TrimPrefix(result.Effect.String(), "WRITE_EFFECT_"))
-	return Result{ID: id, Effect: Effect(effect), DroppedFields: result.DroppedFields}
+	return Result{ID: id, Effect: Effect(effect), DroppedFields: result.DroppedFields, Warnings: result.Warnings}
 }
 
 // Upsert stores an image, or replaces the one with its ID. When it returns, the image is durable and searches find it.

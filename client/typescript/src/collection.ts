@@ -59,16 +59,19 @@ export class Collection {
    * Upserts any number of images in batches of up to 64. Invalid images are returned in `failed`, and do not affect the
    * others. Resumes after a lost connection, and throws if the server does not respond within `timeout`. Calls
    * `onResult` for each result, in order.
+   *
+   * `warnings` maps the IDs of images that were stored, but could not be rendered or read in full, to their warnings.
    */
   async ingest(
     images: Iterable<NewImage> | AsyncIterable<NewImage>,
     options: CallOptions & { onResult?: (result: WriteResult) => void } = {},
-  ): Promise<{ stored: number; failed: WriteResult[] }> {
-    const report = { stored: 0, failed: [] as WriteResult[] };
+  ): Promise<{ stored: number; failed: WriteResult[]; warnings: Map<string, string[]> }> {
+    const report = { stored: 0, failed: [] as WriteResult[], warnings: new Map<string, string[]>() };
     for await (const batch of splitIntoBatches(images)) {
       for (const result of await upsertBatch(batch, (subset, requestId) => this.upsertMany(subset, { ...options, requestId }))) {
         if (result.error) report.failed.push(result);
         else report.stored++;
+        if (result.warnings?.length) report.warnings.set(result.id, result.warnings);
         options.onResult?.(result);
       }
     }

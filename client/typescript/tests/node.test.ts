@@ -65,6 +65,18 @@ test("ingest isolates invalid images, and the last write to an ID wins", async (
   await assert.rejects(shop.ingest(images()), { reason: "COLLECTION_NOT_FOUND" });
 });
 
+test("ingest reports the warnings of documents", async () => {
+  const papers = await omma.createCollection("papers");
+  const shapes = "<circle r='40'/><image width='9' height='9' href='photo.png'/>";
+  const svg = `<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 200 100'>${shapes}</svg>`;
+  const { stored, warnings } = await papers.ingest([
+    { id: "linked.svg", content: new Blob([svg]) },
+    { id: "cat", content: await photo("cat") },
+  ]);
+  assert.deepEqual([stored, [...warnings.keys()]], [2, ["linked.svg"]]);
+  assert.match(warnings.get("linked.svg")?.join() ?? "", /not rendered/);
+});
+
 test("a repeated write emits one event, and a reader resumes at its cursor", async () => {
   const shop = await create("events");
   await shop.subscribe("cheap", { filter: where`price < ${10}` });
