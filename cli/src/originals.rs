@@ -4,6 +4,7 @@
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use omma_client::proto::Image;
 use omma_client::{Omma, ReadOptions};
@@ -18,12 +19,29 @@ use crate::text::format_count;
 
 /// The folders that hold original files, as pairs of a collection name and a canonical path.
 #[derive(Debug)]
-pub(crate) struct OriginalsFolders(pub(crate) Vec<(String, PathBuf)>);
+pub(crate) struct OriginalsFolders {
+    configured: Vec<(String, PathBuf)>,
+    /// The entry for `omma serve FOLDER -c ALIAS`. It is set later, because only a running server can resolve aliases.
+    alias_target: OnceLock<(String, PathBuf)>,
+}
 
 impl OriginalsFolders {
+    pub(crate) fn new(configured: Vec<(String, PathBuf)>) -> Self {
+        Self {
+            configured,
+            alias_target: OnceLock::new(),
+        }
+    }
+
+    /// Serves the originals of `collection` from `folder`. Only the first call has an effect.
+    pub(crate) fn set_alias_target(&self, collection: &str, folder: &Path) {
+        let _ = self.alias_target.set((collection.to_owned(), folder.to_owned()));
+    }
+
     fn folders<'a>(&'a self, collection: &'a str) -> impl Iterator<Item = &'a Path> {
-        let entries = self.0.iter().filter(move |(name, _)| name == collection);
-        entries.map(|(_, folder)| folder.as_path())
+        let entries = self.configured.iter().chain(self.alias_target.get());
+        let matching_entries = entries.filter(move |(name, _)| name == collection);
+        matching_entries.map(|(_, folder)| folder.as_path())
     }
 }
 

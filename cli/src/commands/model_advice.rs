@@ -6,6 +6,8 @@ use omma_client::query::MIN_MATCH_RELEVANCE;
 use omma_common::models::ADD_TEXT_MODEL_HINT;
 use omma_encoder::BUILT_IN_NAME;
 
+use crate::model_upgrade::UpgradeLock;
+
 /// The model that [`ADD_TEXT_MODEL_HINT`] recommends. The names of its variants have this prefix.
 const BETTER_MODEL: &str = "siglip2";
 
@@ -42,6 +44,9 @@ fn advise(collection: &Collection, searched_fields: &[String]) -> Option<String>
     }
 
     let next_step = match fields.iter().find(|field| field.model.starts_with(BETTER_MODEL)) {
+        None if UpgradeLock::is_held(collection) => {
+            format!("`omma serve` is already adding a better model, {BETTER_MODEL}: try again when it is ready")
+        }
         None => ADD_TEXT_MODEL_HINT.replace("COLLECTION", &collection.name),
         Some(field) if field.state() == FieldState::Ready => format!("Try --model {}", field.name),
         Some(field) => format!("A better model, {}, is not ready yet: see `omma jobs`", field.name),

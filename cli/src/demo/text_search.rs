@@ -22,7 +22,7 @@ const SAMPLE_WORDS: &[&str] = &["vase", "statue", "earrings", "beach"];
 /// Sentences that describe some of the default samples. The last one is Spanish for "a planet with rings".
 const SAMPLE_SENTENCES: &[&str] = &[
     "a little boy in a red suit",
-    "an astronaut walking on the moon",
+    "an astronaut standing on the moon",
     "sailing ships on a canal in Venice",
     "un planeta con anillos",
 ];

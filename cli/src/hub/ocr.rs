@@ -7,6 +7,9 @@ use crate::exit::{CliError, run_blocking};
 
 /// The model's name on the command line.
 pub(crate) const NAME: &str = "ocr";
+/// The note about supported languages that is shown when the model is added to a collection.
+pub(crate) const LANGUAGE_NOTE: &str = "This OCR model reads Chinese, Japanese and most languages in the Latin script. \
+    It drops or misreads other characters, including most Vietnamese vowels with tone marks.";
 const FILES_PER_NETWORK: [&str; 2] = ["inference.yml", "inference.onnx"];
 
 /// Returns the model's default folder, which may not exist.

@@ -6,12 +6,14 @@
 //! Each step can be canceled by dropping its future, and a later run resumes it. A failed step prints one message, and
 //! leaves the built-in model in use.
 
+mod lock;
 mod plan;
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use indicatif::ProgressBar;
+pub(crate) use lock::UpgradeLock;
 use omma_client::Omma;
 use omma_client::proto::{Field, JobState};
 use omma_common::models::{self, SIGLIP2};

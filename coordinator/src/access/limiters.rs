@@ -34,6 +34,7 @@ const MAX_CONCURRENT_TRAININGS: usize = 2;
 const MAX_QUEUED_TRAININGS: usize = 64;
 const MAX_CONCURRENT_RENDERS: usize = 2;
 const MAX_QUEUED_RENDERS: usize = 16;
+const MAX_CONCURRENT_DOWNLOADS: usize = 128;
 
 /// The semaphores, quotas and throttles of a coordinator.
 #[derive(Debug)]
@@ -51,6 +52,8 @@ pub(crate) struct Limiters {
     pub(crate) training: FairSemaphore,
     /// Requests that verify or render an original image file.
     pub(crate) renders: FairSemaphore,
+    /// Downloads of original files. Each keeps a file open until it ends, or its connection reaches the maximum age.
+    pub(crate) downloads: Arc<FairQuota>,
     /// Requests that upload a weight matrix or read all cluster metadata. Each client can run one at a time.
     large_transfers: ClientSemaphores,
     /// The field permits for read requests. See [`super::messages`].
@@ -75,6 +78,7 @@ impl Limiters {
             scheduler: FairScheduler::new(SCHEDULER_PERMITS_PER_CORE * cores),
             training: FairSemaphore::new(MAX_CONCURRENT_TRAININGS, MAX_QUEUED_TRAININGS),
             renders: FairSemaphore::new(MAX_CONCURRENT_RENDERS, MAX_QUEUED_RENDERS),
+            downloads: FairQuota::new(MAX_CONCURRENT_DOWNLOADS),
             large_transfers: ClientSemaphores::new(1),
             read_field_permits: ClientSemaphores::new(MAX_DECODED_FIELDS),
             write_field_permits: ClientSemaphores::new(MAX_DECODED_FIELDS),

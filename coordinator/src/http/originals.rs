@@ -9,6 +9,7 @@ use axum::body::Body;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use omma_common::error::{ApiError, Reason};
+use omma_common::fair::QuotaGuard;
 use omma_proto::v1 as pb;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -131,6 +132,12 @@ async fn serve_download(call: RestCall) -> RestResult {
         .await?
         .image
         .unwrap_or_default();
+    let permit = gateway.limiters.downloads.try_reserve(client.0, 1).ok_or_else(|| {
+        ApiError::new(
+            Reason::Overloaded,
+            "too many downloads are in progress: download fewer files at a time",
+        )
+    })?;
     let file = read_originals(&gateway, client, &collection_or_alias, move |originals, collection| {
         originals.open(collection, &image)
     })
@@ -142,14 +149,21 @@ async fn serve_download(call: RestCall) -> RestResult {
         (header::CONTENT_DISPOSITION, content_disposition(&file.name)),
         (header::CACHE_CONTROL, "no-store".to_owned()),
     ];
-    let body = Body::from_stream(futures::stream::try_unfold(file, read_chunk));
+    let download = Download { file, _permit: permit };
+    let body = Body::from_stream(futures::stream::try_unfold(download, read_chunk));
     Ok((headers, body).into_response())
 }
 
-/// Returns the next chunk together with the rest of the file, or `None` at its end.
-async fn read_chunk(mut file: OriginalFile) -> io::Result<Option<(Vec<u8>, OriginalFile)>> {
-    let (chunk, file) = tokio::task::spawn_blocking(move || (file.chunks.next(), file)).await?;
-    Ok(chunk.transpose()?.map(|chunk| (chunk, file)))
+/// An open file that counts against the limit on concurrent downloads.
+struct Download {
+    file: OriginalFile,
+    _permit: QuotaGuard,
+}
+
+/// Returns the next chunk together with the rest of the download, or `None` at its end.
+async fn read_chunk(mut download: Download) -> io::Result<Option<(Vec<u8>, Download)>> {
+    let (chunk, download) = tokio::task::spawn_blocking(move || (download.file.chunks.next(), download)).await?;
+    Ok(chunk.transpose()?.map(|chunk| (chunk, download)))
 }
 
 /// Builds the `Content-Disposition` of a download (RFC 6266), with an ASCII name for clients that ignore `filename*`.
@@ -206,7 +220,27 @@ async fn read_originals<T: Send + 'static>(
 
 #[cfg(test)]
 mod tests {
+    use omma_common::fair::FairQuota;
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_download_holds_its_permit_until_the_file_is_closed() {
+        let quota = FairQuota::new(1);
+        let download = Download {
+            file: OriginalFile {
+                name: "cat.jpg".to_owned(),
+                size: 1,
+                chunks: Box::new(std::iter::once(io::Result::Ok(vec![7_u8]))),
+            },
+            _permit: quota.try_reserve(1, 1).unwrap(),
+        };
+
+        let (_chunk, download) = read_chunk(download).await.unwrap().unwrap();
+        assert_eq!(quota.used(), 1);
+        assert!(read_chunk(download).await.unwrap().is_none());
+        assert_eq!(quota.used(), 0);
+    }
 
     #[test]
     fn a_file_name_cannot_escape_from_its_header() {

@@ -62,6 +62,19 @@ async fn incomplete_pages_are_stored_with_a_warning_that_names_them() -> Result<
         warnings["prices.pdf"].is_null() && warnings["prices.pdf#page=2"].to_string().contains("16 KiB"),
         "{warnings}"
     );
+
+    // Restore into two shard groups and then merge them, so that resharding moves images in both directions.
+    home.expect_success("backup -c photos --to backups", "")?;
+    home.expect_success("cluster groups 2", "2 shard groups")?;
+    home.expect_success("restore --from backups --as restored", "3 images restored")?;
+    home.expect_success("cluster groups 1", "1 shard group")?;
+    for collection in ["photos", "restored"] {
+        for (id, expected) in [("linked.svg", "not rendered"), ("prices.pdf#page=2", "16 KiB")] {
+            let response = home.json(&format!("get {id} -c {collection}"))?;
+            let warnings = response["images"][0]["file_attributes"]["warnings"].to_string();
+            ensure!(warnings.contains(expected), "{id} in {collection}: {warnings}");
+        }
+    }
     Ok(())
 }
 

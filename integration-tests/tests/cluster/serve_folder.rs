@@ -121,6 +121,15 @@ impl Machine {
         response.fields.into_iter().next().context("the search used no field")
     }
 
+    /// Runs `omma search` with a word that the built-in model does not know, and returns all its output.
+    fn search_unknown_word(&self) -> Result<String> {
+        let output = Command::new(binary("omma")?)
+            .args(["search", "--text", "dog zorbix", "--endpoint", &self.grpc_address])
+            .envs(self.environment.clone())
+            .output()?;
+        Ok(String::from_utf8([output.stdout, output.stderr].concat())?)
+    }
+
     /// Requests a REST resource of the collection, which must exist.
     async fn get(&self, resource: &str) -> Result<String> {
         let (status, body) =
@@ -139,6 +148,8 @@ async fn without_the_hub_the_folder_is_indexed_watched_and_served() -> Result<()
     machine.wait_for_image_count(IMAGE_COUNT).await?;
     ensure!(machine.text_search_field().await? == "efficientnet-lite0");
     machine.get("images/0.jpg/original").await?;
+    let advice = machine.search_unknown_word()?;
+    ensure!(advice.contains("add-model"), "{advice}");
 
     machine.write_image(IMAGE_COUNT)?;
     machine.wait_for_image_count(IMAGE_COUNT + 1).await?;
@@ -170,6 +181,8 @@ async fn a_stalled_download_blocks_nothing_and_the_next_run_upgrades_the_model()
     let activities = machine.get("activities").await?;
     ensure!(activities.contains("downloading_model"), "{activities}");
     machine.wait_for_image_count(IMAGE_COUNT).await?;
+    let advice = machine.search_unknown_word()?;
+    ensure!(advice.contains("already adding"), "{advice}");
     server.terminate(TIMEOUT)?;
 
     machine.add_model_to_cache()?;
@@ -246,4 +259,24 @@ async fn an_invalid_collection_name_is_rejected_before_the_server_starts() -> Re
     wait_for_log(&server, "the collection's name").await?;
     ensure!(!server.log()?.contains("listening"), "{}", server.log()?);
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn originals_and_progress_are_served_if_the_collection_is_an_alias() -> Result<()> {
+    let mut machine = Machine::new("alias")?;
+    let server = machine.serve("by-name", &["--builtin-only"]).await?;
+    wait_for_log(&server, WATCHING).await?;
+    machine.client().await?.set_alias("live", COLLECTION).await?;
+    server.terminate(TIMEOUT)?;
+
+    let unresponsive_hub = TcpListener::bind("127.0.0.1:0")?;
+    machine.set_variable("HF_ENDPOINT", format!("http://{}", unresponsive_hub.local_addr()?));
+    let server = machine.serve("by-alias", &["--collection=live"]).await?;
+    wait_for_log(&server, "Downloading SigLIP 2").await?;
+    wait_for_log(&server, WATCHING).await?;
+    let activities = machine.get("activities").await?;
+    ensure!(activities.contains("downloading_model"), "{activities}");
+    machine.wait_for_image_count(IMAGE_COUNT).await?;
+    machine.get("images/0.jpg/original").await?;
+    server.terminate(TIMEOUT)
 }

@@ -28,6 +28,7 @@ use crate::args::{CollectionArg, RequiredCollectionArg};
 use crate::commands::Context;
 use crate::commands::search::float_in_range;
 use crate::exit::CliError;
+use crate::hub::ocr;
 use crate::job_progress::{describe_job_result, follow_job};
 use crate::model_upload::{self, MODEL_HELP};
 use crate::output::print_note;
@@ -129,6 +130,10 @@ fn parse_field_name(text: &str) -> Result<String, String> {
 pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs) -> Result<(), CliError> {
     let collection = omma.get_collection(&args.collection_arg.collection).await?;
     check_can_add_model(&collection, &args).map_err(CliError::Failed)?;
+    if args.model == ocr::NAME {
+        print_note(ocr::LANGUAGE_NOTE);
+    }
+
     let model = model_upload::ensure_model(omma, &args.model, args.name.as_deref()).await?;
     let query_sample = query_sample::read(args.query_sample.as_deref(), model.vector_space.as_ref())?;
     if is_ocr_model(&model) {

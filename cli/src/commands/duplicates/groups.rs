@@ -272,9 +272,13 @@ fn render_text(listing: &Listing) -> String {
 
     lines.push(format!("Duplicates by kind: {totals}."));
     if listing.redundant_file_count > 0 {
+        let pronoun = match listing.redundant_file_count {
+            1 => "it",
+            _ => "them",
+        };
         lines.push(format!(
-            "{} redundant ({}). Run `omma duplicates clean` to move them to the trash, or \
-             `omma duplicates hide --all` to hide them from searches.",
+            "{} redundant ({}). Run `omma duplicates clean` to move {pronoun} to the trash, or \
+             `omma duplicates hide --all` to hide {pronoun} from searches.",
             format_count(listing.redundant_file_count, "copy is", "copies are"),
             format_size(listing.redundant_bytes)
         ));

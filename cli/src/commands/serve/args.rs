@@ -13,7 +13,7 @@ use super::data_folder;
 use super::folder::FolderArgs;
 use crate::args::EncoderArgs;
 use crate::exit::CliError;
-use crate::originals::{parse_folder, parse_originals_folder};
+use crate::originals::{OriginalsFolders, parse_folder, parse_originals_folder};
 use crate::processes::{coordinator_flags, optional_flags, shard_flags};
 
 /// The default log filter with a FOLDER, where routine log lines would bury the progress messages.
@@ -48,7 +48,7 @@ pub(crate) struct ServeArgs {
     /// Anyone with permission to read an image can view its file. No other files are exposed. COLLECTION must not be an
     /// alias.
     #[arg(long, value_name = "COLLECTION=FOLDER", value_parser = parse_originals_folder)]
-    pub(super) originals: Vec<(String, PathBuf)>,
+    originals: Vec<(String, PathBuf)>,
     /// Address of the embedded shard node. It must stay the same across restarts.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7701")]
     pub(super) shard_listen: String,
@@ -84,6 +84,14 @@ impl ServeArgs {
             (None, Some(folder)) => data_folder::default_for(folder),
             (None, None) => Ok("omma-data".into()),
         }
+    }
+
+    pub(super) fn originals_folders(&self) -> OriginalsFolders {
+        let mut folders = self.originals.clone();
+        if let Some(folder) = &self.folder {
+            folders.push((self.folder_args.target.collection.clone(), folder.clone()));
+        }
+        OriginalsFolders::new(folders)
     }
 
     pub(super) fn telemetry(&self) -> TelemetryArgs {

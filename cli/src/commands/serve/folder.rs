@@ -23,7 +23,8 @@ use crate::args::{CollectionArg, EncoderArgs};
 use crate::browser;
 use crate::commands::Context;
 use crate::exit::CliError;
-use crate::model_upgrade::{UpgradeArgs, UpgradeState, resume_backfill};
+use crate::model_upgrade::{UpgradeArgs, UpgradeLock, UpgradeState, resume_backfill};
+use crate::originals::OriginalsFolders;
 use crate::output::{Output, print_note};
 use crate::progress::WebProgress;
 
@@ -44,6 +45,9 @@ pub(super) struct FolderArgs {
     /// The previous path of FOLDER. Use it with the old --data to keep the index of a folder that has moved.
     #[arg(long, value_name = "OLD_FOLDER", requires = "folder", requires = "data")]
     moved_from: Option<PathBuf>,
+    /// Index expired images again. In a collection with an expiry attribute, deleted images also count as expired.
+    #[arg(long, requires = "folder")]
+    include_expired: bool,
     /// Do not open the web UI in a browser.
     #[arg(long, requires = "folder")]
     no_open: bool,
@@ -59,7 +63,8 @@ pub(super) struct ServedFolder {
     encoder: EncoderArgs,
     /// The settings for connecting to the coordinator in this process.
     context: Context,
-    observer: Arc<IndexObserver>,
+    activities: Activities,
+    originals: Arc<OriginalsFolders>,
 }
 
 impl ServedFolder {
@@ -69,6 +74,7 @@ impl ServedFolder {
         args: &ServeArgs,
         data_folder: &Path,
         activities: &Activities,
+        originals: &Arc<OriginalsFolders>,
     ) -> Result<Option<Self>, CliError> {
         let Some(path) = &args.folder else {
             return Ok(None);
@@ -94,17 +100,13 @@ impl ServedFolder {
             args.security.public_tls.scheme(),
             local_address(&args.listen)
         );
-        let observer = Arc::new(IndexObserver {
-            output: context.output,
-            web_progress: WebProgress::new(activities, &folder_args.target.collection),
-            first_pass_done: Notify::new(),
-        });
         Ok(Some(Self {
             path: path.clone(),
             args: folder_args,
             encoder: args.encoder.clone(),
             context,
-            observer,
+            activities: activities.clone(),
+            originals: Arc::clone(originals),
         }))
     }
 
@@ -124,7 +126,22 @@ impl ServedFolder {
 
     async fn index_and_upgrade(&self, web_ui_url: Option<&str>, stop: &Shutdown) -> Result<(), CliError> {
         let omma = self.context.connect().await?;
-        let collection = omma_sync::ensure_collection(&omma, &self.args.target.collection, &*self.observer).await?;
+        let mut target = self.args.target.clone();
+        let mut observer = IndexObserver {
+            output: self.context.output,
+            web_progress: WebProgress::default(),
+            first_pass_done: Notify::new(),
+        };
+        let collection = omma_sync::ensure_collection(&omma, &target.collection, &observer).await?;
+
+        // Resolve an alias once, so that indexing, originals, progress and the upgrade all use the same collection.
+        if target.collection != collection.name {
+            target.collection.clone_from(&collection.name);
+            self.originals.set_alias_target(&collection.name, &self.path);
+        }
+        observer.web_progress = WebProgress::new(&self.activities, &collection.name);
+        let observer = Arc::new(observer);
+
         if let Some(url) = web_ui_url
             && !self.args.no_open
         {
@@ -136,26 +153,27 @@ impl ServedFolder {
             no_videos: self.args.no_videos,
             prune: Some(self.args.prune),
             moved_from: self.args.moved_from.clone(),
+            include_expired: self.args.include_expired,
             keep_going: true,
-            ..Options::watch_folder(self.path.clone(), self.args.target.clone())
+            ..Options::watch_folder(self.path.clone(), target)
         };
         self.context
             .output
             .print_status(format!("Indexing {}. You can already search.", self.path.display()))?;
-        let indexer = omma_sync::run(&options, self.context.client_builder(), self.observer.clone(), || {
+        let indexer = omma_sync::run(&options, self.context.client_builder(), observer.clone(), || {
             stop.clone()
         });
         let mut indexer = Box::pin(indexer);
         // If the indexer ends first, the upgrade is canceled. The next start resumes it.
         let result = tokio::select! {
             result = &mut indexer => result,
-            () = Box::pin(self.upgrade_model(&omma, &collection)) => indexer.await,
+            () = Box::pin(self.upgrade_model(&omma, &collection, &observer)) => indexer.await,
         };
         Ok(result?)
     }
 
-    async fn upgrade_model(&self, omma: &Omma, collection: &Collection) {
-        let web_progress = &self.observer.web_progress;
+    async fn upgrade_model(&self, omma: &Omma, collection: &Collection, observer: &IndexObserver) {
+        let web_progress = &observer.web_progress;
         match UpgradeState::from_collection(collection) {
             UpgradeState::NotNeeded => {}
             UpgradeState::Backfilling => resume_backfill(omma, &collection.name, web_progress).await,
@@ -164,11 +182,12 @@ impl ServedFolder {
                 let Some(upgrade) = self.args.upgrade.plan(&self.encoder, node_count) else {
                     return;
                 };
+                let _lock = UpgradeLock::try_acquire(collection);
                 let Some(model) = upgrade.with_web_progress(web_progress.clone()).download().await else {
                     return;
                 };
                 // The larger model makes each write several times slower, so first make all images searchable.
-                self.observer.first_pass_done.notified().await;
+                observer.first_pass_done.notified().await;
                 model.add_to(omma, &collection.name).await;
             }
         }

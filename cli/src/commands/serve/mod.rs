@@ -8,6 +8,7 @@ mod data_folder;
 mod folder;
 mod readiness;
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,7 +52,8 @@ pub(crate) async fn run(context: &Context, mut args: ServeArgs) -> Result<(), Cl
     let data_folder = args.data_folder()?;
     std::fs::create_dir_all(&data_folder).map_err(CliError::write_error(&data_folder))?;
     let activities = Activities::default();
-    let served_folder = ServedFolder::from_args(context, &args, &data_folder, &activities)?;
+    let originals = Arc::new(args.originals_folders());
+    let served_folder = ServedFolder::from_args(context, &args, &data_folder, &activities, &originals)?;
 
     let mut telemetry = args.telemetry();
     telemetry.log_json |= context.global.json;
@@ -65,7 +67,10 @@ pub(crate) async fn run(context: &Context, mut args: ServeArgs) -> Result<(), Cl
     };
     let http = bind_http(&args).await?;
     let web_ui_address = http.as_ref().and_then(|http| http.local_addr().ok());
-    let web_ui_url = web_ui_address.map(|address| format!("{}://{address}", args.security.public_tls.scheme()));
+    let web_ui_url = web_ui_address.map(|address| {
+        let address = browser_address(args.http.as_deref(), address);
+        format!("{}://{address}", args.security.public_tls.scheme())
+    });
 
     let (request_stop, stop) = shutdown::channel();
     let handle_signals = async {
@@ -98,7 +103,16 @@ pub(crate) async fn run(context: &Context, mut args: ServeArgs) -> Result<(), Cl
             () = handle_signals => Ok(()),
         }
     };
-    run_servers(&args, &data_folder, probes.clone(), activities, http, foreground).await
+    run_servers(
+        &args,
+        &data_folder,
+        probes.clone(),
+        activities,
+        originals,
+        http,
+        foreground,
+    )
+    .await
 }
 
 /// Runs the coordinator and the shard node until `foreground` completes, or one of the servers exits.
@@ -109,14 +123,10 @@ async fn run_servers(
     data_folder: &Path,
     [shard_probes, coordinator_probes]: [Probes; 2],
     activities: Activities,
+    originals: Arc<OriginalsFolders>,
     http: Option<TcpListener>,
     foreground: impl Future<Output = Result<(), CliError>>,
 ) -> Result<(), CliError> {
-    let mut originals = args.originals.clone();
-    if let Some(folder) = &args.folder {
-        originals.push((args.folder_args.target.collection.clone(), folder.clone()));
-    }
-
     let (stop_coordinator, coordinator_shutdown) = shutdown::channel();
     let (stop_shard, shard_shutdown) = shutdown::channel();
     let channel = InProcessChannel::new(&args.shard_listen);
@@ -130,7 +140,7 @@ async fn run_servers(
         args.coordinator_flags(),
         coordinator_probes,
         Some(channel),
-        Some(Arc::new(OriginalsFolders(originals))),
+        Some(originals),
         activities,
         http,
         coordinator_shutdown.clone(),
@@ -158,6 +168,17 @@ async fn run_then_signal_stop(
     let result = task.await;
     stop.fire();
     result
+}
+
+/// Returns the address at which a browser on this machine reaches the web UI. A certificate for `localhost` need not be
+/// valid for its IP address, or for a wildcard address. Other host names are not kept, because they need `--http-host`.
+fn browser_address(http_flag: Option<&str>, bound_address: SocketAddr) -> String {
+    let is_localhost = http_flag.is_some_and(|address| address.starts_with("localhost:"));
+    if is_localhost || bound_address.ip().is_unspecified() {
+        format!("localhost:{}", bound_address.port())
+    } else {
+        bound_address.to_string()
+    }
 }
 
 fn ready_message(args: &ServeArgs, data_folder: &Path, web_ui_url: Option<&str>) -> String {
@@ -199,4 +220,20 @@ async fn bind_http(args: &ServeArgs) -> Result<Option<TcpListener>, CliError> {
         },
     };
     Ok(Some(listener))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_browser_uses_localhost_if_requested_or_for_a_wildcard_address() {
+        for (flag, bound_address, expected) in [
+            (None, "127.0.0.1:8080", "127.0.0.1:8080"),
+            (Some("localhost:0"), "127.0.0.1:4000", "localhost:4000"),
+            (Some("0.0.0.0:8080"), "0.0.0.0:8080", "localhost:8080"),
+        ] {
+            assert_eq!(browser_address(flag, bound_address.parse().unwrap()), expected);
+        }
+    }
 }

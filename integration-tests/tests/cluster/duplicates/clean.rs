@@ -154,7 +154,8 @@ async fn only_copy_of_a_file_is_never_redundant() -> Result<()> {
     write(&path("backup/2.jpg"), jpeg(&scene(2), 90)?)?;
     home.expect_success("index backup", "--prefix backup/")?;
     home.expect_success("index backup --prefix backup/", "")?;
-    home.expect_success("duplicates", "1 copy is redundant")?;
+    let summary = home.expect_success("duplicates", "1 copy is redundant")?;
+    ensure!(summary.contains("move it to the trash"), "{summary}");
     home.expect_success("duplicates hide --all", "2 images")?;
     home.expect_success("search --id new/1.jpg --where folder='backup'", "backup/2.jpg")?;
     ensure!(

@@ -12,6 +12,8 @@ async fn a_model_is_added_evaluated_and_becomes_the_default() -> Result<()> {
     home.expect_success("index pictures", "6 new")?;
     home.expect_failure("collection add-model tiny/mistyped", "there is no folder")?;
     home.expect_failure("collection add-model pictures", "has no model.onnx")?;
+    // The note about languages precedes the download, which fails without the hub.
+    home.expect_failure("collection add-model ocr", "Vietnamese")?;
     home.expect_success(
         "collection add-model tiny/siglip",
         "default now. Run `omma collection drop-model -c photos eff",
