@@ -3,10 +3,12 @@
 //! A good posting list holds vectors that get similar scores from typical queries. Text queries are sensitive to other
 //! directions than those in which images vary most. Each vector is therefore extended with its scores for the sample
 //! queries, weighted so that both parts have the same variance. PCA then reduces the dimension to make k-means cheaper.
+//! Finally, the dominant components are scaled down, so that they do not determine the lists alone.
 
 use rand::RngExt;
 use rand::rngs::SmallRng;
 
+use crate::dot;
 use crate::matrix::{Matrix, add_scaled};
 use crate::task::Task;
 
@@ -37,7 +39,8 @@ impl Projection {
         let mean = vectors.mean_row();
         vectors.subtract_from_rows(&mean);
         let Some(queries) = queries else {
-            let components = principal_components(&vectors, component_count, rng, task)?;
+            let mut components = principal_components(&vectors, component_count, rng, task)?;
+            damp_dominant_components(&mut components, &vectors);
             return Some(Self { mean, components });
         };
 
@@ -49,7 +52,8 @@ impl Projection {
             vector_part.copy_from_slice(vectors.row(row));
             add_scaled(score_part, score_weight, scores.row(row));
         }
-        let extended_components = principal_components(&extended, component_count, rng, task)?;
+        let mut extended_components = principal_components(&extended, component_count, rng, task)?;
+        damp_dominant_components(&mut extended_components, &extended);
 
         // The scores are linear in the vector, so each component can be expressed in the original dimensions.
         let mut components = Matrix::with_capacity(component_count, dimension);
@@ -87,4 +91,41 @@ fn principal_components(data: &Matrix, count: usize, rng: &mut SmallRng, task: &
         components.orthonormalize_rows();
     }
     Some(components)
+}
+
+/// Scales down each component along which the centered `data` has more than the mean variance (partial whitening).
+/// Its new variance is the geometric mean of the two. Weak components are not scaled up, because they may be noise.
+///
+/// If all natural clusters vary along the same few directions, k-means would otherwise split the data only along these.
+/// Each list would then mix many clusters, and its centroid would predict the scores of its vectors poorly.
+fn damp_dominant_components(components: &mut Matrix, data: &Matrix) {
+    let coordinates = components.multiply_transposed(data);
+    let variances: Vec<f32> = coordinates.rows().map(|row| dot(row, row) / row.len() as f32).collect();
+    let mean_variance = variances.iter().sum::<f32>() / variances.len() as f32;
+
+    for (index, variance) in variances.into_iter().enumerate() {
+        if variance > mean_variance {
+            let variance_ratio = (mean_variance / variance).sqrt();
+            for value in components.row_mut(index) {
+                *value *= variance_ratio.sqrt();
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_dominant_components_are_damped() {
+        // The variances are 16, 1, 1 and 0, and their mean is 4.5.
+        let data = Matrix::from_rows(1, [[1.0], [-1.0]]);
+        let mut components = Matrix::from_rows(1, [[4.0], [1.0], [1.0], [0.0]]);
+        damp_dominant_components(&mut components, &data);
+
+        let damped_variance = components.row(0)[0].powi(2);
+        assert!((damped_variance - f32::sqrt(16.0 * 4.5)).abs() < 1e-4);
+        assert!(components.rows().skip(1).eq([[1.0], [1.0], [0.0]]));
+    }
 }

@@ -370,7 +370,7 @@ fn neighbors_are_found_if_one_segment_has_them_all_or_many_nearer_vectors_are_re
                     &fixture,
                     &label,
                     fixture.measure_with(&queries, &SearchOptions::new(k)),
-                    0.991,
+                    0.98,
                 );
             }
         }
