@@ -89,14 +89,17 @@ impl Home {
         Ok(Omma::connect(&self.endpoint).await?)
     }
 
-    pub(crate) fn environment(&self) -> [(String, String); 4] {
+    pub(crate) fn environment(&self) -> [(String, String); 5] {
         let cache = self.folder.join("cache").display().to_string();
         let data = self.folder.join("shared").display().to_string();
+        // The user's own hub cache may hold real models, for example after running the demo.
+        let hub_cache = self.folder.join("hub-cache").display().to_string();
         // Nothing listens at HF_ENDPOINT, so any attempt to download a model fails.
         [
             ("OMMA_ENDPOINT", self.endpoint.as_str()),
             ("OMMA_CACHE", &cache),
             ("XDG_DATA_HOME", &data),
+            ("HF_HUB_CACHE", &hub_cache),
             ("HF_ENDPOINT", "http://127.0.0.1:1"),
         ]
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
