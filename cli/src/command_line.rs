@@ -37,8 +37,10 @@ impl Cli {
     pub(crate) fn from_args<T: Into<OsString> + Clone>(
         arguments: impl IntoIterator<Item = T>,
     ) -> Result<Self, clap::Error> {
-        let arguments: Vec<OsString> = arguments.into_iter().map(Into::into).collect();
-        let matches = help::extend(Self::command())
+        let command = help::extend(Self::command());
+        let mut arguments: Vec<OsString> = arguments.into_iter().map(Into::into).collect();
+        search::expand_exclusions(&command, &mut arguments);
+        let matches = command
             .try_get_matches_from(&arguments)
             .map_err(|error| add_collection_tip(error, &arguments))?;
         if let Some((name, subcommand_matches)) = matches.subcommand()
@@ -103,7 +105,7 @@ pub(crate) enum Command {
     /// Indexing is incremental. Run the command again after changes or errors to upload only new and changed files.
     Index(Box<omma_sync::Options>),
     /// Search a collection by text or image
-    Search(search::SearchArgs),
+    Search(Box<search::SearchArgs>),
     /// Recommend images based on liked and disliked examples
     ///
     /// The liked images are clustered into interests, and the results are divided among the interests.
@@ -209,7 +211,7 @@ pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
         Command::Serve(args) => serve::run(&context, *args).await,
         Command::Demo(args) => demo::run(&context, args).await,
         Command::Index(args) => index::run(&context, *args).await,
-        Command::Search(args) => search::run(&context, args).await,
+        Command::Search(args) => search::run(&context, *args).await,
         Command::Recommend(args) => recommend::run(&context, args).await,
         Command::Embed(args) => embed::run(&context, args).await,
         Command::Learn(args) => learn::run(&context, args).await,
@@ -378,6 +380,7 @@ mod tests {
         for valid_args in [
             &["omma", "search", "a.jpg"][..],
             &["omma", "search", "--id", "a"],
+            &["omma", "search", "--keywords", "boot", "--order-by", "-price"],
             &[
                 "omma",
                 "search",
@@ -415,6 +418,8 @@ mod tests {
         }
         for invalid_args in [
             &["omma", "search"][..],
+            &["omma", "search", "--exclude", "snow"],
+            &["omma", "search", "a.jpg", "--copies", "--facet", "brand"],
             &["omma", "search", "--negative-text", "snow"],
             &["omma", "search", "a.jpg", "-k", "0"],
             &["omma", "search", "a.jpg", "--model", "a:0"],

@@ -6,8 +6,8 @@
 //! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
 use omma_proto::v1::{
-    Collection, CreateCollectionRequest, DeleteCollectionRequest, Field, GetCollectionRequest, IndexType,
-    ListCollectionsRequest, Quantization, UpdateCollectionRequest, VectorSpace,
+    AttributeDeclaration, Collection, CreateCollectionRequest, DeleteCollectionRequest, Field, GetCollectionRequest,
+    IndexType, ListCollectionsRequest, Quantization, UpdateCollectionRequest, VectorSpace,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -38,8 +38,14 @@ pub struct CollectionOptions {
     /// The tenant whose quotas the collection counts against. If empty, the server chooses: see
     /// `CreateCollectionRequest.tenant`.
     pub tenant: String,
-    /// Up to 8 additional attributes to include in keyword search.
+    /// Up to 16 additional attributes to include in keyword search. A suffix sets the weight, as in `title^3`.
     pub text_attributes: Vec<String>,
+    /// Up to 4 ISO 639-1 codes of the languages for stemming and stop words, or only `none`. Defaults to English.
+    pub languages: Vec<String>,
+    /// Comma-separated sets of words or phrases that keyword search treats as equivalent, such as `sofa, couch`.
+    pub synonyms: Vec<String>,
+    /// The types to which writes convert the values of these attributes.
+    pub attribute_types: Vec<AttributeDeclaration>,
     /// The target recall@10 of approximate search, from 0.5 to 0.999. Defaults to 0.97.
     pub target_recall: Option<f64>,
 }
@@ -59,6 +65,12 @@ pub struct CollectionChanges {
     pub tenant: Option<String>,
     /// Replaces [`CollectionOptions::text_attributes`].
     pub text_attributes: Option<Vec<String>>,
+    /// Replaces [`CollectionOptions::languages`], unless the list is empty.
+    pub languages: Option<Vec<String>>,
+    /// Replaces [`CollectionOptions::synonyms`].
+    pub synonyms: Option<Vec<String>>,
+    /// Replaces [`CollectionOptions::attribute_types`]. Stored values are not converted.
+    pub attribute_types: Option<Vec<AttributeDeclaration>>,
     /// See [`CollectionOptions::target_recall`].
     pub target_recall: Option<f64>,
 }
@@ -105,6 +117,9 @@ impl Omma {
             expiry_attribute: options.expiry_attribute,
             tenant: options.tenant,
             text_attributes: options.text_attributes,
+            languages: options.languages,
+            synonyms: options.synonyms,
+            attribute_types: options.attribute_types,
             target_recall: options.target_recall,
         };
         let send = |request| async move { self.collection_service().create_collection(request).await };
@@ -163,6 +178,9 @@ impl Omma {
             default_field,
             tenant,
             text_attributes,
+            languages,
+            synonyms,
+            attribute_types,
             target_recall,
         } = changes;
         let request = UpdateCollectionRequest {
@@ -175,6 +193,11 @@ impl Omma {
             // The server reads an empty list as "unchanged", so replacing the list includes clearing the old one.
             clear_text_attributes: text_attributes.is_some(),
             text_attributes: text_attributes.unwrap_or_default(),
+            clear_synonyms: synonyms.is_some(),
+            synonyms: synonyms.unwrap_or_default(),
+            clear_attribute_types: attribute_types.is_some(),
+            attribute_types: attribute_types.unwrap_or_default(),
+            languages: languages.unwrap_or_default(),
             target_recall,
             request_id: new_request_id(),
         };

@@ -26,12 +26,14 @@
 
 mod aliases;
 mod backup;
+pub mod boost;
 mod call;
 mod cluster;
 mod collections;
 mod connect;
 mod duplicates;
 mod error;
+pub mod facet;
 mod fields;
 mod images;
 mod ingest;

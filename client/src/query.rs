@@ -37,6 +37,16 @@ pub fn text(text: impl Into<String>, k: u32) -> Query {
     from_target(Target::Text(text.into()), k)
 }
 
+/// Searches names and text attributes with BM25, without comparing embeddings. Words in quotation marks match only as a
+/// phrase, and `-word` excludes images. To combine keywords with an image or an embedding, set [`Query::keywords`].
+pub fn keywords(keywords: impl Into<String>, k: u32) -> Query {
+    Query {
+        keywords: keywords.into(),
+        k,
+        ..Query::default()
+    }
+}
+
 /// Searches for a weighted combination of up to 16 targets, such as images and texts. A negative weight steers the
 /// results away from its target.
 pub fn targets(targets: impl IntoIterator<Item = (weighted_target::Target, f32)>, k: u32) -> Query {

@@ -1,24 +1,41 @@
-//! Equality keys for attribute values, and a tie-breaking order for facet counts.
+//! The keys under which attributes are indexed and compared, and a tie-breaking order for facet counts.
 
+use omma_proto::attributes::{exact_integer, number, string};
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 use prost::Message;
 
+/// The pseudo attribute name that refers to the image ID.
+pub const ID_ATTRIBUTE: &str = "";
+
+/// Returns the strings of a string or list value, and none for other types.
+pub fn string_values(value: &AttributeValue) -> &[String] {
+    match &value.kind {
+        Some(Kind::StringValue(text)) => std::slice::from_ref(text),
+        Some(Kind::StringListValue(list)) => &list.values,
+        _ => &[],
+    }
+}
+
 /// Returns a key that is identical for equal values. The integer 5 equals the float 5.0.
 pub fn value_key(value: &AttributeValue) -> Vec<u8> {
     match value.kind {
-        Some(Kind::FloatValue(x)) if is_integer(x) => AttributeValue {
-            kind: Some(Kind::IntegerValue(x as i64)),
-        }
-        .encode_to_vec(),
+        Some(Kind::FloatValue(x)) => number(x).encode_to_vec(),
         _ => value.encode_to_vec(),
     }
 }
 
-/// Whether `x` is a whole number that fits into an `i64`.
-fn is_integer(x: f64) -> bool {
-    const I64_LIMIT: f64 = (1u64 << 63) as f64;
-    x.fract() == 0.0 && (-I64_LIMIT..I64_LIMIT).contains(&x)
+/// Splits a list into its distinct members, in an unspecified order. Any other value is its own only member.
+pub fn members(value: &AttributeValue) -> Vec<AttributeValue> {
+    let mut members: Vec<AttributeValue> = match &value.kind {
+        None => Vec::new(),
+        Some(Kind::StringListValue(list)) => list.values.iter().map(string).collect(),
+        Some(Kind::NumberListValue(list)) => list.values.iter().copied().map(number).collect(),
+        Some(_) => vec![value.clone()],
+    };
+    members.sort_by_cached_key(value_key);
+    members.dedup();
+    members
 }
 
 /// A digest that replaces a string where only equality matters.
@@ -47,7 +64,7 @@ pub enum TieBreak {
     /// A string's digest. A shard's in-memory index identifies strings by their digests, so comparing the strings
     /// themselves would require reading them from disk.
     String(StringDigest),
-    /// An absent value, or a list. A list is never a facet value, because each of its strings is counted separately.
+    /// An absent value, or a list. A list is never a facet value, because each of its members is counted separately.
     Other,
 }
 
@@ -56,10 +73,9 @@ pub fn tie_break(value: &AttributeValue) -> TieBreak {
     match &value.kind {
         Some(Kind::BoolValue(value)) => TieBreak::Bool(*value),
         Some(Kind::IntegerValue(n)) => TieBreak::Integer(*n),
-        Some(Kind::FloatValue(x)) if is_integer(*x) => TieBreak::Integer(*x as i64),
-        Some(Kind::FloatValue(x)) => TieBreak::Float(x.to_bits()),
+        Some(Kind::FloatValue(x)) => exact_integer(*x).map_or(TieBreak::Float(x.to_bits()), TieBreak::Integer),
         Some(Kind::TimestampValue(time)) => TieBreak::Time(time.seconds, time.nanos),
         Some(Kind::StringValue(text)) => TieBreak::String(string_digest(text)),
-        Some(Kind::StringListValue(_)) | None => TieBreak::Other,
+        Some(Kind::StringListValue(_) | Kind::NumberListValue(_)) | None => TieBreak::Other,
     }
 }

@@ -3,7 +3,7 @@
 //! | Purpose | Modules |
 //! |---|---|
 //! | Data model | [`ids`], [`schema`], [`file_attributes`], [`embeddings`], [`vector`], [`boxes`], [`duplicates`] |
-//! | Search | [`plan`], [`filter`], [`words`], [`topk`] |
+//! | Search | [`plan`], [`filter`], [`topk`] |
 //! | Cluster | [`slot`], [`session`], [`tenant`], [`models`] |
 //! | Requests | [`error`], [`limits`], [`deadline`], [`retry`], [`rpc_span`] |
 //! | Process | [`shutdown`], [`log_limit`], [`panics`], [`cache`] |
@@ -26,6 +26,8 @@
 #[cfg(feature = "server")]
 pub mod admin;
 pub mod attribute_keys;
+pub mod attribute_order;
+pub mod attribute_types;
 pub mod boxes;
 pub mod cache;
 pub mod deadline;
@@ -64,4 +66,3 @@ pub mod tenant;
 pub mod tls;
 pub mod topk;
 pub mod vector;
-pub mod words;

@@ -75,13 +75,21 @@ pub const MAX_ATTRIBUTES: usize = 64;
 pub const MAX_ATTRIBUTE_NAME_BYTES: usize = 256;
 /// The maximum encoded size of an image's attributes.
 pub const MAX_ATTRIBUTE_BYTES: usize = 64 << 10;
-/// The maximum total number of strings in an image's list attributes. A string takes many times more space in memory
+/// The maximum total number of values in an image's list attributes. A value takes many times more space in memory
 /// than in a message.
-pub const MAX_LIST_STRINGS: usize = 256;
+pub const MAX_LIST_VALUES: usize = 256;
 /// The maximum number of hits per query.
 pub const MAX_K: u32 = 1000;
 /// The default number of hits per query.
 pub const DEFAULT_K: u32 = 10;
+/// The maximum number of boosts per query.
+pub const MAX_BOOSTS: usize = 8;
+/// The maximum number of facets per query.
+pub const MAX_SEARCH_FACETS: usize = 16;
+/// The maximum number of hits that a query's total, facets and sorting cover.
+pub const MAX_TOTAL: usize = 10_000;
+/// The default number of hits that a query's total, facets and sorting cover.
+pub const DEFAULT_MAX_TOTAL: usize = 1000;
 /// The maximum number of images per `UpsertImages` request.
 pub const MAX_UPSERT_IMAGES: usize = 256;
 /// The maximum number of IDs in a request that gets, updates or deletes images.
@@ -98,14 +106,24 @@ pub const MAX_QUERIES: usize = 64;
 pub const MAX_TARGETS: usize = 16;
 /// The maximum number of keywords in a query or a filter condition.
 pub const MAX_WORDS: usize = 32;
+/// The maximum number of languages of a collection.
+pub const MAX_LANGUAGES: usize = 4;
+/// The maximum total size of a collection's synonyms, in bytes.
+pub const MAX_SYNONYM_BYTES: usize = 32 * 1024;
+/// The maximum number of words and phrases in a set of synonyms.
+pub const MAX_SYNONYMS_PER_SET: usize = 20;
 /// Maximum size of the text that is kept from a document page or from OCR, in bytes.
 pub const MAX_EXTRACTED_TEXT_BYTES: usize = 16 << 10;
 /// The maximum number of OCR lines that are stored per image.
 pub const MAX_TEXT_LINES: usize = 512;
-/// The maximum length of the prefix in a `begins with` condition.
+/// The maximum length of the prefix in a `begins with` condition, and of the prefix by which strings are sorted.
 pub const MAX_PREFIX_BYTES: usize = 128;
-/// The maximum number of additional attributes that keyword search covers.
-pub const MAX_TEXT_ATTRIBUTES: usize = 8;
+/// The maximum number of attributes whose types a collection declares.
+pub const MAX_ATTRIBUTE_DECLARATIONS: usize = 64;
+/// The maximum total size of the synonyms and declared attribute types in a cluster, in KiB.
+pub const MAX_SETTINGS_KIB: usize = 2048;
+/// The maximum number of attributes that a collection adds to keyword search, or whose weights it sets.
+pub const MAX_TEXT_ATTRIBUTES: usize = 16;
 /// The maximum length of the name of an additional keyword search attribute, in bytes.
 pub const MAX_TEXT_ATTRIBUTE_NAME_BYTES: usize = 64;
 /// The valid range of a collection's target recall.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use omma_common::admin::Probes;
 use omma_common::limits::{
-    DEFAULT_MAX_IMAGE_BYTES, MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_ID_BYTES, MAX_K, MAX_LIST_STRINGS,
+    DEFAULT_MAX_IMAGE_BYTES, MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_ID_BYTES, MAX_K, MAX_LIST_VALUES,
     MAX_MESSAGE_BYTES, MAX_QUERIES, MAX_UPSERT_IMAGES,
 };
 use omma_common::rpc::InProcessChannel;
@@ -196,10 +196,10 @@ pub struct Limits {
     #[arg(long, value_name = "BYTES", default_value_t = MAX_ATTRIBUTE_BYTES,
           value_parser = parse_in_range(0, MAX_ATTRIBUTE_BYTES))]
     pub max_attribute_bytes: usize,
-    /// Maximum total number of strings in an image's list attributes.
-    #[arg(long, value_name = "STRINGS", default_value_t = MAX_LIST_STRINGS,
-          value_parser = parse_in_range(0, MAX_LIST_STRINGS))]
-    pub max_list_strings: usize,
+    /// Maximum total number of values in an image's list attributes.
+    #[arg(long, value_name = "VALUES", default_value_t = MAX_LIST_VALUES,
+          value_parser = parse_in_range(0, MAX_LIST_VALUES))]
+    pub max_list_values: usize,
     /// Cluster-wide quotas.
     #[command(flatten)]
     pub quotas: QuotaArgs,

@@ -22,6 +22,9 @@ use crate::config::Limits;
 use crate::scatter::event_poll::EventPoll;
 use crate::scatter::hedge::HedgeDelay;
 
+/// The metadata key of an error about a value that cannot be converted to its attribute's declared type.
+pub(crate) const DECLARED_TYPE_KEY: &str = "declared_type";
+
 /// The state shared by all requests.
 #[derive(Debug)]
 pub(crate) struct Coordinator {
@@ -164,27 +167,29 @@ impl Context {
     }
 
     /// Checks whether `error` occurred because `cached_collection` is stale. If the collection has been recreated or
-    /// its fields have changed, returns the current collection for a retry. Otherwise fails with `error`.
+    /// its fields or attribute types have changed, returns the current collection for a retry. Otherwise fails with
+    /// `error`.
     pub(crate) async fn reload_collection(
         &self,
         scope: Scope<'_>,
         cached_collection: &Collection,
         error: ApiError,
     ) -> Result<Arc<Collection>, ApiError> {
+        let same_collection = Scope::CollectionUid(scope.collection_name(), cached_collection.entry.uid);
         let scope = match error.reason {
             // The name may now refer to another collection, so resolve it again.
             Reason::CollectionNotFound => scope,
-            // Only the fields may be stale, so reload the same collection by its UID.
-            Reason::FieldNotFound | Reason::ModelNotReady | Reason::VectorSpaceMismatch => {
-                Scope::CollectionUid(scope.collection_name(), cached_collection.entry.uid)
-            }
+            // Only the fields or the declared attribute types may be stale.
+            Reason::FieldNotFound | Reason::ModelNotReady | Reason::VectorSpaceMismatch => same_collection,
+            _ if error.metadata.iter().any(|(key, _)| *key == DECLARED_TYPE_KEY) => same_collection,
             _ => return Err(error),
         };
 
         self.cluster().fresh_map(self.deadline).await?;
         let current_collection = self.collection(scope).await?;
         let is_unchanged = current_collection.entry.uid == cached_collection.entry.uid
-            && current_collection.entry.fields == cached_collection.entry.fields;
+            && current_collection.entry.fields == cached_collection.entry.fields
+            && current_collection.entry.attribute_types == cached_collection.entry.attribute_types;
         if is_unchanged {
             Err(error)
         } else {

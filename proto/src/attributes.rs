@@ -1,7 +1,7 @@
 //! Constructors for attribute values. An attribute is a key-value pair on an image, which filters can test.
 
 use crate::v1::attribute_value::Kind;
-use crate::v1::{AttributeValue, StringList};
+use crate::v1::{AttributeValue, NumberList, StringList};
 use prost_types::Timestamp;
 
 fn value(kind: Kind) -> AttributeValue {
@@ -38,6 +38,30 @@ pub fn strings<S: Into<String>>(texts: impl IntoIterator<Item = S>) -> Attribute
     value(Kind::StringListValue(StringList {
         values: texts.into_iter().map(Into::into).collect(),
     }))
+}
+
+/// A list of numbers; they must be finite.
+pub fn numbers(values: impl IntoIterator<Item = f64>) -> AttributeValue {
+    value(Kind::NumberListValue(NumberList {
+        values: values.into_iter().collect(),
+    }))
+}
+
+/// An integer if `x` is a whole number in the range of `i64`, and otherwise a float.
+pub fn number(x: f64) -> AttributeValue {
+    exact_integer(x).map_or_else(|| float(x), integer)
+}
+
+/// Returns the integer that equals `x`, if there is one.
+pub fn exact_integer(x: f64) -> Option<i64> {
+    const I64_LIMIT: f64 = (1u64 << 63) as f64;
+    (x.fract() == 0.0 && (-I64_LIMIT..I64_LIMIT).contains(&x)).then_some(x as i64)
+}
+
+/// Returns the float that equals `n`, if there is one.
+pub fn exact_float(n: i64) -> Option<f64> {
+    let nearest = n as f64;
+    (exact_integer(nearest) == Some(n)).then_some(nearest)
 }
 
 /// Parses an RFC 3339 timestamp with a UTC offset, or a plain date, which means midnight UTC.

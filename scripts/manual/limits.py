@@ -34,7 +34,7 @@ FLAG_CELL = re.compile(r"`(--[\w-]+)`")
 CONSTANT_CELL = re.compile(r"fixed <!-- (?:(\S+\.rs): )?(\w+) -->")
 LEADING_NUMBER = re.compile(r"^(?:\d+(?:[,.]\d+)*)?")
 
-FLAG_UNITS = {"MIB": "MiB"}
+FLAG_UNITS = {"KIB": "KiB", "MIB": "MiB"}
 BYTE_UNITS = {"GiB": 1 << 30, "MiB": 1 << 20, "KiB": 1 << 10}
 TIME_UNITS = {"minute": 60, "minutes": 60, "hour": 3600, "hours": 3600, "day": 86400, "days": 86400}
 DURATION_SECONDS = {"from_millis": 0.001, "from_secs": 1, "from_mins": 60, "from_hours": 3600}

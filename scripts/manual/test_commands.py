@@ -89,7 +89,7 @@ def test_the_commands_succeed(page, homes):
     if page.stem == "learning-and-recommendations":
         # Learning needs 40 images, which would slow the other pages down.
         home.add_products(folder, range(10, 26))
-    if page.stem in ("go-and-typescript", "grpc-stubs"):
+    if page.stem in ("go-and-typescript", "grpc-stubs", "product-search"):
         home.add_clone(folder)
     if page.stem == "quickstart":
         home.backdate_files(folder / "Pictures")

@@ -78,6 +78,12 @@ def test_first_client_example_is_short(language):
     assert len(program.splitlines()) <= 30
 
 
+def test_result_page_is_one_short_request():
+    [program] = [block.code for block in blocks(DOCS / "guides/product-search.md") if block.directive == "save search.mts"]
+    assert len(program.splitlines()) <= 30
+    assert program.count("await") == 1
+
+
 def test_every_page_is_in_the_summary():
     assert not set(DOCS.rglob("*.md")) - {SUMMARY, *chapters()}
 

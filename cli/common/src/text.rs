@@ -75,7 +75,7 @@ pub fn hex(bytes: &[u8]) -> String {
 pub fn describe_type(value: &AttributeValue) -> Option<&'static str> {
     Some(match value.kind.as_ref()? {
         Kind::StringValue(_) | Kind::StringListValue(_) => "a string",
-        Kind::IntegerValue(_) | Kind::FloatValue(_) => "a number",
+        Kind::IntegerValue(_) | Kind::FloatValue(_) | Kind::NumberListValue(_) => "a number",
         Kind::BoolValue(_) => "a boolean",
         Kind::TimestampValue(_) => "a timestamp",
     })

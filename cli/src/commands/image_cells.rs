@@ -62,6 +62,10 @@ pub(super) fn format_value(value: &AttributeValue) -> String {
     match &value.kind {
         Some(Kind::StringValue(text)) => shorten(text),
         Some(Kind::StringListValue(list)) => shorten(&list.values.join(",")),
+        Some(Kind::NumberListValue(list)) => {
+            let numbers: Vec<String> = list.values.iter().map(f64::to_string).collect();
+            shorten(&numbers.join(","))
+        }
         Some(Kind::IntegerValue(number)) => number.to_string(),
         Some(Kind::FloatValue(number)) => format_float(*number),
         Some(Kind::BoolValue(flag)) => flag.to_string(),

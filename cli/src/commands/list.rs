@@ -2,13 +2,14 @@
 
 use clap::Args;
 use omma_client::proto::attribute_value::Kind;
-use omma_client::proto::{AttributeCounts, Filter, Image, ImageOrder, Period, ValueCount};
+use omma_client::proto::{AttributeCounts, Filter, Image, ImageOrder, OrderBy, Period, ValueCount};
 use omma_client::{ListOptions, filter};
 use omma_common::limits::MAX_IDS;
 use serde_json::json;
 
 use super::image_table::image_table;
 use super::nothing_found::{print_attribute_hint, required_attributes};
+use super::search::parse_order_by;
 use super::{Context, missing_counts};
 use crate::args::CollectionArg;
 use crate::exit::CliError;
@@ -29,10 +30,10 @@ pub(crate) struct ListArgs {
     /// Only list images whose ID starts with this prefix.
     #[arg(long, value_name = "PREFIX", default_value = "")]
     prefix: String,
-    /// Sort by this numeric or timestamp attribute instead of by ID. Prefix the name with '-' for descending order.
+    /// Sort by this number, timestamp or string instead of by ID. Prefix the name with '-' for descending order.
     /// Images without the attribute are omitted.
-    #[arg(long, value_name = "ATTRIBUTE", allow_hyphen_values = true, value_parser = parse_order)]
-    order_by: Option<ImageOrder>,
+    #[arg(long, value_name = "ATTRIBUTE", allow_hyphen_values = true, value_parser = parse_order_by)]
+    order_by: Option<OrderBy>,
     /// Sort by the time when each image was first stored, newest first. Updates do not change this order.
     #[arg(long, conflicts_with = "order_by")]
     newest: bool,
@@ -69,26 +70,17 @@ pub(crate) struct CountArgs {
     limit: u32,
 }
 
-fn parse_order(text: &str) -> Result<ImageOrder, String> {
-    let (attribute, descending) = text.strip_prefix('-').map_or((text, false), |name| (name, true));
-    match attribute {
-        "" => Err("expected an attribute name".to_owned()),
-        name => Ok(ImageOrder {
-            attribute: name.to_owned(),
-            descending,
-            by_create_time: false,
-            shuffled: false,
-        }),
-    }
-}
-
 pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliError> {
     let omma = context.connect().await?;
     let limit = if args.limit == 0 { usize::MAX } else { args.limit };
 
     let by_create_time = args.newest || args.oldest;
-    let order = if args.order_by.is_some() {
-        args.order_by
+    let order = if let Some(OrderBy { attribute, descending }) = args.order_by {
+        Some(ImageOrder {
+            attribute,
+            descending,
+            ..ImageOrder::default()
+        })
     } else if by_create_time || args.shuffled {
         Some(ImageOrder {
             attribute: String::new(),
@@ -131,11 +123,7 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
     if images.is_empty() {
         // Tell the user if the request names an attribute that no image has, or that has an unsuitable type.
         let attribute_order = options.order.iter().filter(|order| !order.attribute.is_empty());
-        // `print_attribute_hint` takes each attribute with an optional example of the expected type. If there is no
-        // filter to explain the empty result, the sort attribute may have a type that cannot be sorted. In that case,
-        // pass a number as the example.
-        let example_number = options.filter.is_none().then(|| omma_client::attributes::integer(0));
-        let sort_attribute = attribute_order.map(|order| (order.attribute.as_str(), example_number.as_ref()));
+        let sort_attribute = attribute_order.map(|order| (order.attribute.as_str(), None));
         let filter_attributes = options.filter.iter().flat_map(required_attributes);
         print_attribute_hint(&omma, collection, sort_attribute.chain(filter_attributes).collect()).await?;
     }

@@ -3,6 +3,7 @@
 use omma_client::proto::filter::Condition;
 use omma_client::proto::range_condition::{Lower, Upper};
 use omma_client::proto::{AttributeValue, Filter, Image, Query};
+use omma_client::query::MIN_MATCH_RELEVANCE;
 use omma_client::{ClientError, ListOptions, Omma, SearchOptions, filter};
 use omma_common::schema::Schema;
 use omma_proto::v1::query::Target;
@@ -48,6 +49,11 @@ async fn diagnose_query(
             min_score: None,
             min_relevance: None,
             group_by: None,
+            boosts: Vec::new(),
+            include_total: false,
+            facets: Vec::new(),
+            order_by: None,
+            max_total: 0,
             ..query.clone()
         };
         omma.search(collection, query, options)
@@ -56,10 +62,11 @@ async fn diagnose_query(
     };
     // If the query has a hit without its thresholds, report the threshold that this hit misses. The score is the raw
     // similarity. Relevance ranges from 0 to 1, and is comparable across models and queries.
-    if (query.min_score.is_some() || query.min_relevance.is_some())
+    let min_relevance = effective_min_relevance(query);
+    if (query.min_score.is_some() || min_relevance.is_some())
         && let Some(nearest) = search_without_thresholds(1, query.filter.clone()).await?.first()
     {
-        let (metric, actual, minimum) = match nearest.relevance.zip(query.min_relevance) {
+        let (metric, actual, minimum) = match nearest.relevance.zip(min_relevance) {
             Some((relevance, minimum)) if relevance < minimum => ("relevance", relevance, minimum),
             _ => ("score", nearest.score, query.min_score.unwrap_or(LOWEST_SCORE)),
         };
@@ -70,7 +77,7 @@ async fn diagnose_query(
     }
 
     let Some(filter) = &query.filter else {
-        let is_text_query = matches!(query.target, Some(Target::Text(_)));
+        let is_text_query = matches!(query.target, Some(Target::Text(_))) || !query.keywords.is_empty();
         return Ok(if is_text_query {
             "No image matches this text."
         } else {
@@ -79,7 +86,19 @@ async fn diagnose_query(
         .into());
     };
     let hint = diagnose_attributes(omma, collection, required_attributes(filter)).await?;
-    Ok(hint.unwrap_or_else(|| "No other image satisfies the filter.".into()))
+    let fallback = if query.keywords.is_empty() {
+        "No other image satisfies the filter."
+    } else {
+        "No image matches both the keywords and the filter."
+    };
+    Ok(hint.unwrap_or_else(|| fallback.into()))
+}
+
+/// Returns the minimum relevance of a query. A total, facets and sorting imply one, unless the query sets a threshold.
+fn effective_min_relevance(query: &Query) -> Option<f32> {
+    let uses_result_set = query.include_total || !query.facets.is_empty() || query.order_by.is_some();
+    let default = (uses_result_set && query.min_score.is_none()).then_some(MIN_MATCH_RELEVANCE);
+    query.min_relevance.or(default)
 }
 
 /// Prints a hint if no image has one of the `attributes`, or if an attribute has an unexpected type.

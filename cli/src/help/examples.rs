@@ -41,6 +41,9 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "omma search --text IMG_0417.jpg                    # Search for a file name",
             "omma search sunset --group-by video                # Find the best frame of each video",
             "omma search receipt --only-matches --paths         # Print the paths of good matches",
+            "omma search shirt -cotton --order-by price         # Exclude a word, and sort the matches",
+            "omma search boots --facet brand --facet price=50   # Count the matches by brand and price",
+            "omma search boots --boost 'stock > 0' --explain    # Prefer some images, and explain the scores",
         ],
     ),
     (

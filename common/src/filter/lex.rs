@@ -96,13 +96,13 @@ fn read_parameter(rest: &str, offset: usize, bindings: &Filter) -> Result<(Token
         .next()
         .unwrap_or_default();
     let token = match (bindings.parameters.get(name), bindings.list_parameters.get(name)) {
-        (
-            Some(AttributeValue {
-                kind: Some(Kind::StringListValue(list)),
-            }),
-            None,
-        ) => Token::List(list.values.iter().map(attributes::string).collect()),
-        (Some(value), None) => Token::Value(value.clone()),
+        (Some(value), None) => match &value.kind {
+            Some(Kind::StringListValue(list)) => Token::List(list.values.iter().map(attributes::string).collect()),
+            Some(Kind::NumberListValue(list)) => {
+                Token::List(list.values.iter().copied().map(attributes::number).collect())
+            }
+            _ => Token::Value(value.clone()),
+        },
         (None, Some(list)) => Token::List(list.values.clone()),
         (None, None) => {
             return Err(SyntaxError::new(

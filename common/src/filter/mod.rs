@@ -11,9 +11,11 @@
 //!
 //! The documentation of [`Filter`] says which types of values can be compared.
 
+mod declared_types;
 mod lex;
 mod parse;
 
+pub use declared_types::convert_condition;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::range_condition::{Lower, Upper};
 use omma_proto::v1::{
@@ -29,7 +31,7 @@ pub fn decode(encoded: &[u8]) -> Option<Filter> {
         .filter(|filter| filter.condition.is_some())
 }
 
-/// Matches if the attribute equals `value`, or is a list of strings that contains it.
+/// Matches if the attribute equals `value`, or is a list that contains it.
 pub fn equals(attribute: impl Into<String>, value: AttributeValue) -> Filter {
     Filter::from(Condition::Equals(EqualsCondition {
         attribute: attribute.into(),

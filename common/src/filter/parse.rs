@@ -10,8 +10,8 @@ use super::{
     all_of, any_of, at_least, at_most, begins_with, between, equals, exists, greater_than, has_words, ids, is_in,
     less_than, not,
 };
+use crate::attribute_keys::ID_ATTRIBUTE;
 use crate::limits::MAX_ATTRIBUTE_NAME_BYTES;
-use crate::words;
 use omma_proto::attributes;
 
 /// The grammar of [`parse`].
@@ -119,7 +119,25 @@ fn parse_tokens(text: &str, bindings: &Filter) -> Result<Filter, SyntaxError> {
 
 /// A literal, as `(value, day_end)`. For a date, `value` is the start of that day, and `day_end` is the start of the
 /// next day. Other literals have no `day_end`.
-type Literal = (AttributeValue, Option<AttributeValue>);
+pub(super) type Literal = (AttributeValue, Option<AttributeValue>);
+
+/// Returns the literal for the day that begins at `start`.
+pub(super) fn day_literal(start: Timestamp) -> Literal {
+    const SECONDS_PER_DAY: i64 = 24 * 60 * 60;
+    /// The latest valid timestamp. It serves as the end of 9999-12-31, because the next day cannot be represented.
+    const MAX_TIMESTAMP: Timestamp = Timestamp {
+        seconds: 253_402_300_799,
+        nanos: 999_999_999,
+    };
+
+    let seconds = start.seconds + SECONDS_PER_DAY;
+    let end = if seconds > MAX_TIMESTAMP.seconds {
+        MAX_TIMESTAMP
+    } else {
+        Timestamp { seconds, ..start }
+    };
+    (attributes::timestamp(start), Some(attributes::timestamp(end)))
+}
 
 /// Matches values from `start` (inclusive) to `end` (exclusive).
 fn half_open_range(name: String, start: AttributeValue, end: AttributeValue) -> Filter {
@@ -137,7 +155,7 @@ fn is_time(value: &AttributeValue) -> bool {
     matches!(value.kind, Some(Kind::TimestampValue(_)))
 }
 
-fn equals_any(name: String, values: Vec<Literal>) -> Filter {
+pub(super) fn equals_any(name: String, values: Vec<Literal>) -> Filter {
     if values.iter().any(|(_, day_end)| day_end.is_some()) {
         any_of(
             values
@@ -161,8 +179,8 @@ fn to_id_filter(filter: Filter) -> Option<Filter> {
     match filter.condition? {
         Condition::Equals(condition) => Some(ids([id(condition.value?)?])),
         Condition::In(list) => list.values.into_iter().map(id).collect::<Option<Vec<_>>>().map(ids),
-        Condition::HasWords(condition) => Some(has_words(words::ID_ATTRIBUTE, condition.text)),
-        Condition::BeginsWith(condition) => Some(begins_with(words::ID_ATTRIBUTE, condition.text)),
+        Condition::HasWords(condition) => Some(has_words(ID_ATTRIBUTE, condition.text)),
+        Condition::BeginsWith(condition) => Some(begins_with(ID_ATTRIBUTE, condition.text)),
         Condition::Not(part) => to_id_filter(*part).map(not),
         _ => None,
     }
@@ -448,27 +466,12 @@ impl Parser {
 
     /// Parses a literal value.
     fn parse_literal(&mut self) -> Result<Literal, SyntaxError> {
-        const SECONDS_PER_DAY: i64 = 24 * 60 * 60;
-        /// The latest valid timestamp. It serves as the end of 9999-12-31, because the next day cannot be represented.
-        const MAX_TIMESTAMP: Timestamp = Timestamp {
-            seconds: 253_402_300_799,
-            nanos: 999_999_999,
-        };
         let value = match self.peek() {
             Token::Value(value) => value.clone(),
             Token::Day(day_start) => {
-                let day_start = *day_start;
-                let day_end = Timestamp {
-                    seconds: day_start.seconds + SECONDS_PER_DAY,
-                    ..day_start
-                };
-                let day_end = if day_end.seconds > MAX_TIMESTAMP.seconds {
-                    MAX_TIMESTAMP
-                } else {
-                    day_end
-                };
+                let literal = day_literal(*day_start);
                 self.next += 1;
-                return Ok((attributes::timestamp(day_start), Some(attributes::timestamp(day_end))));
+                return Ok(literal);
             }
             Token::Word(word) if word.eq_ignore_ascii_case("true") => attributes::boolean(true),
             Token::Word(word) if word.eq_ignore_ascii_case("false") => attributes::boolean(false),

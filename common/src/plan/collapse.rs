@@ -8,10 +8,9 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use omma_proto::internal::v1::PreviousPages;
 use omma_proto::v1::AttributeValue;
-use omma_proto::v1::attribute_value::Kind;
 
 use super::previous_pages::{Fingerprint, fingerprint, split_fingerprints};
-use crate::attribute_keys::value_key;
+use crate::attribute_keys::{members, value_key};
 
 /// Collapses a ranking by an attribute. Hits must be offered in rank order.
 #[derive(Debug)]
@@ -91,7 +90,7 @@ impl Collapser {
     }
 }
 
-/// Returns the concatenated fingerprints of a hit's values. Each string of a list is a separate value.
+/// Returns the concatenated fingerprints of a hit's values. Each member of a list is a separate value.
 pub fn value_fingerprints(value: Option<&AttributeValue>) -> Bytes {
     distinct_values(value)
         .iter()
@@ -100,28 +99,14 @@ pub fn value_fingerprints(value: Option<&AttributeValue>) -> Bytes {
         .collect()
 }
 
-/// Splits a list into its distinct strings. Any other value is returned as the only element.
 fn distinct_values(value: Option<&AttributeValue>) -> Vec<AttributeValue> {
-    match value.and_then(|value| value.kind.as_ref()) {
-        None => Vec::new(),
-        Some(Kind::StringListValue(list)) => {
-            let text = |text: &String| AttributeValue {
-                kind: Some(Kind::StringValue(text.clone())),
-            };
-            let mut strings: Vec<_> = list.values.iter().map(text).collect();
-            strings.sort_by_cached_key(value_key);
-            strings.dedup();
-            strings
-        }
-        Some(kind) => vec![AttributeValue {
-            kind: Some(kind.clone()),
-        }],
-    }
+    value.map(members).unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
     use omma_proto::v1::StringList;
+    use omma_proto::v1::attribute_value::Kind;
 
     use super::*;
 

@@ -5,9 +5,11 @@
 //!
 //! 1. A *signal* combines the retrievers of one vector field, such as one for whole images and one for regions, by
 //!    taking their highest score. Its *baseline* is the typical score of an unrelated image.
-//! 2. The *visual score* is the weighted sum of the signals. It is reduced if the image does not satisfy the *boost*
-//!    condition, such as having the color that the query names.
+//! 2. The *visual score* is the weighted sum of the signals. It is reduced if the image does not satisfy the *color
+//!    condition*, that is, if it lacks the colors that the query names.
 //! 3. A keyword match adds a bonus to the visual score.
+//!
+//! The result is the *unboosted* score, to which a shard group adds the query's boosts.
 
 use omma_proto::internal::v1::{Fusion, Signal, SignalInput};
 use omma_proto::v1::BoundingBox;
@@ -15,10 +17,9 @@ use omma_proto::v1::BoundingBox;
 /// Scales the amount by which a region's score exceeds the baseline. Regions are discounted because one of them often
 /// matches by chance, such as a patch of floor or sky. docs/guides/region-search.md has the measurement.
 const REGION_FACTOR: f32 = 0.7;
-/// Scales down the score of an image that does not satisfy the boost condition. In tests with queries such as "red
-/// dress", where the condition is the color, factors from 0.3 to 0.6 worked equally well. A higher factor favors a blue
-/// dress over a red shirt.
-const UNBOOSTED_FACTOR: f32 = 0.6;
+/// Scales down the score of an image that does not satisfy the color condition. In tests with queries such as "red
+/// dress", factors from 0.3 to 0.6 worked equally well. A higher factor favors a blue dress over a red shirt.
+const MISSING_COLOR_FACTOR: f32 = 0.6;
 /// If an image matches a keyword, but its visual score is below the baseline, the shortfall is multiplied by this
 /// factor. A low visual score then cannot cancel the keyword bonus, but still breaks ties.
 const BELOW_BASELINE_FACTOR: f32 = 0.05;
@@ -83,7 +84,7 @@ pub fn evaluate_signal(signal: &Signal, scores: &[Option<Score>]) -> Option<Scor
         .reduce(|best, next| if next.value > best.value { next } else { best })
 }
 
-/// Returns the final score of an image. Its region is taken from the first signal that has one.
+/// Returns the unboosted score of an image. Its region is taken from the first signal that has one.
 pub fn fuse(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
     let visual = score_without_bonus(fusion, scores);
     let keyword_score = fusion.bonus.and_then(|bonus| *scores.get(bonus.retriever as usize)?);
@@ -98,11 +99,7 @@ pub fn fuse(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
 
 /// Combines the `visual` score of an image with its `keyword` score. The result increases with both.
 pub fn add_keyword_bonus(fusion: &Fusion, visual: f32, keyword: f32) -> f32 {
-    let baseline: f32 = fusion
-        .signals
-        .iter()
-        .map(|signal| signal.weight * signal.baseline)
-        .sum();
+    let baseline = baseline(fusion);
     // A score below the baseline is raised almost to the baseline. A higher score stays unchanged.
     let adjusted_visual = visual.max(baseline + BELOW_BASELINE_FACTOR * (visual - baseline));
     let bonus = fusion.bonus.unwrap_or_default().weight * keyword;
@@ -126,15 +123,26 @@ pub fn score_without_bonus(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
         };
     }
 
-    // `fusion.boost` is the index of a retriever that only scores the images that satisfy the boost condition.
-    let fails_boost_condition = fusion
-        .boost
-        .is_some_and(|boost| scores.get(boost as usize).is_none_or(Option::is_none));
-    if fails_boost_condition {
-        // For a positive score, this equals multiplying by the factor. Multiplying a negative score would raise it.
-        fused.value -= (1.0 - UNBOOSTED_FACTOR) * fused.value.abs();
+    // The color condition is a retriever that only scores the images that satisfy it.
+    let lacks_color = fusion
+        .color_condition
+        .is_some_and(|retriever| scores.get(retriever as usize).is_none_or(Option::is_none));
+    if lacks_color {
+        fused.value = discount_for_missing_color(fused.value);
     }
     fused
+}
+
+/// Lowers the weighted sum of the signals for an image that fails the color condition. The result increases with it.
+pub fn discount_for_missing_color(score: f32) -> f32 {
+    // For a positive score, this equals multiplying by the factor. Multiplying a negative score would raise it.
+    score - (1.0 - MISSING_COLOR_FACTOR) * score.abs()
+}
+
+/// Returns the weighted sum of the signals for a typical unrelated image.
+pub fn baseline(fusion: &Fusion) -> f32 {
+    let signals = fusion.signals.iter();
+    signals.map(|signal| signal.weight * signal.baseline).sum()
 }
 
 #[cfg(test)]
@@ -188,10 +196,10 @@ mod tests {
     }
 
     #[test]
-    fn unboosted_images_score_lower_even_if_scores_are_negative() {
+    fn images_without_the_color_score_lower_even_if_scores_are_negative() {
         let fusion = Fusion {
             signals: vec![with_regions(1.0, 0.0)],
-            boost: Some(2),
+            color_condition: Some(2),
             bonus: None,
         };
         for score in [0.5, -0.5] {

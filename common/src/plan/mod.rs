@@ -4,6 +4,7 @@
 //! [`GroupHit`]s. The query's *retrievers* find and score images. Its *fusion* computes the final score as a weighted
 //! sum of *signals*, each of which is the best score of one or more retrievers.
 
+pub mod boosts;
 mod collapse;
 pub mod fusion;
 pub mod previous_pages;
@@ -13,7 +14,7 @@ use std::cmp::Ordering;
 use bytes::Bytes;
 pub use collapse::{Collapser, value_fingerprints};
 use omma_proto::internal::v1::retriever::Kind;
-use omma_proto::internal::v1::{Fusion, GroupHit, GroupQuery, Knn, Retriever, Signal, Words};
+use omma_proto::internal::v1::{Fusion, GroupHit, GroupQuery, KeywordQuery, Knn, Retriever, Signal};
 use omma_proto::v1::Filter;
 
 use crate::ids::FieldId;
@@ -36,21 +37,21 @@ pub fn filter_retriever(filter: Filter) -> Retriever {
 }
 
 /// Returns a keyword retriever.
-pub fn keyword_retriever(words: Words) -> Retriever {
+pub fn keyword_retriever(keywords: KeywordQuery) -> Retriever {
     Retriever {
-        kind: Some(Kind::Words(words)),
+        kind: Some(Kind::Keywords(keywords)),
         extra_hits: 0,
     }
 }
 
 /// Returns the index and the keywords of a query's keyword retriever, if it has one.
-pub fn find_keyword_retriever(query: &GroupQuery) -> Option<(usize, &Words)> {
+pub fn find_keyword_retriever(query: &GroupQuery) -> Option<(usize, &KeywordQuery)> {
     query
         .retrievers
         .iter()
         .enumerate()
         .find_map(|(index, retriever)| match &retriever.kind {
-            Some(Kind::Words(words)) => Some((index, words)),
+            Some(Kind::Keywords(keywords)) => Some((index, keywords)),
             _ => None,
         })
 }

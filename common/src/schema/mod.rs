@@ -149,7 +149,7 @@ pub fn incompatible_settings(actual: &Collection, expected: &Collection) -> Vec<
 }
 
 /// Returns the name and the value of each setting that must match for a restore.
-fn describe_settings(collection: &Collection) -> [(&'static str, String); 9] {
+fn describe_settings(collection: &Collection) -> [(&'static str, String); 12] {
     // The pattern is exhaustive, so that a new setting does not compile until it is considered here.
     let Collection {
         quantization: _,
@@ -164,6 +164,9 @@ fn describe_settings(collection: &Collection) -> [(&'static str, String); 9] {
         uid: _,
         tenant: _,
         text_attributes,
+        languages,
+        synonyms,
+        attribute_types,
         vector_space: _,
         default_field: _,
         create_time: _,
@@ -181,6 +184,12 @@ fn describe_settings(collection: &Collection) -> [(&'static str, String); 9] {
         IndexType::Unspecified | IndexType::Auto => "auto",
         IndexType::Hnsw => "hnsw",
     };
+    let types: Vec<_> = attribute_types
+        .iter()
+        .map(|declaration| (&declaration.attribute, declaration.r#type()))
+        .collect();
+    // The synonyms themselves may be too long for an error message.
+    let digest = blake3::hash(format!("{synonyms:?}").as_bytes()).to_string();
     [
         ("its schema", fields.join(" and ")),
         ("embedding_field", format!("{embedding_field:?}")),
@@ -190,6 +199,9 @@ fn describe_settings(collection: &Collection) -> [(&'static str, String); 9] {
         ("keep_gps", keep_gps.to_string()),
         ("image_url", format!("{image_url:?}")),
         ("text_attributes", format!("{text_attributes:?}")),
+        ("languages", format!("{languages:?}")),
+        ("synonyms", format!("{} sets (digest {digest:.12})", synonyms.len())),
+        ("attribute_types", format!("{types:?}")),
         ("expiry_attribute", format!("{expiry_attribute:?}")),
     ]
 }

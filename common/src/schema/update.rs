@@ -23,13 +23,14 @@ pub fn byte_count(attributes: &Attributes) -> usize {
         .sum()
 }
 
-/// The number of strings in all lists.
-pub fn list_string_count(attributes: &Attributes) -> usize {
-    let strings = |value: &AttributeValue| match &value.kind {
+/// The number of values in all lists.
+pub fn list_value_count(attributes: &Attributes) -> usize {
+    let list_length = |value: &AttributeValue| match &value.kind {
         Some(Kind::StringListValue(list)) => list.values.len(),
+        Some(Kind::NumberListValue(list)) => list.values.len(),
         _ => 0,
     };
-    attributes.values().map(strings).sum()
+    attributes.values().map(list_length).sum()
 }
 
 /// Returns the values of `old` after `update`, without checking the update's conditions. `old` only needs to contain
@@ -46,7 +47,7 @@ pub fn apply_update(
     let mut attributes = values::decode_attributes(old.values, ATTRIBUTES).attributes;
     let old_count = attributes.len();
     let old_bytes = byte_count(&attributes);
-    let old_list_strings = list_string_count(&attributes);
+    let old_list_values = list_value_count(&attributes);
 
     // `remove_others` removes every attribute that the update does not set.
     if update.remove_others {
@@ -63,8 +64,8 @@ pub fn apply_update(
     if byte_count(&attributes) > old_bytes.max(limits.max_bytes as usize) {
         return Err(RecordProblem::TooManyBytes);
     }
-    if list_string_count(&attributes) > old_list_strings.max(limits.max_list_strings as usize) {
-        return Err(RecordProblem::TooManyStrings);
+    if list_value_count(&attributes) > old_list_values.max(limits.max_list_values as usize) {
+        return Err(RecordProblem::TooManyListValues);
     }
 
     let mut new_values = old.values.clone();

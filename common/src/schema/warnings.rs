@@ -5,8 +5,8 @@ use omma_proto::v1::FieldKind;
 
 use super::built_in::FILE_ATTRIBUTES;
 use super::values::{Values, decode_attributes, is_text_truncated};
+use crate::attribute_keys::string_values;
 use crate::file_attributes::WARNINGS;
-use crate::words::string_values;
 
 const TRUNCATED_OCR: &str = "the end of the text is not searchable, because the image has more text than OCR reads";
 

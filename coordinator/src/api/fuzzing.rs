@@ -228,8 +228,9 @@ mod tests {
             collection: "c".into(),
             expiry_attribute,
             image_url: None,
-            text_attributes: vec!["name".into()],
-            clear_text_attributes: false,
+            text_attributes: vec!["name^2".into()],
+            languages: vec!["de".into()],
+            synonyms: vec!["tv, television set".into()],
             target_recall: Some(0.9),
             ..Default::default()
         });
@@ -290,6 +291,8 @@ mod tests {
             min_relevance: None,
             group_by,
             accuracy: Some(2.0),
+            boosts: serde_json::from_str(r#"[{"time_decay": {"attribute": "added", "half_life": 60}}]"#).unwrap(),
+            facets: serde_json::from_str(r#"[{"attribute": "size", "boundaries": [5, 10]}]"#).unwrap(),
             ..Default::default()
         }
     }

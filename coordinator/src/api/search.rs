@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::MAX_PAGE_BYTES;
+use omma_common::limits::{DEFAULT_MAX_TOTAL, MAX_PAGE_BYTES, MAX_QUERIES};
 use omma_proto::v1 as pb;
 use prost::Message;
 
@@ -14,13 +14,15 @@ use crate::context::Context;
 use crate::metrics::{FAN_OUT_SECONDS, MERGE_SECONDS};
 use crate::router::GroupReader;
 use crate::scatter::read_consistency::ReadConsistency;
-use crate::search::{self, MAX_CONCURRENT_ENCODINGS, PageToken, Plan, SearchOptions};
+use crate::search::{self, MAX_CONCURRENT_ENCODINGS, PageToken, Plan, QueryInputs, SearchOptions, StatisticsSource};
 use crate::validate::{self, filter};
 
 /// Limits on the total size of all filters in a batch, after parameter substitution. They are needed because each shard
 /// group receives all filters of the batch in one message.
 const MAX_BATCH_FILTER_VALUES: usize = 1 << 17;
 const MAX_BATCH_FILTER_BYTES: usize = 4 << 20;
+/// The maximum sum of `Query.max_total` over the queries of a batch that have a total, facets or sorting.
+const MAX_BATCH_TOTAL: usize = MAX_QUERIES * DEFAULT_MAX_TOTAL;
 
 pub(super) async fn search_one(
     context: Context,
@@ -44,11 +46,10 @@ pub(super) async fn search_one(
         .as_ref()
         .ok_or_else(|| ApiError::invalid_field("query", "must be set"))?;
 
-    let mut plan = search::plan(reader, "query", query).await?;
     // Pagination is stateless: a later page repeats the search, and excludes the hits that the client's token lists.
     let token = PageToken::first_page(&request.collection, &collection, query)
         .resume(&request.page_token, &context.coordinator.limits)?;
-    plan.query.previous_pages.clone_from(&token.previous_pages);
+    let plan = Box::pin(plan_page(reader, options, query, &token)).await?;
     let result = search::execute(reader, &[plan], options)
         .await?
         .pop()
@@ -61,6 +62,20 @@ pub(super) async fn search_one(
         histogram.observe_duration(duration.unwrap_or_default().try_into().unwrap_or_default());
     }
     Ok(response)
+}
+
+/// Plans the page of a search that starts at `token`.
+async fn plan_page(
+    reader: GroupReader<'_>,
+    options: SearchOptions<'_>,
+    query: &pb::Query,
+    token: &PageToken,
+) -> Result<Plan, ApiError> {
+    let inputs = QueryInputs::new(reader, "query", query)?;
+    let statistics = StatisticsSource::new([&inputs], options).resume(token.keyword_statistics.as_deref());
+    let mut plan = search::plan(reader, "query", query, &inputs, &statistics).await?;
+    plan.start_at(token);
+    Ok(plan)
 }
 
 pub(super) async fn batch_search(
@@ -82,13 +97,17 @@ pub(super) async fn batch_search(
         read_consistency,
     };
 
+    let first_page = |query| PageToken::first_page(&request.collection, &collection, query);
+    let tokens: Vec<_> = request.queries.iter().map(first_page).collect();
     // Planning embeds the queries. It gets an earlier deadline, which leaves time to run the queries that are ready.
     let plans = plan_all(
         GroupReader {
             context: &context.with_deadline(context.deadline.for_batch_items()),
             ..reader
         },
+        options,
         &request.queries,
+        &tokens,
     )
     .await?;
     Box::pin(fail_if_collection_is_stale(reader, &plans)).await?;
@@ -112,7 +131,7 @@ pub(super) async fn batch_search(
     };
     let mut results = Vec::new();
     let mut remaining_bytes = MAX_PAGE_BYTES;
-    for (query, error) in request.queries.iter().zip(errors) {
+    for (token, error) in tokens.into_iter().zip(errors) {
         if let Some(error) = error {
             results.push(failure(error));
             continue;
@@ -126,7 +145,6 @@ pub(super) async fn batch_search(
         }
 
         let available_bytes = remaining_bytes;
-        let token = PageToken::first_page(&request.collection, &collection, query);
         let page = result.into_page(reader, options, token, &mut remaining_bytes).await?;
         let page_bytes = page.encoded_len();
         if page.truncated || page_bytes > available_bytes {
@@ -151,45 +169,85 @@ fn response_full_error() -> ApiError {
     ApiError::new(Reason::MessageTooLarge, message).with_limit("page bytes", MAX_PAGE_BYTES)
 }
 
-/// Returns a plan or an error for each query. Fails as a whole only if the filters are too large in total.
-async fn plan_all(reader: GroupReader<'_>, queries: &[pb::Query]) -> Result<Vec<Result<Plan, ApiError>>, ApiError> {
-    let plan = |(i, query)| async move {
-        search::plan(reader, &format!("queries[{i}]"), query)
+/// Returns a plan or an error for each query. Fails as a whole only if the queries are too large in total.
+async fn plan_all(
+    reader: GroupReader<'_>,
+    options: SearchOptions<'_>,
+    queries: &[pb::Query],
+    tokens: &[PageToken],
+) -> Result<Vec<Result<Plan, ApiError>>, ApiError> {
+    // Analyze all queries first, so that one fan-out can collect their keyword statistics.
+    let path = |i: usize| format!("queries[{i}]");
+    let mut all_inputs = Vec::new();
+    for (i, query) in queries.iter().enumerate() {
+        all_inputs.push(QueryInputs::new(reader, &path(i), query));
+        // With many synonyms, one analysis can take milliseconds.
+        tokio::task::yield_now().await;
+    }
+    let all_inputs = &all_inputs;
+    let statistics = &StatisticsSource::new(all_inputs.iter().flatten(), options);
+
+    let plan = |i: usize| async move {
+        let inputs = all_inputs[i].as_ref().map_err(ApiError::clone)?;
+        let mut plan = search::plan(reader, &path(i), &queries[i], inputs, statistics)
             .await
-            .map_err(ApiError::retryable_if_timed_out)
+            .map_err(ApiError::retryable_if_timed_out)?;
+        plan.start_at(&tokens[i]);
+        Ok::<_, ApiError>(plan)
     };
-    let mut plan_stream = futures::stream::iter(queries.iter().enumerate().map(plan).collect::<Vec<_>>())
-        .buffered(MAX_CONCURRENT_ENCODINGS);
+    let pending_plans: Vec<_> = (0..queries.len()).map(plan).collect();
+    let mut plan_stream = futures::stream::iter(pending_plans).buffered(MAX_CONCURRENT_ENCODINGS);
 
     let mut plans = Vec::new();
-    let mut filter_value_count = 0;
-    let mut filter_bytes = 0;
+    let mut batch_size = BatchSize::default();
     while let Some(plan) = plan_stream.next().await {
-        if let Some(query_filter) = plan.as_ref().ok().and_then(|plan| plan.query.filter.as_ref()) {
-            filter_value_count += filter::list_value_count(query_filter);
-            filter_bytes += query_filter.encoded_len();
+        if let Ok(plan) = &plan {
+            batch_size.add(plan);
+            batch_size.check()?;
         }
+        plans.push(plan);
+    }
+    Ok(plans)
+}
+
+/// The sizes that are limited for a batch as a whole.
+#[derive(Default)]
+struct BatchSize {
+    filter_values: usize,
+    filter_bytes: usize,
+    max_total: usize,
+}
+
+impl BatchSize {
+    fn add(&mut self, plan: &Plan) {
+        for plan_filter in plan.filters() {
+            self.filter_values += filter::list_value_count(plan_filter);
+            self.filter_bytes += plan_filter.encoded_len();
+        }
+        self.max_total += plan.max_total();
+    }
+
+    fn check(&self) -> Result<(), ApiError> {
+        let limit = |name, max| validate::NamedLimit { name, max };
         validate::check_limit(
             "queries",
-            filter_value_count,
-            validate::NamedLimit {
-                name: "batch filter values",
-                max: MAX_BATCH_FILTER_VALUES,
-            },
+            self.filter_values,
+            limit("batch filter values", MAX_BATCH_FILTER_VALUES),
             |count| format!("have filters with at least {count} values"),
         )?;
         validate::check_limit(
             "queries",
-            filter_bytes,
-            validate::NamedLimit {
-                name: "batch filter bytes",
-                max: MAX_BATCH_FILTER_BYTES,
-            },
+            self.filter_bytes,
+            limit("batch filter bytes", MAX_BATCH_FILTER_BYTES),
             |count| format!("have filters of at least {count} bytes"),
         )?;
-        plans.push(plan);
+        validate::check_limit(
+            "queries",
+            self.max_total,
+            limit("batch result set hits", MAX_BATCH_TOTAL),
+            |count| format!("have a combined max_total of at least {count} hits"),
+        )
     }
-    Ok(plans)
 }
 
 /// Fails the whole batch if an item failed because the cached collection is stale, so that the request is retried.

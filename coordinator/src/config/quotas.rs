@@ -9,7 +9,7 @@
 
 use omma_common::limits::{
     MAX_ALIASES, MAX_BACKGROUND_FIELDS, MAX_CLUSTER_SUBSCRIPTIONS, MAX_COLLECTIONS, MAX_FILTER_JOBS, MAX_JOBS,
-    MAX_PROJECTION_BYTES, MAX_SUBSCRIPTION_BYTES,
+    MAX_PROJECTION_BYTES, MAX_SETTINGS_KIB, MAX_SUBSCRIPTION_BYTES,
 };
 use omma_proto::internal::v1::Quotas;
 
@@ -52,6 +52,10 @@ pub struct QuotaArgs {
     #[arg(long, value_name = "MIB", default_value_t = MAX_SUBSCRIPTION_MIB,
           value_parser = parse_in_range(0, MAX_SUBSCRIPTION_MIB))]
     pub max_subscription_mib: usize,
+    /// Maximum total size of the synonyms and declared attribute types of all collections in the cluster.
+    #[arg(long, value_name = "KIB", default_value_t = MAX_SETTINGS_KIB,
+          value_parser = parse_in_range(0, MAX_SETTINGS_KIB))]
+    pub max_settings_kib: usize,
 }
 
 impl From<QuotaArgs> for Quotas {
@@ -65,6 +69,7 @@ impl From<QuotaArgs> for Quotas {
             projection_mib: flags.max_projection_mib as u64,
             subscriptions: flags.max_subscriptions as u64,
             subscription_mib: flags.max_subscription_mib as u64,
+            settings_kib: flags.max_settings_kib as u64,
             ..Self::default()
         }
     }

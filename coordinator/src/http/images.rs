@@ -11,10 +11,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_BOXES, MAX_FIELDS, MAX_LIST_STRINGS, MAX_UPSERT_IMAGES};
-use omma_common::words::is_one_edit_apart;
+use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_BOXES, MAX_FIELDS, MAX_LIST_VALUES, MAX_UPSERT_IMAGES};
+use omma_common::schema::update::list_value_count;
 use omma_proto::attributes::{parse_timestamp, string, strings, timestamp};
-use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::new_image::Data;
 use omma_proto::{json, v1 as pb};
 use prost::Message;
@@ -171,7 +170,7 @@ fn check_not_an_option(name: &str) -> Result<(), ApiError> {
     let option = WRITE_OPTIONS.into_iter().find(|option| {
         let option = normalize(option);
         option == normalized_name
-            || (option.len() >= MIN_LENGTH_FOR_TYPOS && is_one_edit_apart(&option, &normalized_name))
+            || (option.len() >= MIN_LENGTH_FOR_TYPOS && strsim::osa_distance(&option, &normalized_name) == 1)
     });
     let Some(option) = option else { return Ok(()) };
 
@@ -276,12 +275,8 @@ fn images_from_form(form: &Form) -> Result<Vec<pb::NewImage>, ApiError> {
 
     // The attributes are cloned for each file before the RPC validates them, so reject oversized attributes now. The
     // factor of 2 leaves room for the overhead of the protobuf encoding.
-    let list_lengths = template.attributes.values().map(|value| match &value.kind {
-        Some(Kind::StringListValue(list)) => list.values.len(),
-        _ => 0,
-    });
-    if template.encoded_len() > 2 * MAX_ATTRIBUTE_BYTES || list_lengths.sum::<usize>() > MAX_LIST_STRINGS {
-        let limits = format!("{MAX_ATTRIBUTE_BYTES} bytes, and {MAX_LIST_STRINGS} strings in lists");
+    if template.encoded_len() > 2 * MAX_ATTRIBUTE_BYTES || list_value_count(&template.attributes) > MAX_LIST_VALUES {
+        let limits = format!("{MAX_ATTRIBUTE_BYTES} bytes, and {MAX_LIST_VALUES} values in lists");
         return Err(ApiError::invalid_field(
             "attributes",
             format!("are too large: an image may have {limits}"),

@@ -19,7 +19,7 @@ struct ListQuery {
     id_prefix: String,
     /// Sorts by creation time, or by a hash of the ID (`shuffled`), which makes the first page a random sample.
     order: Option<Order>,
-    /// Sorts by a number or timestamp attribute. Prefix its name with `-` for descending order.
+    /// Sorts by an attribute. Prefix its name with `-` for descending order.
     order_by: Option<String>,
     /// The maximum number of images per page: 1 to 1000, default 100. A shorter page is not necessarily the last one.
     page_size: i32,

@@ -12,6 +12,7 @@ pub(crate) mod duplicates;
 mod endpoint;
 mod error;
 pub(crate) mod events;
+mod facets;
 mod form;
 mod gateway;
 mod id_path;

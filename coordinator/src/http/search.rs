@@ -6,20 +6,23 @@
 use std::collections::BTreeSet;
 
 use omma_common::error::ApiError;
-use omma_common::limits::{MAX_QUERIES, MAX_TARGETS, MAX_VECTOR_FIELDS};
+use omma_common::filter;
+use omma_common::limits::{MAX_BOOSTS, MAX_QUERIES, MAX_SEARCH_FACETS, MAX_TARGETS, MAX_VECTOR_FIELDS};
 use omma_proto::v1::query::Target;
 use omma_proto::{json, v1 as pb};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 
 use super::boxes::JsonBox;
 use super::endpoint::{BodyKind, Endpoint, schema_properties};
+use super::facets::JsonFacet;
 use super::gateway::RestCall;
 use super::images::decode_base64;
-use super::request::{NO_FIELD_PATH_PREFIX, RestRequest, repeated_parameter_error};
+use super::request::{NO_FIELD_PATH_PREFIX, RestRequest, check_json_complexity, repeated_parameter_error};
 use super::response::RestResult;
 
-/// A search query. Set exactly one of `image`, `embedding`, `image_id`, `text` and `targets`.
+/// A search query. Set one of `image`, `embedding`, `image_id`, `text` and `targets`, or `keywords`, or both.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Query")]
@@ -31,6 +34,8 @@ struct JsonQuery {
     image_id: Option<String>,
     /// A text query. It is matched against the images' content, the text recognized in them, and their names.
     text: Option<String>,
+    /// Text for keyword search (BM25) that is not embedded. It can accompany an image or an embedding, or stand alone.
+    keywords: Option<String>,
     /// Searches with only this region of the query image.
     r#box: Option<JsonBox>,
     /// Up to 16 targets, which are combined as a weighted sum.
@@ -67,6 +72,21 @@ struct JsonQuery {
     without_regions: bool,
     /// Searches as if the image `image_id` had never been indexed. Used to measure recall.
     treat_as_unseen: bool,
+    /// Up to 8 boosts, which raise or lower hits by their attributes.
+    #[serde(deserialize_with = "json::list_of::<_, _, MAX_BOOSTS>")]
+    boosts: Vec<pb::Boost>,
+    /// Returns the size of the result set: the best hits, up to `max_total`. With this option, `facets` or `order_by`,
+    /// `min_relevance` defaults to 0.5 if the model is calibrated.
+    include_total: bool,
+    /// Up to 16 facets of the result set. An attribute's name stands for its 10 most frequent values.
+    #[serde(deserialize_with = "json::list_of::<_, _, MAX_SEARCH_FACETS>")]
+    facets: Vec<JsonFacet>,
+    /// Sorts the result set by an attribute. Prefix its name with `-` for descending order.
+    order_by: Option<String>,
+    /// The maximum size of the result set: 1 to 10,000, default 1000.
+    max_total: Option<u32>,
+    /// Returns the parts of each hit's score, and the work of each step.
+    explain: bool,
     /// Returns the attributes of the hits.
     include_attributes: bool,
     /// Returns only these attributes of the hits: up to 64.
@@ -101,18 +121,59 @@ impl WeightedField {
     }
 }
 
-/// The form of [`JsonQuery::fields`] in query strings and multipart forms.
+/// The form of a [`JsonQuery`]'s lists of objects in query strings and multipart forms.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-struct FieldParameters {
+struct ListParameters {
     /// A field to search, as `NAME` or `NAME:WEIGHT`. Repeat the parameter to fuse several fields into one ranking.
     field: Vec<String>,
+    /// A boost, as a filter expression or a JSON object. The parameter can be repeated.
+    #[serde(deserialize_with = "json::list_of::<_, _, MAX_BOOSTS>")]
+    boost: Vec<String>,
+    /// A facet, as an attribute name or a JSON object. The parameter can be repeated.
+    #[serde(deserialize_with = "json::list_of::<_, _, MAX_SEARCH_FACETS>")]
+    facet: Vec<String>,
+}
+
+/// Parses the values of the repeated parameter `name`. Each is a JSON object, or else is passed to `from_shorthand`.
+fn parse_objects<T: DeserializeOwned>(
+    name: &str,
+    values: &[String],
+    from_shorthand: fn(&str) -> T,
+) -> Result<Vec<T>, ApiError> {
+    check_json_complexity(name, values.concat().as_bytes())?;
+    let parse = |text: &String| {
+        if !text.trim_start().starts_with('{') {
+            return Ok(from_shorthand(text));
+        }
+        serde_json::from_str(text).map_err(|error| ApiError::invalid_field(name, format!("cannot be read: {error}")))
+    };
+    values.iter().map(parse).collect()
+}
+
+fn filter_boost(expression: &str) -> pb::Boost {
+    pb::Boost {
+        filter: Some(filter::text(expression, [])),
+        ..Default::default()
+    }
+}
+
+/// Parses `NAME`, or `-NAME` for descending order.
+fn parse_order_by(text: &str) -> pb::OrderBy {
+    pb::OrderBy {
+        attribute: text.strip_prefix('-').unwrap_or(text).to_owned(),
+        descending: text.starts_with('-'),
+    }
+}
+
+fn non_empty_or<T>(list: Vec<T>, default: Vec<T>) -> Vec<T> {
+    if list.is_empty() { default } else { list }
 }
 
 /// Returns the schema of the search routes' query parameters.
 fn parameter_schema(generator: &mut SchemaGenerator) -> Schema {
     let mut schemas = schema_properties(JsonQuery::json_schema(generator));
-    schemas.extend(schema_properties(FieldParameters::json_schema(generator)));
+    schemas.extend(schema_properties(ListParameters::json_schema(generator)));
     json_schema!({ "properties": schemas })
 }
 
@@ -162,6 +223,18 @@ impl JsonTarget {
 }
 
 impl JsonQuery {
+    /// Reads a query from the query string and the text fields of a form.
+    fn from_parameters(rest_request: &RestRequest) -> Result<Self, ApiError> {
+        let ListParameters { field, boost, facet } = rest_request.parse_parameters()?;
+        let fields = field.iter().map(|text| WeightedField::parse(text));
+        Ok(Self {
+            fields: fields.collect::<Result<_, _>>()?,
+            boosts: parse_objects("boost", &boost, filter_boost)?,
+            facets: parse_objects("facet", &facet, JsonFacet::from_attribute)?,
+            ..rest_request.parse_parameters()?
+        })
+    }
+
     /// Fills the unset options of this query from `defaults`.
     fn with_defaults(self, defaults: Self) -> Self {
         Self {
@@ -173,11 +246,8 @@ impl JsonQuery {
             without_regions: self.without_regions || defaults.without_regions,
             treat_as_unseen: self.treat_as_unseen || defaults.treat_as_unseen,
             targets: self.targets,
-            fields: if self.fields.is_empty() {
-                defaults.fields
-            } else {
-                self.fields
-            },
+            keywords: self.keywords.or(defaults.keywords),
+            fields: non_empty_or(self.fields, defaults.fields),
             k: if self.k == 0 { defaults.k } else { self.k },
             filter: self.filter.or(defaults.filter),
             min_score: self.min_score.or(defaults.min_score),
@@ -194,6 +264,12 @@ impl JsonQuery {
             },
             collapse_duplicates: self.collapse_duplicates || defaults.collapse_duplicates,
             include_hidden: self.include_hidden || defaults.include_hidden,
+            boosts: non_empty_or(self.boosts, defaults.boosts),
+            include_total: self.include_total || defaults.include_total,
+            facets: non_empty_or(self.facets, defaults.facets),
+            order_by: self.order_by.or(defaults.order_by),
+            max_total: self.max_total.or(defaults.max_total),
+            explain: self.explain || defaults.explain,
             include_attributes: self.include_attributes || defaults.include_attributes,
             attribute_names: [self.attribute_names, defaults.attribute_names].concat(),
             include_thumbnail: self.include_thumbnail || defaults.include_thumbnail,
@@ -255,6 +331,13 @@ impl JsonQuery {
             r#box: self.r#box.map(|json_box| json_box.0),
             without_regions: self.without_regions,
             treat_as_unseen: self.treat_as_unseen,
+            keywords: self.keywords.unwrap_or_default(),
+            boosts: self.boosts,
+            include_total: self.include_total,
+            facets: self.facets.into_iter().map(|facet| facet.0).collect(),
+            order_by: self.order_by.as_deref().map(parse_order_by),
+            max_total: self.max_total.unwrap_or_default(),
+            explain: self.explain,
         })
     }
 }
@@ -263,12 +346,7 @@ impl JsonQuery {
 /// file. Options in a JSON body override those in the query string.
 fn build_request(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
     rest_request.check_parameter_names()?;
-    let mut json_query: JsonQuery = rest_request.parse_parameters()?;
-    let FieldParameters { field } = rest_request.parse_parameters()?;
-    json_query.fields = field
-        .iter()
-        .map(|text| WeightedField::parse(text))
-        .collect::<Result<_, _>>()?;
+    let mut json_query = JsonQuery::from_parameters(rest_request)?;
     if rest_request.is_json() {
         let body = rest_request.parse_json_body::<JsonQuery>()?;
         // Overriding one filter with the other would return images that the client meant to exclude.
@@ -301,10 +379,10 @@ fn build_request(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiErr
         }
         query.target = Some(Target::Image(image));
     }
-    if query.target.is_none() && query.targets.is_empty() {
+    if query.target.is_none() && query.targets.is_empty() && query.keywords.is_empty() {
         return Err(ApiError::invalid_field(
             "image",
-            "is missing: set one of image, text, embedding, image_id and targets",
+            "is missing: set one of image, text, keywords, embedding, image_id and targets",
         ));
     }
     Ok(pb::SearchRequest {

@@ -5,13 +5,13 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::error::ApiError;
-use omma_common::filter::begins_with;
+use omma_common::filter::{begins_with, exists};
 use omma_common::ids::FieldId;
 use omma_common::limits::MAX_PAGE_BYTES;
 use omma_common::schema::Schema;
 use omma_common::schema::built_in::LAST_RESERVED_ID;
-use omma_common::words;
 use omma_proto::internal::v1::{self as node, GroupImage};
 use omma_proto::v1::{self as pb, Filter};
 use prost::Message;
@@ -48,7 +48,6 @@ pub(crate) async fn read_page(
     select_fields: impl Fn(Schema) -> Vec<FieldId>,
 ) -> Result<Page, ApiError> {
     let read_consistency = validate::read_consistency(request.consistency, &request.session_tokens)?;
-    let filter = filter::validate("filter", request.filter.as_ref())?;
     if !request.id_prefix.is_empty() {
         validate::image_id("id_prefix", &request.id_prefix)?;
     }
@@ -73,6 +72,7 @@ pub(crate) async fn read_page(
         }
     };
 
+    let filter = filter::validate("filter", request.filter.as_ref(), &collection.entry.attribute_types)?;
     let page_size = pages::validate_page_size(request.page_size)?;
     let reader = GroupReader {
         context,
@@ -82,7 +82,7 @@ pub(crate) async fn read_page(
     // Deduplication keeps one copy of an image visible (the kept copy), and marks the other copies as hidden. A hidden
     // copy may only be left out of the list if its kept copy is listed, so the kept copy must have the ID prefix too.
     let kept_copy_requirements = node::GetKeptCopiesRequest {
-        filter: (!request.id_prefix.is_empty()).then(|| begins_with(words::ID_ATTRIBUTE, &request.id_prefix)),
+        filter: (!request.id_prefix.is_empty()).then(|| begins_with(ID_ATTRIBUTE, &request.id_prefix)),
         ..Default::default()
     };
     let group_request = node::ListGroupRequest {
@@ -112,12 +112,14 @@ pub(crate) async fn read_page(
         .map(|last_key| page_token_after(request, &collection, &last_key))
         .unwrap_or_default();
     let found_nothing = images.is_empty() && next_page_token.is_empty();
-    let unmatched_filter = if found_nothing {
-        group_request.filter.as_ref()
+    // Images without the sort attribute are not listed, so it acts as another filter.
+    let sort_filter = sort_attribute.filter(|name| !name.is_empty()).map(exists);
+    let unmatched_filters: Vec<&Filter> = if found_nothing {
+        group_request.filter.iter().chain(&sort_filter).collect()
     } else {
-        None
+        Vec::new()
     };
-    let hints = unknown_attributes::find_hints(reader, unmatched_filter.as_slice()).await;
+    let hints = unknown_attributes::find_hints(reader, &unmatched_filters).await;
     Ok(Page {
         collection,
         images,

@@ -72,6 +72,7 @@ pub(super) async fn search(
     let request = map.prepare_request(&SearchGroupsRequest {
         header: Some(collection.request_header(groups.first()?.group_id)),
         queries: request.queries.clone(),
+        keyword_queries: request.keyword_queries.clone(),
         consistency: read_consistency.consistency as i32,
         field_ids: request.field_ids.clone(),
         client: context.client.0,

@@ -64,7 +64,7 @@ impl EncodedQuery<'_> {
 #[derive(Debug, Default)]
 pub(super) struct EncodingDetails {
     /// Images that match this filter rank higher. It tests for the colors in the query.
-    pub(super) boost: Option<Filter>,
+    pub(super) color_condition: Option<Filter>,
     /// The words that are not in the model's vocabulary.
     pub(super) unknown_words: Vec<String>,
     /// The words that the text encoder considers everyday vocabulary. Keyword search gives them a lower score in file
@@ -108,7 +108,10 @@ impl<'a> QueryEncoder<'a> {
             _ => Box::pin(self.encode_weighted(targets, calibration)).await?,
         };
 
-        if query.embedding.is_none() && query.details.boost.is_none() && query.details.unknown_words.is_empty() {
+        if query.embedding.is_none()
+            && query.details.color_condition.is_none()
+            && query.details.unknown_words.is_empty()
+        {
             return Err(ApiError::invalid_field(
                 format!("{path}.targets"),
                 "cancel each other out",
@@ -165,7 +168,7 @@ impl<'a> QueryEncoder<'a> {
             ..EncodingDetails::default()
         };
         let mut embeddings = Vec::new();
-        let mut boosts = Vec::new();
+        let mut color_conditions = Vec::new();
         for ((embedding, details), target) in encodings.into_iter().zip(targets) {
             if let Some(bytes) = embedding {
                 let embedding = vector::from_bytes(&bytes)
@@ -176,13 +179,13 @@ impl<'a> QueryEncoder<'a> {
                     is_text: is_text(target),
                 });
             }
-            if let Some(boost) = details.boost {
-                boosts.push(if target.weight < 0.0 { not(boost) } else { boost });
+            if let Some(colors) = details.color_condition {
+                color_conditions.push(if target.weight < 0.0 { not(colors) } else { colors });
             }
             merged_details.unknown_words.extend(details.unknown_words);
             merged_details.common_words.extend(details.common_words);
         }
-        merged_details.boost = (!boosts.is_empty()).then(|| all_of(boosts));
+        merged_details.color_condition = (!color_conditions.is_empty()).then(|| all_of(color_conditions));
 
         // Both are `None` if there are no embeddings, as for a query of color words only, or if they cancel out.
         let (sum, scale) = combine::weighted_sum(&embeddings, calibration, self.field.dimension()).unzip();
@@ -386,7 +389,7 @@ impl From<node::EncodeTextResponse> for EncodedTarget {
         let node::EncodeTextResponse {
             encoding,
             unknown_words,
-            boost,
+            color_condition,
             common_words,
         } = response;
         let embedding = match encoding {
@@ -398,7 +401,7 @@ impl From<node::EncodeTextResponse> for EncodedTarget {
         Self {
             embedding,
             details: EncodingDetails {
-                boost,
+                color_condition,
                 unknown_words,
                 common_words,
                 ..EncodingDetails::default()

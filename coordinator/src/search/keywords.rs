@@ -1,154 +1,175 @@
 //! Adds keyword search to a plan: the words of the query are matched against file names, attributes and OCR text.
 
-use omma_common::limits::MAX_WORDS;
+use std::collections::BTreeSet;
+
 use omma_common::plan;
-use omma_common::words::{self, DEFAULT_ATTRIBUTES, tokenize_query};
-use omma_proto::internal::v1::{Bonus, GroupHit, ScoreScale, Word, Words};
-use omma_proto::v1::TextMatch;
-use omma_proto::v1::weighted_target::Target;
+use omma_proto::internal::v1::{Bonus, GroupHit, KeywordAttribute, KeywordQuery, KeywordStatistics, ScoreScale};
+use omma_text::{HYBRID_MIN_SCORE, QueryAnalyzer, Scorer, tokenize};
 
-use super::{Plan, query_parser};
+use super::Plan;
 use crate::cluster_map::Collection;
-use crate::validate::QueryTarget;
 
-/// The score bonus for a perfect keyword match, as a multiple of the model's score span. The span is the match
-/// threshold minus the typical score of unrelated images. With this bonus, a perfect keyword match outranks all
-/// semantic hits, whereas a weak keyword match ranks among them.
-const PERFECT_MATCH_BONUS: f32 = 3.0;
+/// The bonus for a keyword score of 1, as a multiple of the [`score_span`]. With this bonus, a full keyword match
+/// outranks the semantic hits, whereas a partial match ranks among them.
+const MAX_BONUS: f32 = 3.0;
 /// The span to assume for an uncalibrated model.
 const DEFAULT_SPAN: f32 = 0.1;
 /// The span for a query that consists only of color words, such as "red". Such a query has no embedding, and its score
 /// only says whether an image has these colors.
 const COLOR_SPAN: f32 = 0.5;
+/// The scale of a search by keywords alone. A keyword match has the same relevance as it has in a hybrid search, if the
+/// image is visually unrelated.
+const KEYWORD_SCALE: ScoreScale = ScoreScale {
+    unrelated_score: 0.0,
+    match_threshold: 1.0 / MAX_BONUS,
+};
+
+/// Where the keywords of a query come from.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum KeywordSource {
+    /// The client has set `Query.keywords`.
+    Explicit,
+    /// The keywords are the words of the text targets, which have this fraction of the targets' positive weights.
+    Targets { text_share: f32 },
+}
 
 /// The keywords of a query, and their weight in the hybrid score.
-pub(super) struct KeywordQuery {
-    words: Words,
+#[derive(Debug, Clone)]
+pub(super) struct Keywords {
+    pub(super) query: KeywordQuery,
+    source: KeywordSource,
     weight: f32,
 }
 
-impl KeywordQuery {
-    /// Extracts the keywords from the texts among `targets`, the weighted images and texts that make up the query.
-    /// Returns `None` if there are no keywords, or if `weight` is 0.
-    ///
-    /// `common_words` are the words that the text encoder considers everyday vocabulary.
-    pub(super) fn new(
-        collection: &Collection,
-        targets: &[QueryTarget],
-        common_words: &[String],
-        weight: f32,
-    ) -> Option<Self> {
-        let mut words = Vec::<Word>::new();
-        let mut text_weight = 0.0;
-        let mut total_weight = 0.0;
-        for target in targets.iter().filter(|target| target.weight > 0.0) {
-            total_weight += target.weight;
-            let Target::Text(text) = &target.input else { continue };
-            text_weight += target.weight;
-            for (part, is_quoted) in query_parser::quoted_parts(text) {
-                for text in tokenize_query(part) {
-                    if words.len() < MAX_WORDS && words.iter().all(|word| word.text != text) {
-                        words.push(Word {
-                            is_common: common_words.contains(&text),
-                            text,
-                            is_quoted,
-                            ..Word::default()
-                        });
-                    }
-                }
-            }
-        }
-        // Let adjacent words also match their concatenation, as in the file name "newyork.jpg".
-        words::add_compounds(&mut words);
+impl Keywords {
+    /// Analyzes `text` with the settings of `collection`. Returns `None` if it has no terms.
+    pub(super) fn new(collection: &Collection, text: &str, source: KeywordSource, weight: f32) -> Option<Self> {
+        let query = analyzer(collection).keywords(text)?;
+        Some(Self { query, source, weight })
+    }
 
-        let attributes = searched_attributes(collection);
-        // If the query also has an image, the text only refines it, so keyword matches should count for less. Scale
-        // their weight by the square of the text's share of the query.
-        let weight = weight * f32::powi(text_weight / total_weight, 2);
-        (weight > 0.0 && !words.is_empty()).then_some(Self {
-            words: Words { words, attributes },
-            weight,
-        })
+    /// Returns the keywords with their final weights. `common_words` are the words of the query that the text encoder
+    /// considers everyday vocabulary.
+    pub(super) fn with_statistics(mut self, statistics: &KeywordStatistics, common_words: &[String]) -> Self {
+        if let KeywordSource::Targets { text_share } = self.source {
+            self.weight *= text_target_factor(&self.query, text_share, common_words);
+        }
+        omma_text::apply_statistics(&mut self.query, statistics, common_words);
+        self
     }
 
     /// Adds the keyword retriever to a semantic search plan.
-    pub(super) fn add_to(self, plan: &mut Plan) {
-        let has_vector_retriever = plan.vector_signals().next().is_some();
-        let span = if has_vector_retriever {
-            plan.scale
-                .map_or(DEFAULT_SPAN, |scale| scale.match_threshold - scale.unrelated_score)
-        } else {
-            COLOR_SPAN
-        };
+    pub(super) fn add_to(mut self, plan: &mut Plan) {
+        // A few words of a description occur in unrelated file names by chance. Explicit keywords always count.
+        if matches!(self.source, KeywordSource::Targets { .. }) {
+            self.query.min_score = HYBRID_MIN_SCORE;
+        }
+
         let bonus = Bonus {
             retriever: plan.query.retrievers.len() as u32,
-            weight: self.weight * PERFECT_MATCH_BONUS * span,
+            weight: self.weight * MAX_BONUS * score_span(plan),
         };
         plan.query.fusion.get_or_insert_default().bonus = Some(bonus);
-        plan.query.retrievers.push(plan::keyword_retriever(self.words));
+        plan.query.retrievers.push(plan::keyword_retriever(self.query));
     }
 
     /// Returns a plan for keyword search only.
     pub(super) fn into_plan(self) -> Plan {
-        // Keyword scores range from 0 to 1. Choose the threshold so that a perfect score is `PERFECT_MATCH_BONUS` times
-        // the span, as it is in hybrid search.
-        let scale = Some(ScoreScale {
-            unrelated_score: 0.0,
-            match_threshold: 1.0 / PERFECT_MATCH_BONUS,
-        });
         Plan {
-            query: plan::single_retriever_query(plan::keyword_retriever(self.words), Plan::UNSET_LIMIT),
-            scale,
+            query: plan::single_retriever_query(plan::keyword_retriever(self.query), Plan::UNSET_LIMIT),
+            scale: Some(KEYWORD_SCALE),
             ..Plan::default()
         }
     }
 }
 
-/// Returns the attributes that keyword search covers in a collection.
+/// Returns the factor for the keyword bonus of a text that has `text_share` of a query's weight.
+///
+/// Beside an image, everyday words such as "blue" only refine the search, so their matches count for little. A name or
+/// a code identifies what the user wants, and counts fully unless the text has less weight than the image.
+fn text_target_factor(query: &KeywordQuery, text_share: f32, common_words: &[String]) -> f32 {
+    let required_terms = query.terms.iter().filter(|term| !term.is_optional);
+    let mut tokens = required_terms.flat_map(|term| tokenize(&term.text));
+    if tokens.all(|token| common_words.contains(&token)) {
+        text_share.powi(2)
+    } else {
+        (2.0 * text_share).min(1.0)
+    }
+}
+
+/// Returns the unit of keyword bonuses and boosts: the match threshold minus the typical score of unrelated images.
+pub(super) fn score_span(plan: &Plan) -> f32 {
+    let is_keyword_only = plan::find_keyword_retriever(&plan.query).is_some_and(|(position, _)| position == 0);
+    if !is_keyword_only && plan.vector_signals().next().is_none() {
+        return COLOR_SPAN;
+    }
+    plan.scale
+        .map_or(DEFAULT_SPAN, |scale| scale.match_threshold - scale.unrelated_score)
+}
+
+/// Returns an analyzer with the languages, synonyms and text attributes of a collection.
+pub(super) fn analyzer(collection: &Collection) -> QueryAnalyzer {
+    let entry = &collection.entry;
+    QueryAnalyzer::new(&entry.languages, &entry.synonyms, weighted_attributes(collection))
+}
+
+/// Returns the names of the attributes that keyword search covers in a collection.
 pub(super) fn searched_attributes(collection: &Collection) -> Vec<String> {
-    let ocr_fields = collection
+    let attributes = weighted_attributes(collection);
+    attributes.into_iter().map(|attribute| attribute.name).collect()
+}
+
+fn weighted_attributes(collection: &Collection) -> Vec<KeywordAttribute> {
+    let ocr_fields: Vec<_> = collection
         .schema()
         .user_fields()
         .filter(|field| field.is_ocr_text())
-        .map(|field| field.name.clone());
-    let mut attributes = Vec::from(DEFAULT_ATTRIBUTES.map(str::to_owned));
-    for name in collection.entry.text_attributes.iter().cloned().chain(ocr_fields) {
-        if !attributes.contains(&name) {
-            attributes.push(name);
-        }
-    }
-    attributes
+        .map(|field| field.name.clone())
+        .collect();
+    omma_text::searched_attributes(&collection.entry.text_attributes, &ocr_fields)
 }
 
 /// Returns the keywords of a plan, if it has any.
-pub(super) fn from_plan(plan: &Plan) -> Option<&Words> {
-    plan::find_keyword_retriever(&plan.query).map(|(_, words)| words)
+pub(super) fn from_plan(plan: &Plan) -> Option<&KeywordQuery> {
+    plan::find_keyword_retriever(&plan.query).map(|(_, keywords)| keywords)
 }
 
 /// Returns the words of the query that the model does not know, and that no hit matches as a keyword either.
 pub(super) fn unmatched_unknown_words(plan: &Plan, hits: &[GroupHit]) -> Vec<String> {
-    if plan.unknown_words.is_empty() {
-        return Vec::new();
+    let mut unknown_words = plan.unknown_words.clone();
+    if !unknown_words.is_empty()
+        && let Some(query) = from_plan(plan)
+    {
+        let matched_tokens = matched_tokens(query, hits);
+        unknown_words.retain(|word| !tokenize(word).iter().all(|token| matched_tokens.contains(token)));
     }
+    unknown_words
+}
 
-    let mut hit_words = std::collections::BTreeSet::new();
+/// Returns the tokens of the query terms that match at least one hit.
+fn matched_tokens(query: &KeywordQuery, hits: &[GroupHit]) -> BTreeSet<String> {
     let matches = hits.iter().flat_map(|hit| &hit.matches);
-    for text in matches.flat_map(|TextMatch { words, .. }| words) {
-        words::tokenize_document(text, |word| {
-            hit_words.insert(word.to_owned());
-        });
-    }
+    let matched_texts: BTreeSet<_> = matches.map(|text_match| text_match.words.join(" ")).collect();
 
-    let keywords = from_plan(plan).map_or(&[][..], |keywords| &keywords.words);
-    let occurs_in_hits = |keyword: &Word| hit_words.iter().any(|word| words::match_word(keyword, word).is_some());
-    let is_matched = |text: String| {
-        keywords
-            .iter()
-            .any(|keyword| keyword.text == text && occurs_in_hits(keyword))
-    };
-    plan.unknown_words
+    let scorer = Scorer::new(query);
+    let terms: BTreeSet<_> = matched_texts
         .iter()
-        .filter(|word| !tokenize_query(word).into_iter().all(is_matched))
-        .cloned()
-        .collect()
+        .flat_map(|text| scorer.matching_terms(text))
+        .collect();
+    terms.into_iter().flat_map(tokenize).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn beside_an_image_a_code_counts_more_than_an_everyday_word() {
+        let factor = |text: &str, text_share| {
+            let query = QueryAnalyzer::default().keywords(text).unwrap();
+            text_target_factor(&query, text_share, &["blue".to_owned()])
+        };
+        assert_eq!([factor("in blue", 1.0), factor("in blue", 0.5)], [1.0, 0.25]);
+        assert_eq!([factor("CX-2020-L", 0.5), factor("CX-2020-L", 0.25)], [1.0, 0.5]);
+    }
 }

@@ -7,6 +7,8 @@
 //! A shard group's response says nothing about images that rank below its last hit, so hits are only accepted down to
 //! that cutoff. The next round repeats the query without the accepted hits. Each round adds at least one hit.
 
+use std::time::Instant;
+
 use omma_common::plan::{self, Collapser, by_rank};
 use omma_proto::internal::v1::{GroupHit, GroupHits, GroupQuery};
 
@@ -56,6 +58,7 @@ impl HitMerger {
 
     /// Merges the hits that all shard groups have returned for [`HitMerger::next_query`].
     pub(super) fn add_round(&mut self, groups: Vec<GroupHits>) {
+        let started = Instant::now();
         let limit = self.query.limit as usize;
         let previous_count = self.ranking.hits.len();
         // A shard group that has returned `limit` hits may have more. The cutoff is the best-ranked last hit of any
@@ -68,11 +71,13 @@ impl HitMerger {
             .min_by(|a, b| by_rank(a, b))
             .cloned();
 
-        let mut candidates = Vec::new();
+        let candidate_count: usize = groups.iter().map(|group| group.hits.len()).sum();
+        let mut candidates = Vec::with_capacity(candidate_count);
         let extra_candidates = &mut self.ranking.extra_candidates;
-        for GroupHits { hits, extra_hits } in groups {
-            candidates.extend(hits);
-            extra_candidates.extend(extra_hits);
+        for group in groups {
+            candidates.extend(group.hits);
+            extra_candidates.extend(group.extra_hits);
+            self.ranking.steps.add_all(group.steps);
         }
 
         if self.query.collapse.is_none() {
@@ -91,6 +96,7 @@ impl HitMerger {
 
         let hit_count = self.ranking.hits.len();
         self.is_complete = cutoff.is_none() || hit_count == limit || hit_count == previous_count;
+        self.ranking.steps.record("merge", started, candidate_count);
     }
 
     /// Accepts `hit`, unless the ranking is full or one of the hit's attribute values already has enough hits.

@@ -54,6 +54,14 @@ impl<'a> SearchOptions<'a> {
         })
     }
 
+    /// Returns the options for retrieving hits that are not sent to the client.
+    pub(super) fn without_attributes(self) -> Self {
+        Self {
+            include_attributes: false,
+            ..self
+        }
+    }
+
     /// Removes the attributes that the request did not ask for.
     pub(super) fn select_attributes(self, mut attributes: Attributes) -> Attributes {
         attributes.retain(|name, _| self.attribute_names.is_empty() || self.attribute_names.contains(name));

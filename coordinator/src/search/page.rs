@@ -9,6 +9,7 @@ use omma_common::schema::image::scalar_field_values;
 use omma_common::schema::values::{Values, user_and_file_attributes};
 use omma_proto::v1 as pb;
 
+use super::statistics::QueryStatistics;
 use super::{PageToken, SearchOptions};
 use crate::reads::{get, pages};
 use crate::router::GroupReader;
@@ -28,11 +29,16 @@ pub(super) struct PageHit {
 #[derive(Debug, Default)]
 pub(crate) struct PlanResult {
     pub(super) hits: Vec<PageHit>,
-    /// Whether there are `k` hits, so that another page may follow.
-    pub(super) has_k_hits: bool,
+    /// Whether another page may follow.
+    pub(super) has_more: bool,
+    pub(super) all_groups_responded: bool,
+    /// The attributes to boost, count or sort by that may be misspelled, because the hits do not prove that they exist.
+    pub(super) unconfirmed_attributes: Vec<String>,
     /// Set if no model could encode the query, and keyword search found nothing either. The search fails with this
     /// error.
     pub(crate) encoding_error: Option<ApiError>,
+    /// The BM25 statistics that later pages must use.
+    pub(super) keyword_statistics: Option<Box<QueryStatistics>>,
     /// The response, without its hits and page token.
     pub(super) response: pb::SearchResponse,
 }
@@ -44,20 +50,22 @@ impl PlanResult {
         self,
         reader: GroupReader<'_>,
         options: SearchOptions<'_>,
-        token: PageToken,
+        mut token: PageToken,
         remaining_bytes: &mut usize,
     ) -> Result<pb::SearchResponse, ApiError> {
         let Self {
             mut hits,
-            has_k_hits,
+            has_more,
             encoding_error,
+            keyword_statistics,
             response,
+            ..
         } = self;
         if let Some(error) = encoding_error {
             return Err(error);
         }
 
-        let mut page_bytes = 0;
+        let mut page_bytes: usize = response.facets.iter().map(pages::encoded_size).sum();
         let mut fitting_count = 0;
         for batch in hits.chunks_mut(get::BATCH_SIZE_WITH_BLOBS) {
             // Thumbnails are fetched only now, in a separate request. Returning them with the candidates of each shard
@@ -86,7 +94,8 @@ impl PlanResult {
         *remaining_bytes = remaining_bytes.saturating_sub(page_bytes);
         let truncated = fitting_count < hits.len();
         hits.truncate(fitting_count);
-        let next_page_token = if has_k_hits || truncated {
+        let next_page_token = if has_more || truncated {
+            token.keyword_statistics = keyword_statistics;
             token.next_token(&hits)
         } else {
             String::new()

@@ -9,13 +9,18 @@ use std::time::Duration;
 
 use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
+use omma_common::plan::by_rank;
 use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::{GetKeptCopiesRequest, GroupHit, GroupQuery, Knn, ScoreScale, Signal};
-use omma_proto::v1::{Filter, ParsedQuery, SearchTimings};
+use omma_proto::v1::{Filter, ParsedQuery, SearchStep, SearchTimings};
 
 use super::report::FanOutReport;
-use super::{SearchOptions, keywords};
+use super::stages::QueryStages;
+use super::statistics::QueryStatistics;
+use super::steps::Steps;
+use super::{PageToken, SearchOptions, boosts, keywords};
 use crate::router::{GroupReader, ScatterRequest};
+use crate::validate::ResultSetOptions;
 
 /// Everything that is needed to execute one query.
 #[derive(Debug, Default)]
@@ -32,16 +37,60 @@ pub(crate) struct Plan {
     pub(crate) unknown_words: Vec<String>,
     /// The date ("in 2019") and the negation ("without a hat") that were parsed from the query text.
     pub(super) parsed_query: Option<ParsedQuery>,
+    /// The number of boosts at the end of `query.boosts` that follow from the query text. See [`super::text_boosts`].
+    pub(super) text_boost_count: usize,
+    /// The BM25 statistics with which the keywords are scored, for the token of the next page.
+    pub(super) keyword_statistics: Option<Box<QueryStatistics>>,
     /// Why no model could encode the query text. The search fails with this error unless keyword search finds
     /// something.
     pub(super) encoding_error: Option<ApiError>,
     /// The timings of the query image or text that took longest to encode.
     pub(super) timings: SearchTimings,
+    /// The work that planning has done besides encoding, for `Query.explain`.
+    pub(super) steps: Vec<SearchStep>,
+    /// Set if the requested page needs a total, facets or sorting.
+    pub(super) result_set: Option<Box<ResultSetPlan>>,
 }
 
 impl Plan {
     /// A placeholder for `query.limit`, which the executor sets for each retrieval.
     pub(super) const UNSET_LIMIT: usize = 0;
+
+    /// Makes the plan return the page that starts at `token`.
+    pub(crate) fn start_at(&mut self, token: &PageToken) {
+        self.query.previous_pages.clone_from(&token.previous_pages);
+        boosts::set_default_origin(&mut self.query.boosts, token.decay_origin.unwrap_or_default());
+
+        // Only the first page has a total and facets, so later pages need the result set only for sorting.
+        let is_sorted = self
+            .result_set
+            .as_ref()
+            .is_some_and(|set| set.options.order_by.is_some());
+        if token.previous_pages.is_some() && !is_sorted {
+            self.result_set = None;
+        }
+    }
+
+    /// Returns the query's filter, and the filters of its boosts.
+    pub(crate) fn filters(&self) -> impl Iterator<Item = &Filter> {
+        let boost_filters = self.query.boosts.iter().filter_map(|boost| boost.filter.as_ref());
+        self.query.filter.iter().chain(boost_filters)
+    }
+
+    /// Returns the maximum size of the result set, or 0 if the plan has none.
+    pub(crate) fn max_total(&self) -> usize {
+        self.result_set.as_ref().map_or(0, |set| set.options.max_total)
+    }
+
+    /// Returns the steps that ran while the plan was built.
+    pub(super) fn planning_steps(&self) -> Vec<SearchStep> {
+        let encode = self.timings.encode.map(|duration| SearchStep {
+            name: "encode".to_owned(),
+            duration: Some(duration),
+            ..SearchStep::default()
+        });
+        encode.into_iter().chain(self.steps.iter().cloned()).collect()
+    }
 
     /// Returns how many hits must be retrieved, so that the last stage can output `k` hits.
     pub(super) fn candidate_count(&self) -> usize {
@@ -79,20 +128,29 @@ impl Plan {
     /// only drops a hidden copy if the kept copy meets these conditions, and can thus be returned instead.
     pub(super) fn kept_copy_requirements(&self) -> GetKeptCopiesRequest {
         GetKeptCopiesRequest {
-            words: keywords::from_plan(self).cloned(),
+            keywords: keywords::from_plan(self).cloned(),
+            excluded_keywords: self.query.excluded_keywords.clone(),
             field_ids: self.vector_signals().map(|(_, knn)| knn.field_id).collect(),
             ..Default::default()
         }
     }
 
     /// Returns the condition that ranks matching images above others, if the plan has one.
-    pub(crate) fn boost(&self) -> Option<&Filter> {
-        let position = self.query.fusion.as_ref()?.boost?;
+    pub(crate) fn color_condition(&self) -> Option<&Filter> {
+        let position = self.query.fusion.as_ref()?.color_condition?;
         match &self.query.retrievers.get(position as usize)?.kind {
             Some(Kind::Condition(filter)) => Some(filter),
             _ => None,
         }
     }
+}
+
+/// The part of a plan that computes the total, facets and sort order. See [`super::result_set`].
+#[derive(Debug)]
+pub(super) struct ResultSetPlan {
+    pub(super) options: ResultSetOptions,
+    /// The plan's stages. Some decide which hits belong to the result set, and others only reorder a page.
+    pub(super) stages: QueryStages,
 }
 
 /// One evaluation of a plan's query by all shard groups.
@@ -107,6 +165,9 @@ pub(super) struct Retrieval {
 /// A step after the merge that reorders or drops hits. Stages never change scores.
 #[tonic::async_trait]
 pub(super) trait Stage: std::fmt::Debug + Send + Sync {
+    /// The stage's name in `SearchResponse.steps`.
+    fn name(&self) -> &'static str;
+
     /// Returns how many hits the stage needs in order to output `output_count` hits.
     fn candidate_count(&self, output_count: usize) -> usize {
         output_count
@@ -169,9 +230,18 @@ pub(super) struct Ranking {
     pub(super) verified_ids: HashSet<String>,
     /// The time that geometric verification took, if it ran.
     pub(super) rerank_time: Option<Duration>,
+    /// The work of the retrieval.
+    pub(super) steps: Steps,
 }
 
 impl Ranking {
+    /// Sorts the hits by score, except that verified hits come before all others.
+    pub(super) fn sort_verified_first(&mut self) {
+        let is_verified = |hit: &GroupHit| self.verified_ids.contains(&hit.id);
+        self.hits
+            .sort_by(|a, b| is_verified(b).cmp(&is_verified(a)).then_with(|| by_rank(a, b)));
+    }
+
     /// Returns the IDs of the first `limit` hits.
     pub(super) fn top_ids(&self, limit: usize) -> Vec<String> {
         self.hits.iter().take(limit).map(|hit| hit.id.clone()).collect()

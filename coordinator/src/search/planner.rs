@@ -4,49 +4,37 @@
 //! find and score images on each shard group, and of stages, which rerank or drop the merged hits on the coordinator.
 //! A hit's relevance is its score, calibrated to the range from 0 to 1.
 
-use futures::future::join_all;
+use omma_common::duplicates;
 use omma_common::error::{ApiError, Reason};
-use omma_common::filter::{all_of, any_has_words, any_of};
-use omma_common::schema::FieldView;
-use omma_common::{duplicates, plan};
+use omma_common::filter::all_of;
 use omma_proto::internal::v1::{Collapse, GroupQuery, ScoreScale};
 use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 use prost::Message;
 
-use super::encode::{EncodedQuery, QueryEncoder};
-use super::field_selection::select_fields;
-use super::keywords::{self, KeywordQuery};
-use super::plan::Stage;
-use super::stages::{Diversify, DropHidden, Verify};
-use super::{Plan, Threshold, query_parser, retrievers};
+use super::hybrid::{self, HybridPlan};
+use super::inputs::QueryInputs;
+use super::plan::ResultSetPlan;
+use super::stages::{Diversify, DropHidden, QueryStages, Verify};
+use super::statistics::StatisticsSource;
+use super::{Plan, Threshold, boosts, keywords};
 use crate::reads::hidden;
 use crate::router::GroupReader;
-use crate::validate::{self, QueryTarget, filter};
+use crate::validate::{self, QueryTarget, ResultSetOptions, filter};
 
-/// Converts scores to relevance for a query that consists only of a date. All of its hits score 1. That is so far above
-/// this match threshold that their relevance is 1 too.
-const DATE_ONLY_SCALE: ScoreScale = ScoreScale {
-    unrelated_score: 0.0,
-    match_threshold: 0.1,
-};
+/// The minimum relevance of a result set if the query sets no minimum. Vector search gives every image a score, so
+/// without a minimum, totals and facets would mostly count unrelated images.
+const DEFAULT_RESULT_SET_RELEVANCE: f32 = 0.5;
 
 /// Validates a query, encodes its targets, and builds its plan. `path` is the query's location in the request.
-pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Plan, ApiError> {
-    let mut targets = validate::targets(path, query, &reader.context.coordinator.limits)?;
-    let (parsed_query, date_filter) = query_parser::parse_targets(&mut targets, query.parse_dates);
-    let text_weight = validate::text_weight(&format!("{path}.text_weight"), query.text_weight)?;
-
-    // Also accept the date as keywords: scans and screenshots have no capture time, and "2019" may mean IMG_2019.
-    let date_keyword_filter = parsed_query
-        .iter()
-        .filter(|_| text_weight > 0.0)
-        .filter_map(query_parser::date_keywords)
-        .map(|date| any_has_words(&keywords::searched_attributes(reader.collection), date));
-    let date_filter = date_filter.map(|time_filter| any_of(date_keyword_filter.chain([time_filter])));
-
-    let mut plan = build_plan(reader, path, query, targets, date_filter, text_weight).await?;
-    plan.parsed_query = parsed_query;
+pub(crate) async fn plan(
+    reader: GroupReader<'_>,
+    path: &str,
+    query: &pb::Query,
+    inputs: &QueryInputs,
+    statistics: &StatisticsSource<'_>,
+) -> Result<Plan, ApiError> {
+    let mut plan = Box::pin(build_plan(reader, path, query, inputs, statistics)).await?;
 
     // Deduplication keeps one copy of an image visible (the kept copy), and marks the other copies as hidden. If the
     // filter excludes hidden copies, rewrite it to exclude only those whose kept copy this search can return.
@@ -63,180 +51,142 @@ pub(crate) async fn plan_semantic_only(
     path: &str,
     query: &pb::Query,
 ) -> Result<Plan, ApiError> {
-    let targets = validate::targets(path, query, &reader.context.coordinator.limits)?;
-    let date_filter = None;
-    let text_weight = 0.0;
-    build_plan(reader, path, query, targets, date_filter, text_weight).await
+    let inputs = QueryInputs::semantic_only(reader, path, query)?;
+    build_plan(reader, path, query, &inputs, &StatisticsSource::default()).await
 }
 
-/// Builds the plan for validated `targets`, which may only be empty if a `date_filter` was parsed from the query text.
 async fn build_plan(
     reader: GroupReader<'_>,
     path: &str,
     query: &pb::Query,
-    targets: Vec<QueryTarget>,
-    date_filter: Option<pb::Filter>,
-    text_weight: f32,
+    inputs: &QueryInputs,
+    statistics: &StatisticsSource<'_>,
 ) -> Result<Plan, ApiError> {
-    let limits = &reader.context.coordinator.limits;
-    let field_path = |name: &str| format!("{path}.{name}");
-    let filter = validate_filter(reader, &field_path("filter"), query)?;
-    let k = validate::k(&field_path("k"), query.k, limits)?;
-    let min_score = validate::min_score(&field_path("min_score"), query.min_score)?;
-    let min_relevance = validate::min_relevance(&field_path("min_relevance"), query.min_relevance)?;
-    let accuracy = validate::accuracy(&field_path("accuracy"), query.accuracy)?;
-    let diversity = validate::diversity(&field_path("diversity"), query.diversity)?;
-    let collapse = resolve_collapse(reader, path, query)?;
+    let options = QueryOptions::new(reader, path, query)?;
+    let mut hybrid_plan = hybrid::build(reader, path, query, inputs, statistics).await?;
+    hybrid_plan.plan.query.collapse.clone_from(&options.collapse);
 
-    let drop_hidden = DropHidden::new(query.include_hidden, filter.as_ref()).map(boxed);
-    let filter = [filter, date_filter.clone()]
-        .into_iter()
-        .flatten()
-        .reduce(|query_filter, date_filter| all_of([query_filter, date_filter]));
-    // The query text was only a date, so there is nothing to embed. Return the images from that period.
-    if targets.is_empty()
-        && let Some(date_filter) = &date_filter
-    {
-        let date_query = GroupQuery {
-            filter,
-            collapse,
-            ..plan::single_retriever_query(plan::filter_retriever(date_filter.clone()), Plan::UNSET_LIMIT)
-        };
-        return Ok(Plan {
-            query: date_query,
-            k,
-            scale: Some(DATE_ONLY_SCALE),
-            stages: drop_hidden.into_iter().collect(),
-            ..Plan::default()
-        });
+    // A plan has no retrievers if nothing in the query can be searched for. It then queries no shard group.
+    let mut stages = QueryStages::default();
+    if !hybrid_plan.plan.query.retrievers.is_empty() {
+        hybrid_plan.plan.k = options.k;
+        stages = options.select_stages(path, &inputs.targets, &mut hybrid_plan)?;
     }
 
-    // Regions are parts of a stored image that have their own embeddings. A query that has only text ignores them: they
-    // do not improve its results, and text scores are calibrated on whole images.
-    let with_regions = !query.without_regions
-        && targets
-            .iter()
-            .any(|target| target.weight > 0.0 && !matches!(target.input, Target::Text(_)));
-    let supports_text = |field: FieldView| {
-        reader
-            .context
-            .cluster()
-            .model_traits(field)
-            .is_none_or(|traits| traits.supports_text)
-    };
-    let fields = select_fields(path, reader.collection, &query.fields, &targets, supports_text)?;
-    let encodings = encode(reader, path, &fields, &targets, with_regions).await;
-
-    // The query words that a text encoder considers everyday vocabulary. Keyword search scores them lower in file
-    // names, and allows no typos in them.
-    let common_words: Vec<_> = encodings
-        .iter()
-        .flatten()
-        .flat_map(|encoding| &encoding.details.common_words)
-        .cloned()
-        .collect();
-    let keyword_query = KeywordQuery::new(reader.collection, &targets, &common_words, text_weight);
-    let (mut plan, encodings) = hybrid_plan(encodings, keyword_query, &targets, with_regions)?;
-    if plan.query.retrievers.is_empty() {
-        return Ok(plan);
-    }
-
-    let stored_image_id = |target: &QueryTarget| match &target.input {
-        Target::ImageId(id) => Some(id.clone()),
-        _ => None,
-    };
+    let mut plan = hybrid_plan.plan;
+    let score_span = keywords::score_span(&plan);
+    let filters = options.filter.into_iter().chain(plan.query.filter.take());
+    let mut all_boosts = options.boosts;
+    all_boosts.extend_from_slice(&inputs.text_boosts);
+    plan.text_boost_count = inputs.text_boosts.len();
     plan.query = GroupQuery {
-        filter,
-        collapse,
-        accuracy,
-        excluded_ids: targets.iter().filter_map(stored_image_id).collect(),
+        filter: filters.reduce(|query_filter, date_filter| all_of([query_filter, date_filter])),
+        accuracy: options.accuracy,
+        excluded_ids: inputs.targets.iter().filter_map(stored_image_id).collect(),
         treat_as_unseen: query.treat_as_unseen,
+        min_unboosted_score: stages.min_score_for_shard_groups(&all_boosts),
+        boosts: all_boosts,
+        explain: query.explain,
         ..plan.query
     };
-
-    let is_crop = targets.iter().any(|target| target.crop.is_some());
-    let verify = Verify::new(&mut plan.query, &encodings, with_regions, is_crop);
-    let threshold = Threshold::new(min_score, min_relevance, plan.scale).ok_or_else(|| {
-        ApiError::invalid_field_with_reason(
-            Reason::NotCalibrated,
-            field_path("min_relevance"),
-            "cannot be used: the model is not calibrated for such a query",
-        )
-    })?;
-    let (first_field, _weight) = fields[0];
-    let primary_field = encodings.first().map_or(first_field, |encoding| encoding.field);
-    let diversify = Diversify::new(primary_field, k, diversity);
-    let stages = [
-        drop_hidden,
-        verify.map(boxed),
-        Some(boxed(threshold)),
-        diversify.map(boxed),
-    ];
-    Ok(Plan {
-        k,
-        stages: stages.into_iter().flatten().collect(),
-        ..plan
-    })
+    boosts::scale_weights(&mut plan.query.boosts, score_span);
+    plan.stages = stages.to_list();
+    plan.result_set = options
+        .result_set
+        .map(|options| Box::new(ResultSetPlan { options, stages }));
+    Ok(plan)
 }
 
-fn validate_filter(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Option<pb::Filter>, ApiError> {
-    let Some(filter) = filter::validate(path, query.filter.as_ref())? else {
-        return Ok(None);
-    };
-    // Substituting parameters can make the filter much larger than the request.
-    reader
-        .context
-        .memory
-        .reserve(filter.encoded_len() + filter::list_value_count(&filter) * size_of::<pb::AttributeValue>())?;
-    Ok(Some(filter))
+/// The validated options of a query that restrict and order its hits.
+struct QueryOptions {
+    k: usize,
+    filter: Option<pb::Filter>,
+    min_score: Option<f32>,
+    min_relevance: Option<f32>,
+    accuracy: Option<f32>,
+    diversity: f32,
+    collapse: Option<Collapse>,
+    include_hidden: bool,
+    boosts: Vec<pb::Boost>,
+    result_set: Option<ResultSetOptions>,
 }
 
-/// Combines the semantic and keyword retrievers into a hybrid plan. Falls back to keyword search if no model
-/// understands the text. Also returns the encodings that the plan uses. The plan has no retrievers if nothing can be
-/// searched.
-fn hybrid_plan<'a>(
-    encodings: Result<Vec<EncodedQuery<'a>>, ApiError>,
-    keyword_query: Option<KeywordQuery>,
-    targets: &[QueryTarget],
-    with_regions: bool,
-) -> Result<(Plan, Vec<EncodedQuery<'a>>), ApiError> {
-    const TEXT_UNSUPPORTED_REASONS: [Reason; 3] =
-        [Reason::NoEncoder, Reason::VectorSpaceMismatch, Reason::InvalidArgument];
-
-    let encodings = match encodings {
-        Ok(encodings) => encodings,
-        Err(error) => {
-            let is_text_only = targets
-                .iter()
-                .all(|target| matches!(target.input, Target::Text(_)) && target.weight > 0.0);
-            if !is_text_only || !TEXT_UNSUPPORTED_REASONS.contains(&error.reason) {
-                return Err(error);
-            }
-            let Some(keyword_query) = keyword_query else {
-                return Err(error);
-            };
-            let plan = Plan {
-                encoding_error: Some(error),
-                ..keyword_query.into_plan()
-            };
-            return Ok((plan, Vec::new()));
-        }
-    };
-
-    let mut plan = retrievers::semantic_plan(&encodings, with_regions);
-    if encodings.iter().all(EncodedQuery::has_only_unknown_words) {
-        let keyword_plan = Plan {
-            unknown_words: plan.unknown_words,
-            timings: plan.timings,
-            ..keyword_query.map(KeywordQuery::into_plan).unwrap_or_default()
+impl QueryOptions {
+    fn new(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Self, ApiError> {
+        let field_path = |name: &str| format!("{path}.{name}");
+        let types = &reader.collection.entry.attribute_types;
+        let options = Self {
+            filter: filter::validate(&field_path("filter"), query.filter.as_ref(), types)?,
+            k: validate::k(&field_path("k"), query.k, &reader.context.coordinator.limits)?,
+            min_score: validate::min_score(&field_path("min_score"), query.min_score)?,
+            min_relevance: validate::min_relevance(&field_path("min_relevance"), query.min_relevance)?,
+            accuracy: validate::accuracy(&field_path("accuracy"), query.accuracy)?,
+            diversity: validate::diversity(&field_path("diversity"), query.diversity)?,
+            collapse: resolve_collapse(reader, path, query)?,
+            include_hidden: query.include_hidden,
+            boosts: validate::boosts(&field_path("boosts"), &query.boosts, types)?,
+            result_set: validate::result_set(path, query)?,
         };
-        return Ok((keyword_plan, Vec::new()));
+
+        // Substituting parameters can make a filter much larger than the request.
+        let boost_filters = options.boosts.iter().filter_map(|boost| boost.filter.as_ref());
+        for parsed_filter in options.filter.iter().chain(boost_filters) {
+            let value_bytes = filter::list_value_count(parsed_filter) * size_of::<pb::AttributeValue>();
+            reader
+                .context
+                .memory
+                .reserve(parsed_filter.encoded_len() + value_bytes)?;
+        }
+        Ok(options)
     }
 
-    if let Some(keyword_query) = keyword_query {
-        keyword_query.add_to(&mut plan);
+    /// Selects the stages of the query, and adds the retrievers that they need to `hybrid_plan`.
+    fn select_stages(
+        &self,
+        path: &str,
+        targets: &[QueryTarget],
+        hybrid_plan: &mut HybridPlan<'_>,
+    ) -> Result<QueryStages, ApiError> {
+        let is_crop = targets.iter().any(|target| target.crop.is_some());
+        let plan = &mut hybrid_plan.plan;
+        Ok(QueryStages {
+            drop_hidden: DropHidden::new(self.include_hidden, self.filter.as_ref()),
+            verify: Verify::new(
+                &mut plan.query,
+                &hybrid_plan.encodings,
+                hybrid_plan.with_regions,
+                is_crop,
+            ),
+            threshold: self.threshold(path, plan.scale)?,
+            diversify: hybrid_plan
+                .primary_field
+                .and_then(|field| Diversify::new(field, self.k, self.diversity)),
+        })
     }
-    Ok((plan, encodings))
+
+    /// Returns the minimum scores of the hits, or `None` if there is no minimum.
+    fn threshold(&self, path: &str, scale: Option<ScoreScale>) -> Result<Option<Threshold>, ApiError> {
+        let min_relevance = match (self.min_score, self.min_relevance) {
+            (None, None) if self.result_set.is_some() && scale.is_some() => Some(DEFAULT_RESULT_SET_RELEVANCE),
+            (None, None) => return Ok(None),
+            _ => self.min_relevance,
+        };
+        let threshold = Threshold::new(self.min_score, min_relevance, scale).ok_or_else(|| {
+            ApiError::invalid_field_with_reason(
+                Reason::NotCalibrated,
+                format!("{path}.min_relevance"),
+                "cannot be used: the model is not calibrated for such a query",
+            )
+        })?;
+        Ok(Some(threshold))
+    }
+}
+
+fn stored_image_id(target: &QueryTarget) -> Option<String> {
+    match &target.input {
+        Target::ImageId(id) => Some(id.clone()),
+        _ => None,
+    }
 }
 
 /// Returns how to collapse the hits, that is, limit their number per attribute value. A request asks for this with
@@ -263,43 +213,4 @@ pub(super) fn collapse_by_duplicate_group() -> Collapse {
         attribute: duplicates::state::GROUP_ATTRIBUTE.to_owned(),
         max_hits: 1,
     }
-}
-
-pub(super) fn boxed(stage: impl Stage + 'static) -> Box<dyn Stage> {
-    Box::new(stage)
-}
-
-/// Encodes the query for each of `fields`. Returns at least one encoding.
-async fn encode<'a>(
-    reader: GroupReader<'a>,
-    path: &str,
-    fields: &[(FieldView<'a>, f32)],
-    targets: &[QueryTarget],
-    with_regions: bool,
-) -> Result<Vec<EncodedQuery<'a>>, ApiError> {
-    let encoders: Vec<_> = fields
-        .iter()
-        .map(|&(field, weight)| QueryEncoder {
-            reader,
-            field,
-            weight,
-            with_regions,
-        })
-        .collect();
-    let pending_encodings: Vec<_> = encoders.iter().map(|encoder| encoder.encode(path, targets)).collect();
-    let mut encodings = join_all(pending_encodings).await;
-
-    // If any model understands the query, skip the models that know none of its words or have no text encoder. A model
-    // without a text encoder fails with `InvalidArgument`.
-    if encodings
-        .iter()
-        .flatten()
-        .any(|encoding| !encoding.has_only_unknown_words())
-    {
-        encodings.retain(|result| match result {
-            Ok(encoding) => !encoding.has_only_unknown_words(),
-            Err(error) => error.reason != Reason::InvalidArgument,
-        });
-    }
-    encodings.into_iter().collect()
 }

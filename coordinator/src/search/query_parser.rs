@@ -6,35 +6,77 @@ mod period;
 use omma_common::filter::parse;
 use omma_proto::v1::weighted_target::Target;
 use omma_proto::v1::{Filter, ParsedQuery};
+use omma_text::{Clause, parse_clauses};
 
 use self::period::{NEUTRAL_PREPOSITIONS, Period};
 use crate::validate::QueryTarget;
 
 const NEGATIONS: [&str; 4] = ["without", "no", "not", "except"];
+/// Words that may stand between a negation and the word that it negates.
+const DETERMINERS: [&str; 6] = ["a", "an", "the", "any", "my", "our"];
 /// Words that end a negated phrase.
 const PHRASE_BOUNDARIES: [&str; 8] = ["and", "but", "with", "in", "on", "at", "from", "near"];
 /// Words that are dropped if the query has nothing else except a date, as in "my photos from 2019".
-const FILLER_WORDS: [&str; 12] = [
-    "all", "my", "our", "the", "taken", "photo", "photos", "picture", "pictures", "pics", "image", "images",
+const FILLER_WORDS: [&str; 16] = [
+    "show", "find", "me", "all", "of", "my", "our", "the", "taken", "photo", "photos", "picture", "pictures", "pics",
+    "image", "images",
 ];
-const QUOTES: [char; 6] = ['"', '“', '”', '„', '«', '»'];
 
-/// A word as it was typed.
+/// A word or a quoted phrase as it was typed.
 #[derive(Debug, Clone, Copy)]
 struct Word<'a> {
     text: &'a str,
     is_quoted: bool,
+    is_excluded: bool,
 }
 
 impl Word<'_> {
-    /// Returns the word in lowercase without trailing punctuation. Returns an empty string for a quoted word, so that
-    /// it is never recognized as a date or a negation.
+    /// Returns the word in lowercase without trailing punctuation. Returns an empty string for a quoted or excluded
+    /// word, so that it is never recognized as a date or a negation.
     fn normalize(self) -> String {
-        if self.is_quoted {
+        if self.is_quoted || self.is_excluded {
             String::new()
         } else {
             self.text.trim_end_matches([',', '.', ';', '!', '?']).to_lowercase()
         }
+    }
+
+    fn is_one_of(self, words: &[&str]) -> bool {
+        words.contains(&self.normalize().as_str())
+    }
+}
+
+/// How keyword search treats a negation. It covers only one word, because the end of a negated phrase is uncertain.
+#[derive(Debug)]
+pub(super) struct Negation {
+    /// The negated word, such as `hat`.
+    pub(super) word: String,
+    /// The negation as a quoted phrase, such as `"without a hat"`.
+    pub(super) phrase: String,
+    /// The query text with `phrase` in place of the negation, so that the negated word alone is no keyword match.
+    pub(super) keywords: String,
+}
+
+impl Negation {
+    /// Finds the first negation in `text`.
+    pub(super) fn find(text: &str) -> Option<Self> {
+        let words = split_words(text);
+        let start = negation_position(&words)?;
+        let is_content_word = |word: Word| !word.is_one_of(&DETERMINERS) && !word.is_one_of(&PHRASE_BOUNDARIES);
+        let end = (start + 1..words.len()).find(|index| is_content_word(words[*index]))?;
+
+        let negated_text = parse_clauses(words[end].text).first()?.text;
+        let phrase = format!("\"{} {negated_text}\"", join_words(&words[start..end]));
+        let keywords = format!(
+            "{} {phrase} {}",
+            join_words(&words[..start]),
+            join_words(&words[end + 1..])
+        );
+        Some(Self {
+            word: words[end].text.to_owned(),
+            phrase,
+            keywords,
+        })
     }
 }
 
@@ -76,26 +118,24 @@ pub(super) fn parse_targets(
     (Some(parsed_query), Some(filter))
 }
 
-/// Returns the date without its preposition, as keywords to match in file names and OCR text.
+/// Returns a date without its preposition, as the text of a `has words` condition.
 ///
-/// Returns `None` if the whole query is a numeric month. Keywords match in any position, so "2019-07" would also match
-/// "2019-03-07".
-pub(super) fn date_keywords(ParsedQuery { date, text, .. }: &ParsedQuery) -> Option<&str> {
+/// A date with several numbers must match as a phrase, so that "3 July 2019" does not match "14 July 2019 (3)".
+pub(super) fn date_keywords(date: &str) -> String {
     let split_at_preposition = date
         .split_once(' ')
         .filter(|(first, _)| NEUTRAL_PREPOSITIONS.contains(&first.to_lowercase().as_str()));
-    let date = split_at_preposition.map_or(date.as_str(), |(_, rest)| rest);
-    let is_numeric_month = date.len() == "2019-07".len() && !date.contains(char::is_alphabetic);
-    if is_numeric_month && text.is_empty() {
-        return None;
-    }
-    Some(date)
-}
+    let date = split_at_preposition.map_or(date, |(_, rest)| rest);
 
-/// Splits `text` at quotation marks, and returns each part with whether it is quoted.
-pub(super) fn quoted_parts(text: &str) -> impl Iterator<Item = (&str, bool)> {
-    // The parts alternate between unquoted and quoted.
-    text.split(QUOTES).zip([false, true].into_iter().cycle())
+    let number_count = date
+        .split(' ')
+        .filter(|word| word.starts_with(char::is_numeric))
+        .count();
+    if number_count > 1 {
+        format!("\"{date}\"")
+    } else {
+        date.to_owned()
+    }
 }
 
 fn parse_negation(text: &str) -> ParsedQuery {
@@ -117,9 +157,9 @@ fn parse_text(text: &str) -> ParsedQuery {
     let date = join_words(&words.drain(word_range).collect::<Vec<_>>());
     if words
         .iter()
-        .all(|word| FILLER_WORDS.contains(&word.normalize().as_str()))
+        .all(|word| word.is_excluded || word.is_one_of(&FILLER_WORDS))
     {
-        words.clear();
+        words.retain(|word| word.is_excluded);
     }
     ParsedQuery {
         date,
@@ -130,19 +170,12 @@ fn parse_text(text: &str) -> ParsedQuery {
 }
 
 fn split_words(text: &str) -> Vec<Word<'_>> {
-    let mut words = Vec::new();
-    let mut in_quotes = false;
-    for text in text.split_whitespace() {
-        let quote_count = text.matches(QUOTES).count();
-        words.push(Word {
-            text,
-            is_quoted: in_quotes || quote_count > 0,
-        });
-        if !quote_count.is_multiple_of(2) {
-            in_quotes = !in_quotes;
-        }
-    }
-    words
+    let to_word = |clause: Clause| Word {
+        text: &text[clause.span],
+        is_quoted: clause.is_quoted,
+        is_excluded: clause.is_excluded,
+    };
+    parse_clauses(text).into_iter().map(to_word).collect()
 }
 
 fn join_words(words: &[Word<'_>]) -> String {
@@ -155,14 +188,19 @@ fn join_words(words: &[Word<'_>]) -> String {
         .to_owned()
 }
 
+/// Returns the index of the first negation that a word follows. The "No" in "Chanel No 5" is not a negation.
+fn negation_position(words: &[Word<'_>]) -> Option<usize> {
+    words.windows(2).position(|pair| {
+        pair[0].is_one_of(&NEGATIONS) && !pair[1].is_excluded && pair[1].text.contains(char::is_alphabetic)
+    })
+}
+
 /// Returns the phrase that follows the first negation, or an empty string if there is none.
 fn negated_phrase(words: &[Word<'_>]) -> String {
-    let start = words
-        .iter()
-        .position(|word| NEGATIONS.contains(&word.normalize().as_str()));
-    let rest = start.map_or(&[][..], |index| &words[index + 1..]);
+    let rest = negation_position(words).map_or(&[][..], |index| &words[index + 1..]);
     let starts_next_phrase = |index: &usize| {
-        PHRASE_BOUNDARIES.contains(&rest[*index].normalize().as_str()) || rest[index - 1].text.ends_with([',', ';'])
+        let word = rest[*index];
+        word.is_excluded || word.is_one_of(&PHRASE_BOUNDARIES) || rest[index - 1].text.ends_with([',', ';'])
     };
     let end = (1..rest.len()).find(starts_next_phrase).unwrap_or(rest.len());
     join_words(&rest[..end])
@@ -192,6 +230,12 @@ mod tests {
             ("no people, sunny", ["", "", "people"]),
             ("a “no smoking 2019” sign", ["", "", ""]),
             ("say no", ["", "", ""]),
+            ("Chanel No. 5", ["", "", ""]),
+            ("show me photos from 2019 -scan", ["from 2019", "-scan", ""]),
+            (
+                "dog 2019 - 2021 -\"May 2020\"",
+                ["2019 - 2021", "dog -\"May 2020\"", ""],
+            ),
         ] {
             let ParsedQuery {
                 date,
@@ -204,13 +248,24 @@ mod tests {
     }
 
     #[test]
-    fn dates_become_keywords_unless_they_are_ambiguous() {
-        for (text, expected) in [
-            ("Rome in 2019", Some("2019")),
-            ("Rome 2019-07", Some("2019-07")),
-            ("2019-07", None),
+    fn a_date_with_several_numbers_becomes_a_phrase() {
+        assert_eq!(date_keywords("in July 2019"), "July 2019");
+        assert_eq!(date_keywords("on 3 July 2019"), "\"3 July 2019\"");
+    }
+
+    #[test]
+    fn a_negated_word_is_a_keyword_only_together_with_its_negation() {
+        for (text, word, keywords) in [
+            ("man without a hat outside", "hat", "man \"without a hat\" outside"),
+            ("no show socks", "show", "\"no show\" socks"),
+            (
+                "shirt not from \"Acme Inc\"",
+                "\"Acme Inc\"",
+                "shirt \"not from Acme Inc\"",
+            ),
         ] {
-            assert_eq!(date_keywords(&parse_text(text)), expected);
+            let negation = Negation::find(text).unwrap();
+            assert_eq!([negation.word.as_str(), negation.keywords.trim()], [word, keywords]);
         }
     }
 

@@ -18,8 +18,7 @@ use omma_proto::v1 as pb;
 
 use super::combine::{self, WeightedEmbedding};
 use super::page::{PageHit, PlanResult};
-use super::planner::boxed;
-use super::stages::{DemoteHubs, Diversify, DropHidden};
+use super::stages::{DemoteHubs, Diversify, DropHidden, boxed};
 use super::{PageToken, Plan, SearchOptions, execute};
 use crate::reads::{get, hidden};
 use crate::router::GroupReader;
@@ -56,7 +55,11 @@ pub(crate) async fn recommend(
     validate::resource_name("field", name)?;
     let field = reader.collection.vector_field("field", name)?;
     let k = validate::k("k", request.k, &reader.context.coordinator.limits)?;
-    let filter = filter::validate("filter", request.filter.as_ref())?;
+    let filter = filter::validate(
+        "filter",
+        request.filter.as_ref(),
+        &reader.collection.entry.attribute_types,
+    )?;
     let diversity = validate::diversity("diversity", request.diversity)?;
     // A page token is tied to a search query. Build one from the options that must stay the same for all pages.
     let token_query = pb::Query {
@@ -123,7 +126,7 @@ pub(crate) async fn recommend(
     let hits = interleave_hits(&interests, hits_by_interest, k);
     let hits = Box::pin(add_seed_ids(reader, field, &likes, hits)).await?;
     let result = PlanResult {
-        has_k_hits: hits.len() == k,
+        has_more: hits.len() == k,
         hits,
         ..results.pop().unwrap_or_default()
     };

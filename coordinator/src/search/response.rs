@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use omma_common::filter::{all_of, exists};
 use omma_common::schema::{FieldView, Schema};
 use omma_proto::internal::v1::GroupHit;
 use omma_proto::v1 as pb;
@@ -9,7 +10,7 @@ use omma_proto::v1 as pb;
 use super::page::{PageHit, PlanResult};
 use super::plan::Ranking;
 use super::report::FanOutReport;
-use super::{Plan, SearchOptions, keywords, relevance};
+use super::{Plan, SearchOptions, boosts, keywords, relevance, text_boosts};
 use crate::reads::{missing, unknown_attributes};
 use crate::router::GroupReader;
 use crate::validate::filter;
@@ -39,7 +40,8 @@ pub(super) fn build(
         ..Default::default()
     };
 
-    let has_k_hits = plan.k > 0 && ranking.hits.len() == plan.k;
+    let unconfirmed_attributes = unconfirmed_boost_attributes(plan, &ranking.hits);
+    let has_more = plan.k > 0 && ranking.hits.len() == plan.k;
     let found_nothing = ranking.hits.is_empty() && plan.query.previous_pages.is_none();
     // If the query text could not be embedded, the plan fell back to keyword search. The error is only returned if that
     // fallback has found nothing.
@@ -54,20 +56,41 @@ pub(super) fn build(
     };
     PlanResult {
         hits: ranking.hits.into_iter().map(to_page_hit).collect(),
-        has_k_hits,
+        has_more,
+        all_groups_responded: report.all_groups_responded(),
+        unconfirmed_attributes,
         encoding_error,
+        keyword_statistics: plan.keyword_statistics.clone(),
         response,
     }
 }
 
-/// Returns every field on which the hits depend: through a retriever, the filter or the collapse attribute.
+/// Returns the attributes of the boosts, if it is worth a request to check their spelling.
+fn unconfirmed_boost_attributes(plan: &Plan, hits: &[GroupHit]) -> Vec<String> {
+    let has_no_effect = !hits.is_empty() && hits.iter().all(|hit| hit.boost == 0.0);
+    if plan.query.previous_pages.is_none() && (has_no_effect || plan.query.explain) {
+        let client_boost_count = plan.query.boosts.len() - plan.text_boost_count;
+        boosts::attributes(&plan.query.boosts[..client_boost_count])
+    } else {
+        Vec::new()
+    }
+}
+
+/// Returns every field on which the response depends: through a retriever, or through an attribute in the query.
 fn fields_used<'a>(
     schema: Schema<'a>,
     plan: &Plan,
     vector_fields: &BTreeMap<u32, FieldView<'a>>,
 ) -> Vec<FieldView<'a>> {
     let collapse_attribute = plan.query.collapse.as_ref().map(|collapse| &collapse.attribute);
-    let mut fields = missing::fields_used_by(schema, plan.query.filter.as_ref(), collapse_attribute);
+    let boost_attributes = boosts::attributes(&plan.query.boosts);
+    let result_set_attributes = plan.result_set.iter().flat_map(|set| set.options.attributes());
+    let attributes = boost_attributes
+        .iter()
+        .chain(collapse_attribute)
+        .chain(result_set_attributes);
+
+    let mut fields = missing::fields_used_by(schema, plan.query.filter.as_ref(), attributes);
     fields.extend(vector_fields.values());
     if keywords::from_plan(plan).is_some() {
         fields.extend(schema.user_fields().filter(|field| field.is_ocr_text()));
@@ -78,10 +101,15 @@ fn fields_used<'a>(
 /// Converts an internal hit for the response. `vector_fields` maps each k-NN retriever's position in the plan to its
 /// field.
 fn page_hit(plan: &Plan, vector_fields: &BTreeMap<u32, FieldView>, hit: GroupHit, is_verified: bool) -> PageHit {
+    let unboosted_score = hit.score - hit.boost;
     // A hit is verified if a comparison of pixels has found the query image in it. It is then certainly relevant.
-    let relevance = plan
-        .scale
-        .map(|scale| if is_verified { 1.0 } else { relevance(scale, hit.score) });
+    let relevance = plan.scale.map(|scale| {
+        if is_verified {
+            1.0
+        } else {
+            relevance(scale, unboosted_score)
+        }
+    });
 
     // The scores of the individual fields are only reported if several fields were searched.
     let mut scores = BTreeMap::new();
@@ -102,6 +130,9 @@ fn page_hit(plan: &Plan, vector_fields: &BTreeMap<u32, FieldView>, hit: GroupHit
             verified: is_verified,
             r#box: hit.r#box,
             matches: hit.matches,
+            explanation: hit
+                .explanation
+                .map(|parts| text_boosts::report_as_keywords(parts, plan.text_boost_count)),
             ..Default::default()
         },
         collapse_fingerprints: hit.collapse_fingerprints,
@@ -117,6 +148,25 @@ fn timings(plan: &Plan, ranking: &Ranking, report: &FanOutReport, options: Searc
         merge: report.merge_time.try_into().ok(),
         rerank: ranking.rerank_time.and_then(|duration| duration.try_into().ok()),
         ..plan.timings
+    }
+}
+
+/// Reports those of the results' unconfirmed attributes that no image has.
+pub(super) async fn check_unconfirmed_attributes(reader: GroupReader<'_>, results: &mut [PlanResult]) {
+    let required = all_of(
+        results
+            .iter()
+            .flat_map(|result| &result.unconfirmed_attributes)
+            .map(exists),
+    );
+    let unknown_names = unknown_attributes::find_unknown(reader, &[&required]).await;
+
+    for result in results {
+        for name in &unknown_names {
+            if result.unconfirmed_attributes.contains(name) && !result.response.unknown_attributes.contains(name) {
+                result.response.unknown_attributes.push(name.clone());
+            }
+        }
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) fn semantic_plan(encodings: &[EncodedQuery], with_regions: bool) -> P
     unknown_words.retain(|word| details().all(|details| details.unknown_words.contains(word)));
     let timings = slowest_timings(details());
     // The text encoder may turn color words, such as "red", into a filter. Images that match this filter rank higher.
-    let boost = details().find_map(|details| details.boost.clone());
+    let color_condition = details().find_map(|details| details.color_condition.clone());
 
     let embeddings: Vec<_> = encodings
         .iter()
@@ -35,7 +35,7 @@ pub(super) fn semantic_plan(encodings: &[EncodedQuery], with_regions: bool) -> P
         .collect();
     // A query that consists only of colors has no embedding, so the color filter is its only retriever.
     if embeddings.is_empty()
-        && let Some(colors) = &boost
+        && let Some(colors) = &color_condition
     {
         let query = plan::single_retriever_query(plan::filter_retriever(colors.clone()), Plan::UNSET_LIMIT);
         let scale = encodings.iter().find_map(|encoding| encoding.scale);
@@ -70,9 +70,9 @@ pub(super) fn semantic_plan(encodings: &[EncodedQuery], with_regions: bool) -> P
             inputs,
         });
     }
-    if let Some(boost) = boost {
-        fusion.boost = Some(query.retrievers.len() as u32);
-        query.retrievers.push(plan::filter_retriever(boost));
+    if let Some(color_condition) = color_condition {
+        fusion.color_condition = Some(query.retrievers.len() as u32);
+        query.retrievers.push(plan::filter_retriever(color_condition));
     }
 
     Plan {

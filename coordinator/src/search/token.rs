@@ -5,6 +5,8 @@
 //! order of hits. A token therefore lists fingerprints (short hashes) of the IDs of all hits so far, and the next page
 //! repeats the search without these hits.
 
+use std::time::SystemTime;
+
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
@@ -13,8 +15,11 @@ use omma_common::plan::previous_pages::{fingerprint, split_fingerprints};
 use omma_proto::internal::v1::PreviousPages;
 use omma_proto::v1 as pb;
 use prost::Message;
+use prost_types::Timestamp;
 
+use super::boosts;
 use super::page::PageHit;
+use super::statistics::QueryStatistics;
 use crate::cluster_map::Collection;
 use crate::config::Limits;
 use crate::validate;
@@ -41,6 +46,12 @@ pub(crate) struct PageToken {
     /// The hits of earlier pages. `None` for the first page, or if [`MAX_COLLAPSE_VALUES`] was exceeded.
     #[prost(message, optional, tag = 3)]
     pub(crate) previous_pages: Option<PreviousPages>,
+    /// The BM25 statistics of the first page. Later pages reuse them, so that writes do not change the scores.
+    #[prost(message, optional, boxed, tag = 4)]
+    pub(crate) keyword_statistics: Option<Box<QueryStatistics>>,
+    /// When the first page was requested. Only set if a boost decays from that time.
+    #[prost(message, optional, tag = 5)]
+    pub(super) decay_origin: Option<Timestamp>,
 }
 
 impl PageToken {
@@ -59,6 +70,8 @@ impl PageToken {
 
     /// Returns the token of the first page. `name` is the collection name or alias in the request.
     pub(crate) fn first_page(name: &str, collection: &Collection, query: &pb::Query) -> Self {
+        let decay_origin = boosts::need_default_origin(&query.boosts).then(|| SystemTime::now().into());
+
         // `k` and `accuracy` may change between pages, so they are cleared before the request is hashed.
         let mut query = pb::Query {
             k: 0,
@@ -82,7 +95,9 @@ impl PageToken {
         Self {
             collection_uid: collection.entry.uid,
             request_hash: fingerprint(request.encode_to_vec()).into(),
+            decay_origin,
             previous_pages: None,
+            keyword_statistics: None,
         }
     }
 
@@ -156,7 +171,9 @@ mod tests {
         let first_page_token = PageToken {
             collection_uid: 7,
             request_hash: vec![1],
+            decay_origin: None,
             previous_pages: None,
+            keyword_statistics: None,
         };
         let limits = Limits::default();
         for (values_per_hit, allowed_pages) in [(0, 10), (2, 10), (5, 5), (30, 1)] {

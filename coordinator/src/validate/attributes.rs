@@ -2,30 +2,57 @@
 
 use std::collections::BTreeMap;
 
+use omma_common::attribute_types::convert;
 use omma_common::error::ApiError;
 use omma_common::file_attributes;
 use omma_common::limits::{MAX_ATTRIBUTE_NAME_BYTES, MAX_ATTRIBUTES};
-use omma_common::schema::update::{byte_count, list_string_count};
+use omma_common::schema::update::{byte_count, list_value_count};
 use omma_common::schema::{Schema, built_in};
-use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
+use omma_proto::v1::{AttributeDeclaration, AttributeValue};
 
 use super::{NamedLimit, check_entry_count, check_limit};
 use crate::cluster_map::Collection;
 use crate::config::Limits;
+use crate::context::DECLARED_TYPE_KEY;
 
-/// Checks the attributes that a client sets in an upsert or an update.
+/// Checks the attributes that a client sets in an upsert or an update, and converts them to their declared types.
 pub(super) fn check_user_attributes(
     path: &str,
-    attributes: &BTreeMap<String, AttributeValue>,
+    attributes: &mut BTreeMap<String, AttributeValue>,
     collection: &Collection,
     limits: &Limits,
 ) -> Result<(), ApiError> {
     check_attributes(path, attributes, limits)?;
-    check_list_strings(path, attributes, limits)?;
+    check_list_values(path, attributes, limits)?;
     check_name_lengths(path, attributes)?;
     check_reserved_names(path, attributes, collection.schema())?;
+
+    let declarations = &collection.entry.attribute_types;
+    if !declarations.is_empty() {
+        convert_to_declared_types(path, attributes, declarations)?;
+        // A converted value may be larger than the original, or a time that is out of range.
+        check_attributes(path, attributes, limits)?;
+    }
     check_expiry_time(path, attributes, &collection.entry.expiry_attribute)
+}
+
+/// Converts attributes in place. Restores are exempt, because a backup may hold values that predate their declaration.
+fn convert_to_declared_types(
+    path: &str,
+    attributes: &mut BTreeMap<String, AttributeValue>,
+    declarations: &[AttributeDeclaration],
+) -> Result<(), ApiError> {
+    for declaration in declarations {
+        let name = &declaration.attribute;
+        if let Some(value) = attributes.get_mut(name) {
+            *value = convert(value, declaration.r#type()).map_err(|problem| {
+                ApiError::invalid_field(format!("{path}[{name:?}]"), problem)
+                    .with_metadata(DECLARED_TYPE_KEY, declaration.r#type().as_str_name())
+            })?;
+        }
+    }
+    Ok(())
 }
 
 /// Rejects a value of the expiry attribute that is not a timestamp, because the image would never expire. The expiry
@@ -42,7 +69,7 @@ fn check_expiry_time(
         Some(Kind::StringValue(_)) => "a string",
         Some(Kind::IntegerValue(_) | Kind::FloatValue(_)) => "a number",
         Some(Kind::BoolValue(_)) => "a boolean",
-        Some(Kind::StringListValue(_)) => "a list",
+        Some(Kind::StringListValue(_) | Kind::NumberListValue(_)) => "a list",
     };
 
     let problem = format!(
@@ -120,22 +147,21 @@ pub(super) fn check_file_attributes(path: &str, attributes: &BTreeMap<String, At
     Ok(())
 }
 
-/// Checks the total number of strings in the list-valued attributes of a new image. Images from a backup are exempt,
+/// Checks the total number of values in the list-valued attributes of a new image. Images from a backup are exempt,
 /// because they may have been stored before this limit was introduced.
-pub(super) fn check_list_strings(
+pub(super) fn check_list_values(
     path: &str,
     attributes: &BTreeMap<String, AttributeValue>,
     limits: &Limits,
 ) -> Result<(), ApiError> {
-    let strings = list_string_count(attributes);
     check_limit(
         path,
-        strings,
+        list_value_count(attributes),
         NamedLimit {
-            name: "max-list-strings",
-            max: limits.max_list_strings,
+            name: "max-list-values",
+            max: limits.max_list_values,
         },
-        |count| format!("has {count} strings in its lists"),
+        |count| format!("has {count} values in its lists"),
     )
 }
 
@@ -188,6 +214,9 @@ pub(super) fn check_value(value: &AttributeValue) -> Result<(), &'static str> {
     match &value.kind {
         None => Err("has no value"),
         Some(Kind::FloatValue(number)) if !number.is_finite() => Err("must be finite"),
+        Some(Kind::NumberListValue(list)) if list.values.iter().any(|number| !number.is_finite()) => {
+            Err("must have only finite numbers")
+        }
         Some(Kind::TimestampValue(time))
             if !VALID_SECONDS.contains(&time.seconds) || !(0..1_000_000_000).contains(&time.nanos) =>
         {
@@ -199,9 +228,9 @@ pub(super) fn check_value(value: &AttributeValue) -> Result<(), &'static str> {
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::attributes::{boolean, float, integer, string, strings, timestamp};
+    use omma_proto::attributes::{boolean, float, integer, numbers, string, strings, timestamp};
     use omma_proto::v1::new_image::Data;
-    use omma_proto::v1::{AttributeUpdate, BackupImage, BackupValue, NewImage};
+    use omma_proto::v1::{AttributeType, AttributeUpdate, BackupImage, BackupValue, NewImage};
 
     use super::*;
     use crate::validate::{self, images, updates, values};
@@ -216,7 +245,7 @@ mod tests {
             attributes: attributes.clone(),
             ..NewImage::default()
         };
-        let update = AttributeUpdate {
+        let mut update = AttributeUpdate {
             id: "a".into(),
             set: attributes,
             ..AttributeUpdate::default()
@@ -225,8 +254,31 @@ mod tests {
         [
             images::image("image", &mut image, collection, &limits),
             updates::validate(std::slice::from_ref(&update), collection, &limits).map(drop),
-            updates::check_changes(&update, collection, &limits),
+            updates::check_changes(&mut update, collection, &limits),
         ]
+    }
+
+    #[test]
+    fn every_write_converts_values_before_checking_them() {
+        let mut collection = validate::tests::collection(2);
+        collection.entry.expiry_attribute = "until".into();
+        collection.entry.attribute_types = vec![AttributeDeclaration {
+            attribute: "until".into(),
+            r#type: AttributeType::Timestamp.into(),
+        }];
+
+        for (name, value, is_valid) in [
+            ("until", string("2030-01-31"), true),
+            ("until", string("soon"), false),
+            ("until", string("0000-01-01"), false),
+            ("sizes", numbers([38.0; 256]), true),
+            ("sizes", numbers([38.0; 257]), false),
+            ("sizes", numbers([f64::NAN]), false),
+        ] {
+            for result in validate_writes(&collection, name, &value) {
+                assert_eq!(result.is_ok(), is_valid, "{value:?}: {result:?}");
+            }
+        }
     }
 
     #[test]

@@ -2,18 +2,19 @@
 
 use std::collections::BTreeSet;
 
+use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::duplicates::hidden::count_hidden_conditions;
 use omma_common::error::ApiError;
-use omma_common::filter::{all_of, any_of, not, parse_with};
+use omma_common::filter::{all_of, any_of, convert_condition, not, parse_with};
 use omma_common::limits::{
     MAX_FILTER_BYTES, MAX_FILTER_CONDITIONS, MAX_FILTER_DEPTH, MAX_FILTER_VALUES, MAX_ID_BYTES, MAX_JOB_FILTER_BYTES,
     MAX_PREFIX_BYTES, MAX_WORDS,
 };
-use omma_common::words;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::range_condition::{Lower, Upper};
-use omma_proto::v1::{AttributeValue, Filter, RangeCondition, TextCondition, WithinCondition};
+use omma_proto::v1::{AttributeDeclaration, AttributeValue, Filter, RangeCondition, TextCondition, WithinCondition};
+use omma_text::{MAX_TOKEN_BYTES, tokenize};
 use prost::Message;
 
 use crate::validate;
@@ -25,10 +26,16 @@ const MAX_PARAMETERS: usize = 1000;
 /// See [`crate::reads::hidden`].
 const MAX_HIDDEN_CONDITIONS: usize = 2;
 
-/// Validates a filter, and parses the text expressions in it. `path` is its location in the request.
-pub(crate) fn validate(path: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
+/// Validates a filter, parses the text expressions in it, and converts its values to the declared `types`. `path` is
+/// its location in the request.
+pub(crate) fn validate(
+    path: &str,
+    filter: Option<&Filter>,
+    types: &[AttributeDeclaration],
+) -> Result<Option<Filter>, ApiError> {
     FilterValidator {
         root_path: path,
+        types,
         max_bytes: MAX_FILTER_BYTES,
         ..FilterValidator::default()
     }
@@ -37,9 +44,14 @@ pub(crate) fn validate(path: &str, filter: Option<&Filter>) -> Result<Option<Fil
 
 /// Validates the filter of an update or deletion. Empty lists and clauses are rejected, because they could make the
 /// filter match more images than intended.
-pub(crate) fn validate_for_write(path: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
+pub(crate) fn validate_for_write(
+    path: &str,
+    filter: Option<&Filter>,
+    types: &[AttributeDeclaration],
+) -> Result<Option<Filter>, ApiError> {
     FilterValidator {
         root_path: path,
+        types,
         max_bytes: MAX_JOB_FILTER_BYTES,
         is_for_write: true,
         ..FilterValidator::default()
@@ -98,7 +110,7 @@ fn attribute_names<'a>(conditions: impl Iterator<Item = (&'a Condition, bool)>) 
         Condition::Range(leaf) => Some(leaf.attribute.clone()),
         Condition::Exists(leaf) => Some(leaf.attribute.clone()),
         // These two conditions can also test the image ID, which is not an attribute.
-        Condition::HasWords(leaf) | Condition::BeginsWith(leaf) if leaf.attribute == words::ID_ATTRIBUTE => None,
+        Condition::HasWords(leaf) | Condition::BeginsWith(leaf) if leaf.attribute == ID_ATTRIBUTE => None,
         Condition::HasWords(leaf) | Condition::BeginsWith(leaf) => Some(leaf.attribute.clone()),
         // A location is stored in two attributes, `NAME.latitude` and `NAME.longitude`. The first stands for both.
         Condition::Within(leaf) => Some(format!("{}.latitude", leaf.attribute)),
@@ -119,6 +131,7 @@ pub(crate) fn find_attribute(filter: &Filter, predicate: impl Fn(&str) -> bool) 
 #[derive(Default)]
 struct FilterValidator<'a> {
     root_path: &'a str,
+    types: &'a [AttributeDeclaration],
     max_bytes: usize,
     is_for_write: bool,
     condition_count: usize,
@@ -167,6 +180,9 @@ impl FilterValidator<'_> {
             && !text.trim().is_empty()
         {
             return self.visit_expression(path, text, filter, depth);
+        }
+        if let Some(converted) = convert_condition(condition, self.types) {
+            return self.visit(path, &converted, depth);
         }
 
         self.condition_count += 1;
@@ -391,17 +407,17 @@ fn check_attribute(path: &str, name: &str) -> Result<(), ApiError> {
 
 fn check_value(path: &str, value: Option<&AttributeValue>) -> Result<(), ApiError> {
     let value = value.ok_or_else(|| ApiError::invalid_field(path, "must be set"))?;
-    if let Some(Kind::StringListValue(_)) = &value.kind {
+    if let Some(Kind::StringListValue(_) | Kind::NumberListValue(_)) = &value.kind {
         return Err(ApiError::invalid_field(
             path,
-            "is a list of strings; compare with its strings one by one",
+            "is a list: use `in`, or compare with its members one by one",
         ));
     }
     super::attributes::check_value(value).map_err(|problem| ApiError::invalid_field(path, problem))
 }
 
 fn check_attribute_or_id(path: &str, name: &str) -> Result<(), ApiError> {
-    if name == words::ID_ATTRIBUTE {
+    if name == ID_ATTRIBUTE {
         Ok(())
     } else {
         check_attribute(path, name)
@@ -411,13 +427,8 @@ fn check_attribute_or_id(path: &str, name: &str) -> Result<(), ApiError> {
 fn check_has_words(path: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
     check_attribute_or_id(path, attribute)?;
     let path = format!("{path}.text");
-    validate::bytes_at_most(
-        &path,
-        text.len(),
-        "filter text bytes",
-        MAX_WORDS * words::MAX_WORD_BYTES,
-    )?;
-    match words::tokenize_query(text).len() {
+    validate::bytes_at_most(&path, text.len(), "filter text bytes", MAX_WORDS * MAX_TOKEN_BYTES)?;
+    match tokenize(text).len() {
         0 => Err(ApiError::invalid_field(
             path,
             "has no word: only letters and digits are compared",
@@ -437,7 +448,7 @@ fn check_has_words(path: &str, TextCondition { attribute, text }: &TextCondition
 fn check_begins_with(path: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
     check_attribute_or_id(path, attribute)?;
     let path = format!("{path}.text");
-    let max_bytes = if attribute == words::ID_ATTRIBUTE {
+    let max_bytes = if attribute == ID_ATTRIBUTE {
         MAX_ID_BYTES
     } else {
         MAX_PREFIX_BYTES

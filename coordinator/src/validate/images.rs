@@ -44,7 +44,7 @@ pub(crate) fn image_count(images: &[NewImage], limits: &Limits) -> Result<(), Ap
     list_length("images", images.len(), "max-upsert-images", limits.max_upsert_images)
 }
 
-/// Checks one image, and normalizes its embeddings in place. `path` is its location in the request.
+/// Checks one image, and normalizes its embeddings and attributes in place. `path` is its location in the request.
 pub(crate) fn image(
     path: &str,
     image: &mut NewImage,
@@ -52,7 +52,7 @@ pub(crate) fn image(
     limits: &Limits,
 ) -> Result<(), ApiError> {
     new_image_id(&format!("{path}.id"), &image.id, limits)?;
-    check_user_attributes(&format!("{path}.attributes"), &image.attributes, collection, limits)?;
+    check_user_attributes(&format!("{path}.attributes"), &mut image.attributes, collection, limits)?;
     check_file_attributes(&format!("{path}.file_attributes"), &image.file_attributes)?;
     if !image.file_attributes.is_empty() && !matches!(image.data, Some(Data::Content(_))) {
         return Err(ApiError::invalid_field(

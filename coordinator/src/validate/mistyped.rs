@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::filter::{all_of, any_of, at_least, exists, is_in, not};
-use omma_common::words::ID_ATTRIBUTE;
 use omma_proto::attributes::{boolean, float, integer, string, timestamp};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;

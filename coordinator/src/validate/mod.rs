@@ -5,6 +5,7 @@
 //! identifies the exceeded limit in the error's metadata. For a configurable limit, it is the flag, such as `max-k`.
 
 mod attributes;
+mod boosts;
 mod derived;
 mod fields;
 pub(crate) mod filter;
@@ -13,6 +14,8 @@ pub(crate) mod mistyped;
 mod projection;
 mod query_sample;
 mod reads;
+mod result_set;
+mod settings;
 mod targets;
 pub(crate) mod updates;
 mod values;
@@ -21,15 +24,18 @@ use std::any::Any;
 
 use omma_common::error::ApiError;
 use omma_common::ids::{InvalidName, check_attribute_name, check_collection_name, check_image_id, check_request_id};
-use omma_common::limits::{MAX_IDS, MAX_IMAGE_URL_BYTES, MAX_TEXT_ATTRIBUTE_NAME_BYTES, MAX_TEXT_ATTRIBUTES};
+use omma_common::limits::{MAX_IDS, MAX_IMAGE_URL_BYTES};
 use omma_proto::v1 as pb;
 
+pub(crate) use self::boosts::boosts;
 pub(crate) use self::derived::check_tags_or_map_settings;
 pub(crate) use self::fields::{FieldContext, check_has_model, enum_value, new_field, vector_space};
 pub(crate) use self::images::{embedding, etags, image, image_count, image_file, images};
 pub(crate) use self::reads::{
     accuracy, diversity, group_by, k, min_relevance, min_score, query_count, read_consistency, text_weight,
 };
+pub(crate) use self::result_set::{ResultSetOptions, result_set};
+pub(crate) use self::settings::{attribute_types, languages, text_attributes};
 pub(crate) use self::targets::{QueryTarget, targets};
 pub(crate) use self::values::backup_image;
 use crate::config::Limits;
@@ -73,30 +79,6 @@ pub(crate) fn image_url(path: &str, url: &str) -> Result<(), ApiError> {
         let problem = "must be like https://images.example/{id}, where {id} stands for the image's ID";
         Err(ApiError::invalid_field(path, problem))
     }
-}
-
-/// Checks the names of the additional attributes that keyword search covers.
-pub(crate) fn text_attributes(path: &str, names: &[String]) -> Result<(), ApiError> {
-    check_entry_count(
-        path,
-        names.len(),
-        NamedLimit {
-            name: "text attributes",
-            max: MAX_TEXT_ATTRIBUTES,
-        },
-    )?;
-
-    for (i, name) in names.iter().enumerate() {
-        let entry_path = format!("{path}[{i}]");
-        attribute_name(&entry_path, name)?;
-        bytes_at_most(
-            &entry_path,
-            name.len(),
-            "text attribute name bytes",
-            MAX_TEXT_ATTRIBUTE_NAME_BYTES,
-        )?;
-    }
-    Ok(())
 }
 
 /// Checks a collection's recall target.
@@ -296,7 +278,7 @@ pub(crate) mod tests {
         let limits = Limits {
             max_attributes: 1,
             max_attribute_bytes: 20,
-            max_list_strings: 2,
+            max_list_values: 2,
             ..limits
         };
         let attributes = |names: &[&str]| {
@@ -312,7 +294,7 @@ pub(crate) mod tests {
             })),
         };
         let list_check =
-            super::attributes::check_list_strings("attributes", &[("a".to_owned(), strings)].into(), &limits);
+            super::attributes::check_list_values("attributes", &[("a".to_owned(), strings)].into(), &limits);
         let valid_image = image_with_embedding("a", &[1.0, 0.0]);
         let ids = vec!["a".to_owned(); MAX_IDS + 1];
 
@@ -332,7 +314,7 @@ pub(crate) mod tests {
             (request_id(&"x".repeat(65)), "request id bytes", "64"),
             (attributes(&["a", "b"]), "max-attributes", "1"),
             (attributes(&["a name of some length"]), "max-attribute-bytes", "20"),
-            (list_check, "max-list-strings", "2"),
+            (list_check, "max-list-values", "2"),
             (image_file("content", &[0; 11], &limits), "max-image-bytes", "10"),
         ] {
             let metadata = outcome.unwrap_err().metadata;

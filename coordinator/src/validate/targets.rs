@@ -7,7 +7,7 @@ use omma_common::limits::MAX_TARGETS;
 use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 
-use super::{NamedLimit, check_limit, image_file, image_id, list_length};
+use super::{bytes_at_most, image_file, image_id, list_length};
 use crate::config::Limits;
 
 /// The maximum length of query text that the text encoder accepts.
@@ -27,8 +27,15 @@ pub(crate) struct QueryTarget {
 }
 
 /// Validates the targets of a query, except for the checks that need the collection's schema. A query that sets
-/// `target` instead of `targets` yields a list with a single target.
+/// `target` instead of `targets` yields a list with a single target. The list is empty if the query has only keywords.
 pub(crate) fn targets(path: &str, query: &pb::Query, limits: &Limits) -> Result<Vec<QueryTarget>, ApiError> {
+    if !query.keywords.is_empty() {
+        query_text(&format!("{path}.keywords"), &query.keywords)?;
+        if query.target.is_none() && query.targets.is_empty() && query.r#box.is_none() {
+            return Ok(Vec::new());
+        }
+    }
+
     if query.targets.is_empty() {
         let target = pb::WeightedTarget {
             target: query.target.clone().map(Target::from),
@@ -83,15 +90,7 @@ fn validate_target(path: &str, target: pb::WeightedTarget, limits: &Limits) -> R
     match &input {
         Target::Image(bytes) => image_file(&input_path, bytes, limits)?,
         Target::ImageId(id) => image_id(&input_path, id)?,
-        Target::Text(text) => check_limit(
-            &input_path,
-            text.len(),
-            NamedLimit {
-                name: "text bytes",
-                max: MAX_TEXT_BYTES,
-            },
-            |count| format!("has {count} bytes"),
-        )?,
+        Target::Text(text) => query_text(&input_path, text)?,
         // An embedding is checked later, once the dimension of its field is known.
         Target::Embedding(_) => {}
     }
@@ -111,6 +110,10 @@ fn validate_target(path: &str, target: pb::WeightedTarget, limits: &Limits) -> R
         input,
         crop,
     })
+}
+
+fn query_text(path: &str, text: &str) -> Result<(), ApiError> {
+    bytes_at_most(path, text.len(), "text bytes", MAX_TEXT_BYTES)
 }
 
 #[cfg(test)]
@@ -138,6 +141,13 @@ mod tests {
         };
         for (query, path) in [
             (list_query(vec![]), "query"),
+            (
+                pb::Query {
+                    keywords: "x".repeat(1001),
+                    ..Default::default()
+                },
+                "query.keywords",
+            ),
             (single_query(Target::ImageId(String::new())), "query.image_id"),
             (single_query(Target::Text("x".repeat(1001))), "query.text"),
             (

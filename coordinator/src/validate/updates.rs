@@ -33,17 +33,21 @@ pub(crate) fn attribute_limits(limits: &Limits) -> AttributeLimits {
     AttributeLimits {
         max_attributes: limits.max_attributes as u32,
         max_bytes: limits.max_attribute_bytes as u32,
-        max_list_strings: limits.max_list_strings as u32,
+        max_list_values: limits.max_list_values as u32,
     }
 }
 
-/// Checks the updates of one request, and returns them with their conditions parsed.
+/// Checks the number of updates in a request.
+pub(crate) fn check_count(updates: &[AttributeUpdate]) -> Result<(), ApiError> {
+    list_length("updates", updates.len(), "ids", MAX_IDS)
+}
+
+/// Checks the updates of one request, and returns them with their conditions parsed and their values converted.
 pub(crate) fn validate(
     raw_updates: &[AttributeUpdate],
     collection: &Collection,
     limits: &Limits,
 ) -> Result<Vec<AttributeUpdate>, ApiError> {
-    list_length("updates", raw_updates.len(), "ids", MAX_IDS)?;
     let condition_bytes = raw_updates
         .iter()
         .flat_map(|update| &update.condition)
@@ -101,15 +105,15 @@ fn validate_update(
         ));
     }
 
-    let condition = validate_condition(update.condition.as_ref())?;
-    check_changes(update, collection, limits)?;
-    Ok(AttributeUpdate {
-        condition,
+    let mut update = AttributeUpdate {
+        condition: validate_condition(update.condition.as_ref(), collection)?,
         ..update.clone()
-    })
+    };
+    check_changes(&mut update, collection, limits)?;
+    Ok(update)
 }
 
-fn validate_condition(condition: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
+fn validate_condition(condition: Option<&Filter>, collection: &Collection) -> Result<Option<Filter>, ApiError> {
     let check_size = |filter: Option<&Filter>| {
         bytes_at_most(
             "condition",
@@ -120,7 +124,7 @@ fn validate_condition(condition: Option<&Filter>) -> Result<Option<Filter>, ApiE
     };
     // Check the size both before and after parsing, because a filter expression can grow when it is parsed.
     check_size(condition)?;
-    let parsed_condition = filter::validate_for_write("condition", condition)?;
+    let parsed_condition = filter::validate_for_write("condition", condition, &collection.entry.attribute_types)?;
     check_size(parsed_condition.as_ref())?;
 
     if condition.is_some() && parsed_condition.is_none() {
@@ -140,9 +144,9 @@ fn validate_condition(condition: Option<&Filter>) -> Result<Option<Filter>, ApiE
     Ok(parsed_condition)
 }
 
-/// Checks the attributes that an update sets and removes.
+/// Checks the attributes that an update sets and removes, and converts the new values to their declared types.
 pub(crate) fn check_changes(
-    update: &AttributeUpdate,
+    update: &mut AttributeUpdate,
     collection: &Collection,
     limits: &Limits,
 ) -> Result<(), ApiError> {
@@ -162,7 +166,7 @@ pub(crate) fn check_changes(
             max: MAX_ATTRIBUTES,
         },
     )?;
-    for name in remove {
+    for name in remove.iter() {
         attribute_name("remove", name)?;
         check_reserved_name("remove", name, collection.schema())?;
         if set.contains_key(name) {
@@ -173,7 +177,7 @@ pub(crate) fn check_changes(
         }
     }
 
-    if set.is_empty() && remove.is_empty() && !remove_others && file_attributes.is_empty() {
+    if set.is_empty() && remove.is_empty() && !*remove_others && file_attributes.is_empty() {
         return Err(ApiError::invalid_field("set", "or remove must name an attribute"));
     }
     Ok(())

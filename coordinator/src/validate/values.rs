@@ -401,7 +401,7 @@ mod tests {
         ] {
             assert!(validate(&invalid_image).is_err(), "{invalid_image:?}");
         }
-        // `--max-list-strings` does not apply, because the backup may predate that limit.
+        // `--max-list-values` does not apply, because the backup may predate that limit.
         validate(&with_attribute("omma.attributes", "tags", strings(vec!["x"; 1_000]))).unwrap();
     }
 }

@@ -134,6 +134,7 @@ impl ShardService for FakeNode {
                           retrievers,
                           limit,
                           excluded_ids,
+                          min_unboosted_score,
                           ..
                       }: &node::GroupQuery| {
             let Some(Kind::Knn(knn)) = &retrievers[0].kind else {
@@ -151,11 +152,12 @@ impl ShardService for FakeNode {
                     ..Default::default()
                 })
                 .collect();
+            hits.retain(|hit| min_unboosted_score.is_none_or(|min_score| hit.score >= min_score));
             hits.sort_by(|a, b| b.score.total_cmp(&a.score).then(a.id.cmp(&b.id)));
             hits.truncate(*limit as usize);
             node::GroupHits {
                 hits,
-                extra_hits: Vec::new(),
+                ..Default::default()
             }
         };
         let hits = request.queries.iter().map(search).collect();

@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// A read whose internal requests are failed in turn.
 #[derive(Debug)]
 enum Read {
-    Search { query: Query, allow_partial: bool },
+    Search { query: Box<Query>, allow_partial: bool },
     BatchSearch(Vec<Query>),
     Recommend,
     List(Option<Filter>),
@@ -194,7 +194,7 @@ fn reads() -> Result<Vec<Read>> {
 
     let mut reads = vec![
         Read::Search {
-            query: text.clone(),
+            query: Box::new(text.clone()),
             allow_partial: false,
         },
         Read::BatchSearch(vec![text.clone(), filtered.clone()]),
@@ -206,7 +206,7 @@ fn reads() -> Result<Vec<Read>> {
     ];
     for query in [text, filtered, grouped, diverse] {
         reads.push(Read::Search {
-            query,
+            query: Box::new(query),
             allow_partial: true,
         });
     }

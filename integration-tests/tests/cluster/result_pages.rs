@@ -242,6 +242,20 @@ async fn verified_hits_and_duplicate_groups_appear_once_with_thumbnails() -> Res
         "{all:?}"
     );
 
+    // Verified hits belong to the result set, although their scores are too low for this relevance.
+    let counted = Query {
+        k: 10,
+        min_relevance: Some(1.0),
+        include_total: true,
+        ..boxed
+    };
+    let page = omma.search(COLLECTION, counted, &SearchOptions::default()).await?;
+    assert_eq!(page.total.unwrap().count as usize, page.hits.len());
+    ensure!(
+        page.hits[..2].iter().all(|hit| hit.verified && hit.r#box.is_some()),
+        "{page:?}"
+    );
+
     client
         .wait_for_job(omma.find_duplicates(COLLECTION).await?.job_id, TIMEOUT)
         .await?;

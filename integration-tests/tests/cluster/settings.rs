@@ -1,4 +1,4 @@
-//! Tests settings: aliases that are switched under load, images that expire, and the retry window.
+//! Tests settings: aliases that are switched under load, images that expire, declared types, and the retry window.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -133,6 +133,55 @@ async fn expired_images_are_not_returned() -> Result<()> {
         ensure!(started_at.elapsed() < TIMEOUT, "expired images were not deleted");
         sleep(Duration::from_millis(200)).await;
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn declared_types_apply_to_new_writes_and_filters_but_not_to_retries() -> Result<()> {
+    use omma_client::attributes::{numbers, strings};
+    use omma_client::{attribute_update, filter};
+
+    const COLLECTION: &str = "declared-types";
+    let client = Cluster::shared().await?.client()?;
+    client.create(COLLECTION, Some(2)).await?;
+    client
+        .store(COLLECTION, vec![vector_image("a", vec![1.0, 0.0])], TIMEOUT)
+        .await?;
+    let set_sizes = |sizes: [&str; 2]| UpdateAttributesRequest {
+        collection: COLLECTION.into(),
+        updates: vec![attribute_update("a", [("sizes", strings(sizes))])],
+        collection_uid: 0,
+        request_id: request_id(),
+    };
+    let early_updates = [set_sizes(["S", "M"]), set_sizes(["1", "2"])];
+    for update in early_updates.clone() {
+        client.images().update_attributes(update).await?;
+    }
+
+    let declare = UpdateCollectionRequest {
+        collection: COLLECTION.into(),
+        attribute_types: vec![AttributeDeclaration {
+            attribute: "sizes".into(),
+            r#type: AttributeType::Float.into(),
+        }],
+        ..Default::default()
+    };
+    client.collections().update_collection(declare).await?;
+    client.images().update_attributes(set_sizes(["38", "38.5"])).await?;
+    ensure!(client.images().update_attributes(set_sizes(["S", "M"])).await.is_err());
+    for retry in early_updates {
+        let response = client.images().update_attributes(retry).await?.into_inner();
+        ensure!(response.results[0].error.is_none(), "{response:?}");
+    }
+
+    let list = ListImagesRequest {
+        collection: COLLECTION.into(),
+        filter: Some(filter::parse("sizes = '38' and sizes > 38")?),
+        ..Default::default()
+    };
+    ensure!(client.images().list_images(list).await?.into_inner().images.len() == 1);
+    let image = client.get(COLLECTION, "a").await?.context("the image is missing")?;
+    ensure!(image.attributes["sizes"] == numbers([38.0, 38.5]), "{image:?}");
     Ok(())
 }
 

@@ -2,21 +2,21 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use omma_client::attributes::{integer, string, strings};
 use omma_client::{
     CollectionChanges, CollectionOptions, ListOptions, Omma, SearchOptions, attribute_update, filter,
     image_from_content, query,
 };
 use omma_common::error::Reason;
-use omma_common::{plan, words};
+use omma_common::plan;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::images::{draw, png};
 use omma_integration_tests::replicas;
 use omma_proto::attributes::parse_timestamp;
-use omma_proto::internal::v1::{Word, Words};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, Hit, NewImage, Query, TextMatchKind, VectorSpace};
+use omma_text::QueryAnalyzer;
 
 use crate::backup::Backups;
 use crate::home::Home;
@@ -85,7 +85,7 @@ async fn replicas_groups_and_a_restore_give_the_same_hits() -> Result<()> {
     let other = Omma::connect(single_node.address()?).await?;
     omma.create_collection("photos", None).await?;
 
-    // Deleted images must not affect scores, as they would through BM25 statistics.
+    // Deleted images must not count in the BM25 statistics.
     let images_to_delete = images()?.into_iter().map(|image| NewImage {
         id: format!("{}.zorbix", image.id),
         ..image
@@ -100,20 +100,13 @@ async fn replicas_groups_and_a_restore_give_the_same_hits() -> Result<()> {
     replicated.restart(2)?;
     replicated.wait_converged(TIMEOUT).await?;
 
-    let words = vec![Word {
-        text: "zorbix".into(),
-        ..Word::default()
-    }];
-    let search_plan = plan::single_retriever_query(
-        plan::keyword_retriever(Words {
-            words,
-            attributes: words::DEFAULT_ATTRIBUTES.map(Into::into).into(),
-        }),
-        99,
-    );
+    let keywords = QueryAnalyzer::default()
+        .keywords("zorbix ship")
+        .context("the query has no terms")?;
+    let search_plan = plan::single_retriever_query(plan::keyword_retriever(keywords), 99);
 
     let first = replicas::search_replicas(&replicated, 0, "photos", &search_plan).await?;
-    assert_eq!(first.iter().map(|group| group.hits.len()).sum::<usize>(), 15);
+    assert_eq!(first.iter().map(|group| group.hits.len()).sum::<usize>(), 10);
     for node in [1, 2] {
         assert_eq!(
             replicas::search_replicas(&replicated, node, "photos", &search_plan).await?,
@@ -144,22 +137,22 @@ async fn better_matches_rank_first_and_report_the_matched_words() -> Result<()> 
     cluster.client()?.store("named", images()?, TIMEOUT).await?;
     let found = async |text: &str| hits(&omma, "named", query::text(text, 99)).await;
 
-    let match_kinds: Vec<_> = found("zorbix").await?.iter().map(|hit| hit.matches[0].kind()).collect();
-    assert_eq!(
-        match_kinds,
-        [
-            [TextMatchKind::Exact; 5],
-            [TextMatchKind::Prefix; 5],
-            [TextMatchKind::Typo; 5]
-        ]
-        .concat()
-    );
-    assert_eq!(found("\"zorbix\"").await?.len(), 5);
+    // Prefixes and typos only match if no image has the word itself.
+    for (text, kind, count) in [
+        ("zorbix", TextMatchKind::Exact, 5),
+        ("zorb", TextMatchKind::Prefix, 15),
+        ("zrobix", TextMatchKind::Typo, 5),
+    ] {
+        let kinds: Vec<_> = found(text).await?.iter().map(|hit| hit.matches[0].kind()).collect();
+        assert_eq!(kinds, vec![kind; count], "{text}");
+    }
+    ensure!(found("\"zrobix\"").await?.is_empty());
     for (text, matched_word) in [
         ("img 0417", "IMG_0417.jpg"),
         ("CREME brulee", "Crème"),
         ("東京", "東京タワー"),
         ("ships", "ship"),
+        ("photos of Zorbix", "Zorbix"),
     ] {
         let response = omma
             .search("named", query::text(text, 1), &SearchOptions::default())
@@ -287,6 +280,9 @@ async fn a_hidden_copy_is_found_by_a_name_that_only_it_has() -> Result<()> {
     };
 
     let by_words = ["zorbix", "zorb", "zorbiz", "zorbix ship", "zorbix.jpg"].map(|text| query::text(text, 1));
+    let kept_copy_excluded = query::text("jpg -\"1.jpg\"", 99);
+    let found = hits(&omma, "photos", kept_copy_excluded).await?;
+    ensure!(found.iter().any(|hit| hit.id == "Zorbix.jpg"), "{found:?}");
     for query in by_words.into_iter().chain([filtered]) {
         let found = hits(&omma, "photos", query.clone()).await?;
         ensure!(
@@ -320,6 +316,8 @@ async fn keywords_match_even_if_they_also_parse_as_dates_or_numbers() -> Result<
         },
     );
     all[1].id = "Vlorp 2019/scan.png".into();
+    all[4].id = "z/IMG_2019.jpg".into();
+    all[5].id = "Screenshot 2020-03-07.png".into();
     all[2].attributes.insert("sku".into(), integer(48213));
     all[3]
         .attributes
@@ -333,6 +331,9 @@ async fn keywords_match_even_if_they_also_parse_as_dates_or_numbers() -> Result<
     for (text, index) in [
         ("vlorp 2019", 1),
         ("vlorp in 2019", 1),
+        ("IMG 2019", 4),
+        ("1.5.2019", 0),
+        ("2020-03", 5),
         ("48213", 2),
         ("black", 3),
         ("summer sale", 3),
@@ -345,8 +346,14 @@ async fn keywords_match_even_if_they_also_parse_as_dates_or_numbers() -> Result<
     }
     assert_eq!(
         hits(&omma, "meanings", with_dates("photos from 2019", 9)).await?.len(),
-        2
+        3
     );
+    for other_date in ["2020-07-03", "screenshot 2020-07"] {
+        ensure!(
+            hits(&omma, "meanings", with_dates(other_date, 9)).await?.is_empty(),
+            "{other_date}"
+        );
+    }
 
     let empty_response = omma
         .search("meanings", with_dates("quuxel 2019", 9), &SearchOptions::default())

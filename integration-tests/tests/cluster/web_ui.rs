@@ -3,6 +3,7 @@
 mod alerts;
 mod boxes;
 mod duplicates;
+mod facets;
 mod labels;
 mod map;
 pub(crate) mod models;
@@ -71,9 +72,9 @@ pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
     browser.wait("document.querySelectorAll('.hit img').length > 3").await?;
     accessibility::check(&mut browser, "all images").await?;
 
+    filter_suggestions(&mut browser).await?;
     search_and_crop(&mut browser).await?;
     accessibility::check(&mut browser, "a search").await?;
-    filter_suggestions(&mut browser).await?;
     keyboard_navigation(&mut browser).await?;
     type_without_focus(&mut browser).await?;
     unknown_words(&mut browser, port).await?;
@@ -93,6 +94,7 @@ pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
     progress::check(&mut browser, port).await?;
     thousand_images::check(&mut browser, port, omma).await?;
     timeline::check(&mut browser, port).await?;
+    facets::check(&mut browser, port).await?;
     duplicates::check(&mut browser, port).await?;
     boxes::check(&mut browser, port).await?;
     alerts::check(&mut browser, port).await?;
@@ -198,6 +200,7 @@ async fn filter_suggestions(browser: &mut Browser) -> Result<()> {
         )
         .await?;
     browser.wait("document.querySelectorAll('.hit').length > 3").await?;
+    browser.evaluate("document.activeElement.blur()").await?;
     Ok(())
 }
 

@@ -10,6 +10,8 @@ use tonic_prost_build::Config;
 const MANUALLY_IMPLEMENTED: [&str; 5] = ["AttributeValue", "Embedding", "Filter", "SessionToken", "Status"];
 /// Messages that need no serde traits, because the REST handlers build them from uploads, forms or several parameters.
 const PARSED_BY_REST: [&str; 3] = ["ImageOrder", "NewImage", "Query"];
+/// The parts of a `Query` that the REST handlers deserialize directly.
+const QUERY_PARTS: [&str; 2] = ["Boost", "Facet"];
 
 /// Configures prost to derive `Deserialize` for the messages in requests, and `Serialize` for those in responses.
 pub fn derive(config: &mut Config, files: &FileDescriptorSet) {
@@ -24,8 +26,8 @@ pub fn derive(config: &mut Config, files: &FileDescriptorSet) {
         .flat_map(|file| &file.message_type)
         .map(|m| (m.name(), m))
         .collect();
-    let request_messages = reachable_messages(&messages, "Request");
-    let response_messages = reachable_messages(&messages, "Response");
+    let request_messages = reachable_messages(&messages, |name| name.ends_with("Request") || QUERY_PARTS.contains(&name));
+    let response_messages = reachable_messages(&messages, |name| name.ends_with("Response"));
     for name in request_messages.union(&response_messages) {
         let path = format!(".omma.v1.{name}");
         let is_in_request = request_messages.contains(name);
@@ -51,9 +53,12 @@ fn type_name(field: &FieldDescriptorProto) -> &str {
     field.type_name().rsplit('.').next().unwrap_or_default()
 }
 
-/// Returns the messages whose names end with `suffix`, and all messages that are nested in them.
-fn reachable_messages<'a>(messages: &BTreeMap<&'a str, &'a DescriptorProto>, suffix: &str) -> BTreeSet<&'a str> {
-    let mut names_to_visit: Vec<&str> = messages.keys().copied().filter(|name| name.ends_with(suffix)).collect();
+/// Returns the messages whose names satisfy `is_root`, and all messages that are nested in them.
+fn reachable_messages<'a>(
+    messages: &BTreeMap<&'a str, &'a DescriptorProto>,
+    is_root: impl Fn(&str) -> bool,
+) -> BTreeSet<&'a str> {
+    let mut names_to_visit: Vec<&str> = messages.keys().copied().filter(|name| is_root(name)).collect();
     let mut reachable_names = BTreeSet::new();
     while let Some(name) = names_to_visit.pop() {
         if messages.contains_key(name)
@@ -95,6 +100,7 @@ fn field_attributes(message: &str, field: &FieldDescriptorProto, is_in_request: 
         (_, "Timestamp") => Some(with_adapter("Time")),
         (_, "Duration") => Some(with_adapter("Seconds")),
         (_, "Status") => Some(with_adapter("Failure")),
+        (_, "AttributeDeclaration") => Some(with_adapter("TypesByName")),
         (_, "AttributeCounts") => Some(with_adapter("CountsByName")),
         // Protobuf represents a map field `foo` as a list of `FooEntry` messages. The following deserializers limit the
         // lengths of maps and lists.
@@ -116,8 +122,10 @@ fn field_attributes(message: &str, field: &FieldDescriptorProto, is_in_request: 
         "duplicates" | "duplicates_incomplete" | "dropped_fields" | "warnings" if message == "WriteResult" => {
             Some("crate::json::is_default")
         }
+        "facets" | "steps" if message == "SearchResponse" => Some("crate::json::is_default"),
         "incomplete" if message.contains("Duplicates") => Some("crate::json::is_default"),
         "lines" | "matches" | "mistyped_attributes" | "recalls" | "text_attributes" => Some("crate::json::is_default"),
+        "attribute_types" | "languages" | "synonyms" => Some("crate::json::is_default"),
         "fields" if field_type == "FieldsEntry" => Some("crate::json::is_default"),
         "effect" | "embeddings" | "needs_content" | "thumbnail" | "unknown_attributes" => {
             Some("crate::json::is_default")

@@ -46,7 +46,7 @@ impl ::prost::Name for BoundingBox {
 /// One typed attribute of an image.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AttributeValue {
-    #[prost(oneof = "attribute_value::Kind", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "attribute_value::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub kind: ::core::option::Option<attribute_value::Kind>,
 }
 /// Nested message and enum types in `AttributeValue`.
@@ -66,6 +66,8 @@ pub mod attribute_value {
         TimestampValue(::prost_types::Timestamp),
         #[prost(message, tag = "6")]
         StringListValue(super::StringList),
+        #[prost(message, tag = "7")]
+        NumberListValue(super::NumberList),
     }
 }
 impl ::prost::Name for AttributeValue {
@@ -76,6 +78,22 @@ impl ::prost::Name for AttributeValue {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.AttributeValue".into()
+    }
+}
+/// A list of finite numbers, such as the available sizes. A condition holds for the list if it holds for any member.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NumberList {
+    #[prost(double, repeated, tag = "1")]
+    pub values: ::prost::alloc::vec::Vec<f64>,
+}
+impl ::prost::Name for NumberList {
+    const NAME: &'static str = "NumberList";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.NumberList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.NumberList".into()
     }
 }
 /// A list of strings.
@@ -311,9 +329,10 @@ impl Consistency {
 /// or bulk delete is limited to 64 KiB, and must not contain an empty list or an empty expression.
 ///
 /// Strings, booleans and timestamps are only comparable with values of the same type. Integers and floats are compared
-/// by their exact mathematical value: 3 equals 3.0, and 9007199254740993 does not equal 9007199254740992.0. A list of
-/// strings equals each string that it contains. If an attribute is missing or has an incomparable type, the comparison
-/// is false, and its negation is true.
+/// by their exact mathematical value: 3 equals 3.0, and 9007199254740993 does not equal 9007199254740992.0. A list
+/// satisfies a comparison if any of its members does. If an attribute is missing or has an incomparable type, the
+/// comparison is false, and its negation is true. The values of `equals` and `in` are first converted to the attribute's
+/// declared type, if possible: see Collection.attribute_types.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Filter {
     /// The value of each $name in this message's expression. Names omit the "$", and consist of ASCII letters, digits and
@@ -323,7 +342,7 @@ pub struct Filter {
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// The list for each "in $name". A list of strings may also be passed in parameters.
+    /// The list for each "in $name". A list of strings or numbers may also be passed in parameters.
     #[prost(btree_map = "string, message", tag = "12")]
     pub list_parameters: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -364,8 +383,8 @@ pub mod filter {
         #[prost(message, tag = "10")]
         Ids(super::IdCondition),
         /// Full-text match: the string, or the list of strings, contains all of the 1 to 32 words, in any order. This is not
-        /// a substring match: case, accents and punctuation are ignored, so "2019-07-03" also matches "2019-03-07". Words
-        /// are split at punctuation, and between letters and digits.
+        /// a substring match: words are split at punctuation, and compared without case and accents, but are not stemmed.
+        /// The parts of a word or of a quoted phrase must be in order: "2019-07" matches "2019-07-03", but not "2019-03-07".
         #[prost(message, tag = "13")]
         HasWords(super::TextCondition),
         /// Prefix match on a string, or on any string of a list. The prefix has 1 to 128 bytes, or up to 256 for IDs.
@@ -383,7 +402,7 @@ impl ::prost::Name for Filter {
         "/omma.v1.Filter".into()
     }
 }
-/// A list of values, which may be empty. Each value can have any type except a list of strings.
+/// A list of values, which may be empty. Each value can have any type except a list.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ValueList {
     #[prost(message, repeated, tag = "1")]
@@ -450,12 +469,12 @@ impl ::prost::Name for FilterList {
         "/omma.v1.FilterList".into()
     }
 }
-/// The attribute has this value, or is a list of strings that contains it.
+/// The attribute has this value, or is a list that contains it.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EqualsCondition {
     #[prost(string, tag = "1")]
     pub attribute: ::prost::alloc::string::String,
-    /// Any type except a list of strings.
+    /// Any type except a list.
     #[prost(message, optional, tag = "2")]
     pub value: ::core::option::Option<AttributeValue>,
 }
@@ -474,7 +493,7 @@ impl ::prost::Name for EqualsCondition {
 pub struct InCondition {
     #[prost(string, tag = "1")]
     pub attribute: ::prost::alloc::string::String,
-    /// Values of any type except lists of strings. An empty list matches nothing.
+    /// Values of any type except lists. An empty list matches nothing.
     #[prost(message, repeated, tag = "2")]
     pub values: ::prost::alloc::vec::Vec<AttributeValue>,
 }
@@ -488,7 +507,7 @@ impl ::prost::Name for InCondition {
         "/omma.v1.InCondition".into()
     }
 }
-/// The attribute is a number or a timestamp within the bounds. One bound may be absent.
+/// The attribute is a number or a timestamp within the bounds, or a list with such a number. One bound may be absent.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RangeCondition {
     #[prost(string, tag = "1")]
@@ -571,6 +590,347 @@ impl ::prost::Name for WithinCondition {
         "/omma.v1.WithinCondition".into()
     }
 }
+/// Raises or lowers hits by their attributes, such as stock, popularity or age.
+///
+/// A boost has a *strength* from 0 to 1 for each image, and moves the image by its weight times that strength. The
+/// strength is 0 if the image lacks the attribute. For a list, the member with the highest strength counts. Set exactly
+/// one of filter, value, time_decay and value_decay.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Boost {
+    /// -3 to 3, on the scale of Hit.relevance, so that it has the same effect with every calibrated model. A weight of 1
+    /// lifts an unrelated image (0.05) to the rank of a match (0.5), and a match to the rank of a very good one (0.95).
+    /// Without calibration, 1 corresponds to a cosine similarity of 0.1. Default: 0.3.
+    #[prost(float, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub weight: ::core::option::Option<f32>,
+    /// The strength is 1 for the images that match this filter.
+    #[prost(message, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub filter: ::core::option::Option<Filter>,
+    #[prost(message, optional, tag = "3")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: ::core::option::Option<ValueBoost>,
+    #[prost(message, optional, tag = "4")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_decay: ::core::option::Option<TimeDecay>,
+    #[prost(message, optional, tag = "5")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value_decay: ::core::option::Option<ValueDecay>,
+}
+impl ::prost::Name for Boost {
+    const NAME: &'static str = "Boost";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Boost".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Boost".into()
+    }
+}
+/// The strength grows with a numeric attribute, from 0 at min to 1 at max.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValueBoost {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// Default: 0.
+    #[prost(double, tag = "2")]
+    pub min: f64,
+    /// Must be greater than min.
+    #[prost(double, tag = "3")]
+    pub max: f64,
+    /// Grows with ln(1 + value - min) instead of linearly, which suits counts such as sales or views.
+    #[prost(bool, tag = "4")]
+    pub logarithmic: bool,
+}
+impl ::prost::Name for ValueBoost {
+    const NAME: &'static str = "ValueBoost";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ValueBoost".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ValueBoost".into()
+    }
+}
+/// The strength is 1 if a timestamp attribute equals origin, and halves with each half_life before or after it.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TimeDecay {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// Must be positive.
+    #[prost(message, optional, tag = "2")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub half_life: ::core::option::Option<::prost_types::Duration>,
+    /// Default: the time at which the first page was requested.
+    #[prost(message, optional, tag = "3")]
+    #[serde(with = "crate::json::Time")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: ::core::option::Option<::prost_types::Timestamp>,
+}
+impl ::prost::Name for TimeDecay {
+    const NAME: &'static str = "TimeDecay";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.TimeDecay".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.TimeDecay".into()
+    }
+}
+/// The strength is 1 if a numeric attribute equals origin, and halves with each half_distance above or below it.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValueDecay {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// Must be positive.
+    #[prost(double, tag = "2")]
+    pub half_distance: f64,
+    #[prost(double, tag = "3")]
+    pub origin: f64,
+}
+impl ::prost::Name for ValueDecay {
+    const NAME: &'static str = "ValueDecay";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ValueDecay".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ValueDecay".into()
+    }
+}
+/// The parts of a hit's score. semantic, keywords and boosts add up to Hit.score.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Explanation {
+    /// The contribution of vector similarity. Hit.scores has the similarity in each field.
+    #[prost(float, tag = "1")]
+    pub semantic: f32,
+    /// The contribution of keyword matches.
+    #[prost(float, tag = "2")]
+    pub keywords: f32,
+    /// The contribution of each entry of Query.boosts, in the same order.
+    #[prost(float, repeated, tag = "3")]
+    pub boosts: ::prost::alloc::vec::Vec<f32>,
+    /// The query terms that match the image.
+    #[prost(message, repeated, tag = "4")]
+    pub terms: ::prost::alloc::vec::Vec<TermScore>,
+}
+impl ::prost::Name for Explanation {
+    const NAME: &'static str = "Explanation";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Explanation".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Explanation".into()
+    }
+}
+/// The BM25 score of one query term for one image.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TermScore {
+    /// The normalized word or phrase of the query.
+    #[prost(string, tag = "1")]
+    pub term: ::prost::alloc::string::String,
+    /// The attribute with the best match; "id" for the image's ID.
+    #[prost(string, tag = "2")]
+    pub attribute: ::prost::alloc::string::String,
+    /// The number of images in the collection that match the term.
+    #[prost(uint64, tag = "3")]
+    pub document_frequency: u64,
+    /// The inverse document frequency.
+    #[prost(float, tag = "4")]
+    pub idf: f32,
+    /// The term's BM25 score, before it is scaled to a share of Explanation.keywords.
+    #[prost(float, tag = "5")]
+    pub score: f32,
+}
+impl ::prost::Name for TermScore {
+    const NAME: &'static str = "TermScore";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.TermScore".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.TermScore".into()
+    }
+}
+/// The work of one step of a search. The steps and their counters are for diagnosis, and may change between versions.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SearchStep {
+    /// For example "encode", "keyword_statistics", "vector_search" or "facets".
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// For a step that runs in the shard groups, the sum over all groups.
+    #[prost(message, optional, tag = "2")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub duration: ::core::option::Option<::prost_types::Duration>,
+    /// For example "compared_vectors" or "candidates".
+    #[prost(btree_map = "string, uint64", tag = "3")]
+    pub counters: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+}
+impl ::prost::Name for SearchStep {
+    const NAME: &'static str = "SearchStep";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SearchStep".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SearchStep".into()
+    }
+}
+/// Counts the hits of a result set by the values of an attribute, or by numeric ranges. A hit with a list counts once for
+/// each distinct value or range. See Query.include_total for the definition of the result set.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Facet {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// The maximum number of values to return: 1 to 1000; 0 means 10.
+    #[prost(uint32, tag = "2")]
+    pub max_values: u32,
+    /// Counts by ranges instead of by values: up to 100 ascending numbers. For example, 50 and 100 give the ranges below
+    /// 50, from 50 to below 100, and from 100.
+    #[prost(double, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub boundaries: ::prost::alloc::vec::Vec<f64>,
+}
+impl ::prost::Name for Facet {
+    const NAME: &'static str = "Facet";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Facet".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Facet".into()
+    }
+}
+/// The result of one Facet.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FacetCounts {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// Ordered by descending count, and then by value. Empty if the facet has boundaries.
+    #[prost(message, repeated, tag = "2")]
+    pub values: ::prost::alloc::vec::Vec<FacetValue>,
+    /// In ascending order, including ranges without hits. Empty if the facet has no boundaries.
+    #[prost(message, repeated, tag = "3")]
+    pub ranges: ::prost::alloc::vec::Vec<FacetRange>,
+    /// Some values were omitted because of Facet.max_values or the size of the response.
+    #[prost(bool, tag = "4")]
+    pub truncated: bool,
+    /// The lowest number among the hits' values, for example for a price slider. Absent if no hit has a number.
+    #[prost(double, optional, tag = "5")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min: ::core::option::Option<f64>,
+    /// The highest number among the hits' values. Absent if no hit has a number.
+    #[prost(double, optional, tag = "6")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max: ::core::option::Option<f64>,
+}
+impl ::prost::Name for FacetCounts {
+    const NAME: &'static str = "FacetCounts";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FacetCounts".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FacetCounts".into()
+    }
+}
+/// The number of hits with one value.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FacetValue {
+    #[prost(message, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: ::core::option::Option<AttributeValue>,
+    #[prost(uint32, tag = "2")]
+    pub count: u32,
+}
+impl ::prost::Name for FacetValue {
+    const NAME: &'static str = "FacetValue";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FacetValue".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FacetValue".into()
+    }
+}
+/// The number of hits in a numeric range.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct FacetRange {
+    /// Absent for the first range.
+    #[prost(double, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at_least: ::core::option::Option<f64>,
+    /// Absent for the last range.
+    #[prost(double, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub less_than: ::core::option::Option<f64>,
+    #[prost(uint32, tag = "3")]
+    pub count: u32,
+}
+impl ::prost::Name for FacetRange {
+    const NAME: &'static str = "FacetRange";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FacetRange".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FacetRange".into()
+    }
+}
+/// The size of a result set.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Total {
+    #[prost(uint32, tag = "1")]
+    pub count: u32,
+    /// The query has more hits than Query.max_total. The count, the facets and the sorting cover only the best of them.
+    #[prost(bool, tag = "2")]
+    pub capped: bool,
+}
+impl ::prost::Name for Total {
+    const NAME: &'static str = "Total";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Total".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Total".into()
+    }
+}
 /// What to search for.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Query {
@@ -635,13 +995,36 @@ pub struct Query {
     /// reports the result.
     #[prost(bool, tag = "20")]
     pub parse_dates: bool,
-    /// Set either this or targets.
+    /// Text for keyword search (BM25) that is not embedded: up to 1000 bytes. It can accompany an image or an embedding,
+    /// or stand alone. It replaces the keywords of a text target. Words in quotation marks match only as a phrase, and
+    /// -word or -"a phrase" excludes the images that contain it.
+    #[prost(string, tag = "21")]
+    pub keywords: ::prost::alloc::string::String,
+    /// Up to 8 boosts, which reorder the hits. min_score and min_relevance apply before boosting.
+    #[prost(message, repeated, tag = "22")]
+    pub boosts: ::prost::alloc::vec::Vec<Boost>,
+    /// Returns the size of the result set in SearchResponse.total. Implied by facets and order_by.
+    #[prost(bool, tag = "23")]
+    pub include_total: bool,
+    /// Up to 16 facets of the result set.
+    #[prost(message, repeated, tag = "24")]
+    pub facets: ::prost::alloc::vec::Vec<Facet>,
+    /// Sorts the result set by an attribute instead of by score. Cannot be combined with diversity.
+    #[prost(message, optional, tag = "25")]
+    pub order_by: ::core::option::Option<OrderBy>,
+    /// The maximum size of the result set: 1 to 10,000; 0 means 1000.
+    #[prost(uint32, tag = "26")]
+    pub max_total: u32,
+    /// Returns Hit.explanation and SearchResponse.steps.
+    #[prost(bool, tag = "27")]
+    pub explain: bool,
+    /// Set either this or targets. Both may be absent if keywords is set.
     #[prost(oneof = "query::Target", tags = "1, 2, 3, 7")]
     pub target: ::core::option::Option<query::Target>,
 }
 /// Nested message and enum types in `Query`.
 pub mod query {
-    /// Set either this or targets.
+    /// Set either this or targets. Both may be absent if keywords is set.
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Target {
         /// An image file. See NewImage.content.
@@ -655,7 +1038,7 @@ pub mod query {
         ImageId(::prost::alloc::string::String),
         /// A hybrid (semantic and keyword) query of up to 1000 bytes, such as "a red bicycle" or "IMG_0417". Fields whose
         /// models have no text encoder are skipped. Fails with FAILED_PRECONDITION if no field remains and no keyword
-        /// matches. Dates are ordinary text unless parse_dates is set.
+        /// matches. Dates are ordinary text unless parse_dates is set. See keywords for the syntax.
         #[prost(string, tag = "7")]
         Text(::prost::alloc::string::String),
     }
@@ -668,6 +1051,25 @@ impl ::prost::Name for Query {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.Query".into()
+    }
+}
+/// Sorts hits by a number, a timestamp or a string. A list is sorted by the member that comes first. Hits without the
+/// attribute come last, and ties are ordered by ID.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OrderBy {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub descending: bool,
+}
+impl ::prost::Name for OrderBy {
+    const NAME: &'static str = "OrderBy";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.OrderBy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.OrderBy".into()
     }
 }
 /// A field in a query.
@@ -727,7 +1129,7 @@ impl ::prost::Name for WeightedTarget {
     }
 }
 /// Limits the number of hits that share a value of an attribute. Images without the attribute are not limited. An image
-/// with a list of strings counts toward each of them, and is omitted if any of them has reached the limit.
+/// with a list counts toward each of its members, and is omitted if any of them has reached the limit.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupBy {
     #[prost(string, tag = "1")]
@@ -796,7 +1198,8 @@ impl ::prost::Name for SearchRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SearchResponse {
-    /// Verified hits come first. The others are ordered by descending score and then by ID, unless Query.diversity is set.
+    /// Verified hits come first. The others are ordered by descending score and then by ID, unless Query.diversity or
+    /// Query.order_by is set.
     #[prost(message, repeated, tag = "1")]
     pub hits: ::prost::alloc::vec::Vec<Hit>,
     #[prost(message, optional, tag = "2")]
@@ -808,14 +1211,15 @@ pub struct SearchResponse {
     /// The query words that are outside the model's vocabulary, and that match no hit as keywords.
     #[prost(string, repeated, tag = "4")]
     pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter.
+    /// Attributes in the query that no image has, and that are probably misspelled. The filter is only checked if no image
+    /// matches it, and boosts only if no hit is boosted, or with Query.explain.
     #[prost(string, repeated, tag = "5")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The fields that were searched.
     #[prost(string, repeated, tag = "6")]
     pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// For each field that the search compares, filters by or groups by, the number of images in the collection that have no value
+    /// For each field that the query uses, the number of images in the collection that have no value
     /// for it, for example because a job has not computed it yet. Fields that all images have are omitted. The hits may be
     /// incomplete if this is not empty. The counts may be too high during resharding.
     #[prost(btree_map = "string, uint64", tag = "7")]
@@ -824,7 +1228,7 @@ pub struct SearchResponse {
         ::prost::alloc::string::String,
         u64,
     >,
-    /// Empty if there are no more hits. A full page always has a token, so the last page may be empty. The token does not
+    /// Empty if there are no more hits. The page that a token leads to may be empty. The token does not
     /// expire, and every coordinator accepts it. It grows by 8 characters for each hit, and for each group_by value.
     #[prost(string, tag = "8")]
     pub next_page_token: ::prost::alloc::string::String,
@@ -840,6 +1244,18 @@ pub struct SearchResponse {
     #[prost(message, optional, tag = "11")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parsed_query: ::core::option::Option<ParsedQuery>,
+    /// The size of the result set: see Query.include_total. Only returned with the first page.
+    #[prost(message, optional, tag = "12")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total: ::core::option::Option<Total>,
+    /// One for each entry of Query.facets, in the same order. Only returned with the first page.
+    #[prost(message, repeated, tag = "13")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub facets: ::prost::alloc::vec::Vec<FacetCounts>,
+    /// The work of each step, in the order of execution. Only returned with Query.explain.
+    #[prost(message, repeated, tag = "14")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub steps: ::prost::alloc::vec::Vec<SearchStep>,
 }
 impl ::prost::Name for SearchResponse {
     const NAME: &'static str = "SearchResponse";
@@ -865,8 +1281,8 @@ pub struct ParsedQuery {
     /// The query text without the date. If the query has nothing else, all images of that period are hits, with the score 1.
     #[prost(string, tag = "3")]
     pub text: ::prost::alloc::string::String,
-    /// The words after "without", "no", "not" or "except". This is only a hint, and does not affect the search. Models
-    /// ignore negations, so a client should send these words as a separate target with a negative weight.
+    /// The words after "without", "no", "not" or "except". Images whose text has the negated word rank lower, but are not
+    /// excluded. Models ignore negations, so a client should send these words as a separate target with a negative weight.
     #[prost(string, tag = "4")]
     pub negated: ::prost::alloc::string::String,
 }
@@ -889,7 +1305,7 @@ pub struct Hit {
     pub id: ::prost::alloc::string::String,
     /// The cosine similarity to the query: -1 to 1. Its scale depends on the model and on the type of query. When scores
     /// are fused, regions are slightly discounted, and so are images that lack the colors which the query names. A query
-    /// that names only colors scores 1. Keyword matches add a bonus, so the score can exceed 1.
+    /// that names only colors scores 1. Keyword matches and boosts add to the score, so it can exceed 1.
     #[prost(float, tag = "2")]
     pub score: f32,
     #[prost(btree_map = "string, message", tag = "3")]
@@ -899,7 +1315,7 @@ pub struct Hit {
     >,
     /// The score on a calibrated scale that is comparable across models and queries: 0 to 1. Matching images have at least
     /// 0.5, unrelated ones about 0.05, and verified ones 1. A query by embedding is calibrated like a query by image.
-    /// Absent if the model is not calibrated, or if clients supply the embeddings.
+    /// Boosts do not change it. Absent if the model is not calibrated, or if clients supply the embeddings.
     #[prost(float, optional, tag = "4")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relevance: ::core::option::Option<f32>,
@@ -947,6 +1363,10 @@ pub struct Hit {
     #[prost(message, repeated, tag = "12")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub matches: ::prost::alloc::vec::Vec<TextMatch>,
+    /// The parts of the score. Only returned with Query.explain.
+    #[prost(message, optional, tag = "13")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub explanation: ::core::option::Option<Explanation>,
 }
 impl ::prost::Name for Hit {
     const NAME: &'static str = "Hit";
@@ -1329,10 +1749,12 @@ pub enum TextMatchKind {
     Unspecified = 0,
     /// The words differ at most in case and accents. Quoted words must match exactly.
     Exact = 1,
-    /// The word begins with the query word, or is its singular.
-    Prefix = 2,
+    /// Another form of the query word: it has the same stem, is a synonym, or is written with other separators.
+    Variant = 2,
+    /// The word begins with the query word.
+    Prefix = 3,
     /// One letter is missing, added or wrong, or two are swapped.
-    Typo = 3,
+    Typo = 4,
 }
 impl TextMatchKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1343,6 +1765,7 @@ impl TextMatchKind {
         match self {
             Self::Unspecified => "TEXT_MATCH_KIND_UNSPECIFIED",
             Self::Exact => "TEXT_MATCH_KIND_EXACT",
+            Self::Variant => "TEXT_MATCH_KIND_VARIANT",
             Self::Prefix => "TEXT_MATCH_KIND_PREFIX",
             Self::Typo => "TEXT_MATCH_KIND_TYPO",
         }
@@ -1352,6 +1775,7 @@ impl TextMatchKind {
         match value {
             "TEXT_MATCH_KIND_UNSPECIFIED" => Some(Self::Unspecified),
             "TEXT_MATCH_KIND_EXACT" => Some(Self::Exact),
+            "TEXT_MATCH_KIND_VARIANT" => Some(Self::Variant),
             "TEXT_MATCH_KIND_PREFIX" => Some(Self::Prefix),
             "TEXT_MATCH_KIND_TYPO" => Some(Self::Typo),
             _ => None,
@@ -5184,7 +5608,9 @@ pub struct Collection {
     /// in which case only the cluster-wide limits apply.
     #[prost(string, tag = "17")]
     pub tenant: ::prost::alloc::string::String,
-    /// Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches.
+    /// Additional attributes for keyword search: up to 16 names of at most 64 bytes. See Hit.matches. A suffix sets the
+    /// attribute's weight, from 0 to 100: "title^3" or "description^0.5". The default is 1, and 0 excludes the attribute.
+    /// An entry may also set the weight of an attribute that is searched by default. "id" refers to the image's ID.
     #[prost(string, repeated, tag = "18")]
     #[serde(deserialize_with = "crate::json::list")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
@@ -5207,6 +5633,24 @@ pub struct Collection {
     #[prost(enumeration = "IndexType", tag = "21")]
     #[serde(with = "crate::json::EnumName::<IndexType>")]
     pub index: i32,
+    /// The languages for stemming and stop words in keyword search: up to 4 ISO 639-1 codes, such as "en" and "de". The
+    /// single entry "none" disables both. Default: English.
+    #[prost(string, repeated, tag = "22")]
+    #[serde(deserialize_with = "crate::json::list")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub languages: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
+    /// "sofa, couch" or "tv, television set".
+    #[prost(string, repeated, tag = "23")]
+    #[serde(deserialize_with = "crate::json::list")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub synonyms: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Optional type declarations for up to 64 attributes. A write converts each value to its declared type, or is
+    /// rejected if that is impossible.
+    #[prost(message, repeated, tag = "24")]
+    #[serde(with = "crate::json::TypesByName")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub attribute_types: ::prost::alloc::vec::Vec<AttributeDeclaration>,
 }
 impl ::prost::Name for Collection {
     const NAME: &'static str = "Collection";
@@ -5216,6 +5660,29 @@ impl ::prost::Name for Collection {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.Collection".into()
+    }
+}
+/// Declares the type of an attribute.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AttributeDeclaration {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    #[prost(enumeration = "AttributeType", tag = "2")]
+    #[serde(with = "crate::json::EnumName::<AttributeType>")]
+    pub r#type: i32,
+}
+impl ::prost::Name for AttributeDeclaration {
+    const NAME: &'static str = "AttributeDeclaration";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.AttributeDeclaration".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.AttributeDeclaration".into()
     }
 }
 #[derive(schemars::JsonSchema)]
@@ -5271,6 +5738,18 @@ pub struct CreateCollectionRequest {
     #[prost(enumeration = "IndexType", tag = "13")]
     #[serde(with = "crate::json::EnumName::<IndexType>")]
     pub index: i32,
+    /// See Collection.languages.
+    #[prost(string, repeated, tag = "14")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub languages: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// See Collection.synonyms.
+    #[prost(string, repeated, tag = "15")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub synonyms: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// See Collection.attribute_types.
+    #[prost(message, repeated, tag = "16")]
+    #[serde(with = "crate::json::TypesByName")]
+    pub attribute_types: ::prost::alloc::vec::Vec<AttributeDeclaration>,
 }
 impl ::prost::Name for CreateCollectionRequest {
     const NAME: &'static str = "CreateCollectionRequest";
@@ -5451,6 +5930,25 @@ pub struct UpdateCollectionRequest {
     /// See Collection.target_recall. Recalibration takes a few seconds per million images. Absent: unchanged.
     #[prost(double, optional, tag = "10")]
     pub target_recall: ::core::option::Option<f64>,
+    /// Replaces Collection.languages, with immediate effect on all images. Empty: unchanged.
+    #[prost(string, repeated, tag = "11")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub languages: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Replaces Collection.synonyms, with immediate effect on all images. Empty: unchanged.
+    #[prost(string, repeated, tag = "12")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub synonyms: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Clears Collection.synonyms before synonyms is applied.
+    #[prost(bool, tag = "13")]
+    pub clear_synonyms: bool,
+    /// Replaces Collection.attribute_types. Stored values are not converted. The coordinator that handles this request
+    /// applies the new types immediately, and the others within about a second. Empty: unchanged.
+    #[prost(message, repeated, tag = "14")]
+    #[serde(with = "crate::json::TypesByName")]
+    pub attribute_types: ::prost::alloc::vec::Vec<AttributeDeclaration>,
+    /// Clears Collection.attribute_types before attribute_types is applied.
+    #[prost(bool, tag = "15")]
+    pub clear_attribute_types: bool,
 }
 impl ::prost::Name for UpdateCollectionRequest {
     const NAME: &'static str = "UpdateCollectionRequest";
@@ -5920,6 +6418,48 @@ impl ::prost::Name for DeleteAliasResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.DeleteAliasResponse".into()
+    }
+}
+/// The declared type of an attribute. An attribute of type STRING, INTEGER or FLOAT may also hold a list.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum AttributeType {
+    Unspecified = 0,
+    String = 1,
+    Integer = 2,
+    Float = 3,
+    Boolean = 4,
+    /// Converts ISO 8601 strings, such as "2026-03-01" and "2026-03-01T12:00:00Z". The default time zone is UTC.
+    Timestamp = 5,
+}
+impl AttributeType {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ATTRIBUTE_TYPE_UNSPECIFIED",
+            Self::String => "ATTRIBUTE_TYPE_STRING",
+            Self::Integer => "ATTRIBUTE_TYPE_INTEGER",
+            Self::Float => "ATTRIBUTE_TYPE_FLOAT",
+            Self::Boolean => "ATTRIBUTE_TYPE_BOOLEAN",
+            Self::Timestamp => "ATTRIBUTE_TYPE_TIMESTAMP",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ATTRIBUTE_TYPE_UNSPECIFIED" => Some(Self::Unspecified),
+            "ATTRIBUTE_TYPE_STRING" => Some(Self::String),
+            "ATTRIBUTE_TYPE_INTEGER" => Some(Self::Integer),
+            "ATTRIBUTE_TYPE_FLOAT" => Some(Self::Float),
+            "ATTRIBUTE_TYPE_BOOLEAN" => Some(Self::Boolean),
+            "ATTRIBUTE_TYPE_TIMESTAMP" => Some(Self::Timestamp),
+            _ => None,
+        }
     }
 }
 /// The data structure of a collection's vector indexes.
@@ -9272,8 +9812,9 @@ impl ::prost::Name for ListImagesRequest {
         "/omma.v1.ListImagesRequest".into()
     }
 }
-/// Sorts by a numeric or timestamp attribute. Ties are ordered by ascending ID. Images without the attribute are not
-/// listed.
+/// Sorts by an attribute. Numbers come before timestamps, strings and booleans. Strings are compared by the code points
+/// in their first 128 bytes, and a list is sorted by the member that comes first. Empty lists come last. Ties are
+/// ordered by ascending ID. Images without the attribute are not listed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImageOrder {
     #[prost(string, tag = "1")]
@@ -9306,7 +9847,7 @@ pub struct ListImagesResponse {
     /// Empty after the last page.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
-    /// Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter.
+    /// Filter and sort attributes that no image has, and that are probably misspelled. Only set if no image is listed.
     #[prost(string, repeated, tag = "3")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,

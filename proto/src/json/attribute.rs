@@ -1,4 +1,4 @@
-//! Attributes as plain JSON: `"red"`, `5`, `0.5`, `true`, `["cat", "dog"]`, and a time as
+//! Attributes as plain JSON: `"red"`, `5`, `0.5`, `true`, `["cat", "dog"]`, `[38, 38.5]`, and a time as
 //! `{"time": "2024-05-01T12:00:00Z"}`.
 
 use std::borrow::Cow;
@@ -10,10 +10,12 @@ use serde::de::value::SeqAccessDeserializer;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Serialize, Serializer};
 
-use super::bounded::{BoundedMap, list};
-use crate::attributes::{boolean, float, integer, parse_timestamp, string, strings, timestamp};
-use crate::v1::AttributeValue;
+use super::bounded::{BoundedMap, list, map};
+use crate::attributes::{
+    boolean, exact_float, float, integer, number, numbers, parse_timestamp, string, strings, timestamp,
+};
 use crate::v1::attribute_value::Kind;
+use crate::v1::{AttributeDeclaration, AttributeType, AttributeValue};
 
 /// Bounds the memory for parsing. It is higher than the API's limit on attributes, so that a request that is only
 /// slightly too large reaches validation, which gives a better error message.
@@ -24,18 +26,39 @@ pub fn attributes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap
     deserializer.deserialize_map(BoundedMap::<_, MAX_ATTRIBUTES>(std::marker::PhantomData))
 }
 
+/// The declared type of each attribute, by name.
+#[derive(JsonSchema)]
+#[schemars(inline)]
+pub struct TypesByName(pub BTreeMap<String, AttributeType>);
+
+impl TypesByName {
+    pub fn serialize<S: Serializer>(declarations: &[AttributeDeclaration], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(declarations.iter().map(|entry| (&entry.attribute, entry.r#type())))
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<AttributeDeclaration>, D::Error> {
+        let types: BTreeMap<String, AttributeType> = map(deserializer)?;
+        let declarations = types.into_iter().map(|(attribute, declared)| AttributeDeclaration {
+            attribute,
+            r#type: declared.into(),
+        });
+        Ok(declarations.collect())
+    }
+}
+
 impl JsonSchema for AttributeValue {
     fn schema_name() -> Cow<'static, str> {
         "AttributeValue".into()
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({ "description": "A string, a number, a boolean, a list of strings, or a timestamp.", "anyOf": [
+        json_schema!({ "description": "A string, a number, a boolean, a list of strings or numbers, or a timestamp.", "anyOf": [
             { "type": "string" },
             { "type": "integer" },
             { "type": "number" },
             { "type": "boolean" },
             { "type": "array", "items": { "type": "string" } },
+            { "type": "array", "items": { "type": "number" } },
             { "type": "object", "properties": { "time": { "type": "string", "format": "date-time" } }, "required": ["time"] },
         ] })
     }
@@ -51,6 +74,7 @@ impl Serialize for AttributeValue {
             Some(Kind::BoolValue(b)) => b.serialize(serializer),
             Some(Kind::TimestampValue(time)) => serializer.collect_map([("time", time.to_string())]),
             Some(Kind::StringListValue(list)) => list.values.serialize(serializer),
+            Some(Kind::NumberListValue(list)) => serializer.collect_seq(list.values.iter().copied().map(number)),
         }
     }
 }
@@ -68,7 +92,9 @@ impl<'de> Visitor<'de> for AttributeVisitor {
     type Value = AttributeValue;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(r#"a string, a number, a boolean, a list of strings, or {"time": "2024-05-01T12:00:00Z"}"#)
+        f.write_str(
+            r#"a string, a number, a boolean, a list of strings or numbers, or {"time": "2024-05-01T12:00:00Z"}"#,
+        )
     }
 
     fn visit_bool<E>(self, value: bool) -> Result<AttributeValue, E> {
@@ -93,8 +119,8 @@ impl<'de> Visitor<'de> for AttributeVisitor {
         Ok(string(value))
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, texts: A) -> Result<AttributeValue, A::Error> {
-        list::<_, String>(SeqAccessDeserializer::new(texts)).map(strings)
+    fn visit_seq<A: SeqAccess<'de>>(self, members: A) -> Result<AttributeValue, A::Error> {
+        list_from_members(list(SeqAccessDeserializer::new(members))?).map_err(A::Error::custom)
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<AttributeValue, A::Error> {
@@ -104,6 +130,72 @@ impl<'de> Visitor<'de> for AttributeVisitor {
         let time = if key == "time" { parse_timestamp(&text) } else { None };
         time.map(timestamp)
             .ok_or_else(|| A::Error::custom("expected a timestamp such as {\"time\": \"2024-05-01T12:00:00Z\"}"))
+    }
+}
+
+/// A member of a list attribute. It cannot be another list, so that nesting does not evade the limit on the length.
+enum Member {
+    String(String),
+    Number(f64),
+}
+
+impl<'de> Deserialize<'de> for Member {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(MemberVisitor)
+    }
+}
+
+struct MemberVisitor;
+
+impl Visitor<'_> for MemberVisitor {
+    type Value = Member;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a string or a number in a list")
+    }
+
+    fn visit_i64<E: Error>(self, value: i64) -> Result<Member, E> {
+        exact_float(value)
+            .map(Member::Number)
+            .ok_or_else(|| rounding_error(value))
+    }
+
+    fn visit_u64<E: Error>(self, value: u64) -> Result<Member, E> {
+        let member = i64::try_from(value).ok().and_then(exact_float);
+        member.map(Member::Number).ok_or_else(|| rounding_error(value))
+    }
+
+    fn visit_f64<E>(self, value: f64) -> Result<Member, E> {
+        Ok(Member::Number(value))
+    }
+
+    fn visit_str<E>(self, value: &str) -> Result<Member, E> {
+        Ok(Member::String(value.to_owned()))
+    }
+}
+
+fn rounding_error<E: Error>(value: impl fmt::Display) -> E {
+    E::custom(format!(
+        "{value} is too large for a list of numbers, which holds 64-bit floats: use a list of strings"
+    ))
+}
+
+fn list_from_members(members: Vec<Member>) -> Result<AttributeValue, &'static str> {
+    let mut texts = Vec::new();
+    let mut floats = Vec::new();
+    for member in members {
+        match member {
+            Member::String(text) => texts.push(text),
+            Member::Number(x) => floats.push(x),
+        }
+    }
+
+    if floats.is_empty() {
+        Ok(strings(texts))
+    } else if texts.is_empty() {
+        Ok(numbers(floats))
+    } else {
+        Err("a list must have only strings or only numbers")
     }
 }
 
@@ -121,6 +213,8 @@ mod tests {
             "3.0",
             "true",
             r#"["cat","dog"]"#,
+            "[38,-38.5,9007199254740992]",
+            "[]",
             r#"{"time":"2024-05-01T12:00:00Z"}"#,
         ] {
             let attribute: AttributeValue = serde_json::from_str(text).unwrap();
@@ -128,13 +222,18 @@ mod tests {
         }
         for bad in [
             "null",
-            "[1]",
+            r#"[1,"2"]"#,
+            "[[1]]",
+            "[true]",
+            "[9007199254740993]",
             r#"{"time":"now"}"#,
             r#"{"date":"2024-05-01"}"#,
             "{}",
             "9223372036854775808",
         ] {
-            assert!(serde_json::from_str::<AttributeValue>(bad).is_err(), "{bad}");
+            let json = format!(r#"{{"sizes": {bad}}}"#);
+            let error = attributes(&mut serde_json::Deserializer::from_str(&json)).unwrap_err();
+            assert!(error.to_string().contains("sizes"), "{error}");
         }
     }
 }

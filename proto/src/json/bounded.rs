@@ -67,7 +67,10 @@ impl<'de, T: Deserialize<'de>, const MAX_LEN: usize> Visitor<'de> for BoundedMap
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut entries = BTreeMap::new();
-        while let Some((name, value)) = map.next_entry()? {
+        while let Some(name) = map.next_key::<String>()? {
+            let value = map
+                .next_value()
+                .map_err(|error| A::Error::custom(format!("in \"{name:.64}\": {error}")))?;
             entries.insert(name, value);
             if entries.len() > MAX_LEN {
                 return Err(A::Error::invalid_length(entries.len(), &self));

@@ -12,7 +12,7 @@ mod scalars;
 
 use std::collections::BTreeMap;
 
-pub use attribute::attributes;
+pub use attribute::{TypesByName, attributes};
 pub use bounded::{labels, list, list_of, map};
 pub use failure::{Failure, FieldFailure};
 pub use scalars::{Base64, Decimal, EnumName, EnumNames, Hex, Seconds, Time};

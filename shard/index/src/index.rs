@@ -24,7 +24,7 @@ use self::calibration::Calibration;
 pub use self::context::{MaintenanceContext, ReadVectors};
 use self::segments::Segments;
 use crate::hnsw::HnswSegment;
-use crate::search::Request;
+use crate::search::{Collector, Request};
 use crate::segment::Segment;
 use crate::{IndexConfig, IndexError, SearchOptions, SearchResult, throttle, validate};
 
@@ -169,13 +169,7 @@ impl LiveIndex {
         throttle::record_search();
 
         let segments = self.segments();
-        let margin = self.search_margin(&segments);
-        let mut options = *options;
-        // A small HNSW segment is scanned in full anyway. IVF segments also need the wide margins of an exact search.
-        if self.is_searched_exactly(&segments) && !segments.sealed.is_empty() {
-            options.accuracy = SearchOptions::EXACT;
-        }
-        let request = Request::new(query, options, margin, self.config.full_scan_threshold);
+        let request = self.new_request(&segments, query, *options);
         let mut failure = None;
         let result = segments.search(&request, &mut |keys| match rescore(keys) {
             Ok(scores) => Some(scores),
@@ -188,6 +182,45 @@ impl LiveIndex {
             Some(error) => Err(error),
             None => Ok(result.unwrap_or_default()),
         }
+    }
+
+    /// Passes the vectors that may reach the threshold of `collector` to it, with estimated scores. Returns the number
+    /// of compared vectors. `options.k` only sets the initial width of a graph search, and `options.min_score` and
+    /// `options.max_ties` are ignored.
+    ///
+    /// # Errors
+    /// Fails if `query` has the wrong dimension or is not finite.
+    pub fn collect(
+        &self,
+        query: &[f32],
+        options: &SearchOptions,
+        collector: &mut dyn Collector,
+    ) -> Result<usize, IndexError> {
+        validate(query, self.config.dimension)?;
+        if options.k == 0 {
+            return Ok(0);
+        }
+        throttle::record_search();
+
+        let segments = self.segments();
+        let request = self.new_request(&segments, query, *options);
+        Ok(segments.collect(&request, collector).unwrap_or_default())
+    }
+
+    fn new_request<'a>(&self, segments: &Segments, query: &'a [f32], mut options: SearchOptions<'a>) -> Request<'a> {
+        // A small HNSW segment is scanned in full anyway. IVF segments also need the wide margins of an exact search.
+        if self.is_searched_exactly(segments) && !segments.sealed.is_empty() {
+            options.accuracy = SearchOptions::EXACT;
+        }
+        let margin = self.search_margin(segments);
+        Request::new(query, options, margin, self.config.full_scan_threshold)
+    }
+
+    /// Whether `key` has been inserted and not removed.
+    pub fn contains(&self, key: u64) -> bool {
+        self.segments()
+            .segment_for(key)
+            .is_some_and(|segment| segment.find(key).any(|row| !segment.is_removed(row)))
     }
 
     /// Whether the index has so few vectors that every search is exact. After many removals, such an index may still

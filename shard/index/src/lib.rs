@@ -70,7 +70,7 @@ pub use index::export::{Export, SealedSegment};
 pub use index::{IndexStats, LiveIndex, MaintenanceContext, ReadVectors};
 pub use query_sample::QuerySample;
 pub use search::options::{AllowList, SearchOptions};
-pub use search::{Hit, SearchResult, SearchWork};
+pub use search::{Candidate, Collector, Hit, SearchResult, SearchWork, Threshold};
 pub use simd::dot::dot;
 
 /// An error of the vector index.

@@ -4,6 +4,9 @@
 //! them are rescored exactly. The k-th best exact score is the *threshold* that further candidates must reach. As it
 //! rises, the segments can skip more of their vectors. When no segment has anything promising left, all candidates
 //! that may still reach the threshold are rescored.
+//!
+//! A caller that ranks by more than vector similarity passes a [`Collector`], which receives the candidates and sets
+//! the threshold itself.
 
 pub(crate) mod margins;
 pub(crate) mod options;
@@ -15,7 +18,10 @@ use omma_common::embeddings::Embeddings;
 
 use self::margins::Margins;
 use self::options::SearchOptions;
-use self::rescorer::Rescorer;
+pub(crate) use self::rescorer::Rescorer;
+
+/// The threshold of a search that has fewer than k hits. It is lower than any score, but finite.
+const NO_THRESHOLD: f32 = -2.0;
 
 /// A key with its exact score.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -46,23 +52,24 @@ pub struct SearchWork {
 
 /// A vector that passes the filter, and may be a hit.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Candidate {
-    pub(crate) key: u64,
+pub struct Candidate {
+    /// The key under which the vector was inserted.
+    pub key: u64,
     /// The score according to the quantized vector.
-    pub(crate) estimate: f32,
+    pub estimate: f32,
     /// A score that the exact score is unlikely to exceed.
-    pub(crate) upper_bound: f32,
+    pub upper_bound: f32,
     /// The standard error of the estimate, or 0 if `upper_bound` is certain.
-    pub(crate) standard_error: f32,
+    pub standard_error: f32,
 }
 
 /// What a vector must be able to score to be worth further work.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Threshold {
+pub struct Threshold {
     /// The k-th best exact score so far, or the minimum score of the search if that is higher.
-    pub(crate) score: f32,
+    pub score: f32,
     /// The score of the median hit. It is at least `score`.
-    median_score: f32,
+    pub median_score: f32,
 }
 
 impl Threshold {
@@ -72,9 +79,18 @@ impl Threshold {
     /// than the error of the estimates, all hits are at risk, so a vector is also admitted if one more standard error
     /// would lift it to the median hit.
     #[inline(always)]
-    pub(crate) fn admits(&self, upper_bound: f32, standard_error: f32) -> bool {
+    pub fn admits(&self, upper_bound: f32, standard_error: f32) -> bool {
         upper_bound >= self.score || upper_bound + standard_error >= self.median_score
     }
+}
+
+/// Receives the candidates of a search, and decides how far the search goes.
+pub trait Collector {
+    /// What a vector must be able to score in the next round. It must not fall during a search.
+    fn threshold(&self) -> Threshold;
+
+    /// Takes the candidates of one round. A key may occur repeatedly. Returns `None` to abort the search.
+    fn collect(&mut self, candidates: Vec<Candidate>) -> Option<()>;
 }
 
 /// The progress of a search within one segment.
@@ -128,34 +144,17 @@ impl<'a> Request<'a> {
     }
 }
 
-/// Runs the search loop over `segments`. Returns `None` if `rescore` aborts it.
-///
-/// `max_near_ties` limits the number of candidates that are rescored at the end without becoming hits.
-pub(crate) fn run(
-    mut segments: Vec<Box<dyn SegmentSearch + '_>>,
-    options: &SearchOptions,
-    max_near_ties: usize,
-    rescore: Rescore,
-) -> Option<SearchResult> {
-    let mut rescorer = Rescorer::new(options, rescore);
+/// Runs the search loop over `segments`. Returns the number of compared vectors, or `None` if `collector` aborts it.
+pub(crate) fn run(mut segments: Vec<Box<dyn SegmentSearch + '_>>, collector: &mut dyn Collector) -> Option<usize> {
     let mut compared_vectors = 0;
     while !segments.is_empty() {
-        let threshold = rescorer.threshold();
+        let mut threshold = collector.threshold();
+        threshold.score = threshold.score.max(NO_THRESHOLD);
         let mut candidates = Vec::new();
         for finished in segments.extract_if(.., |segment| !segment.advance(threshold, &mut candidates)) {
             compared_vectors += finished.compared_vectors();
         }
-        rescorer.add(candidates);
-        rescorer.rescore_best()?;
+        collector.collect(candidates)?;
     }
-    rescorer.rescore_remaining(max_near_ties)?;
-
-    let work = SearchWork {
-        compared_vectors,
-        rescored_keys: rescorer.rescored_key_count(),
-    };
-    Some(SearchResult {
-        hits: rescorer.into_hits(),
-        work,
-    })
+    Some(compared_vectors)
 }

@@ -44,8 +44,8 @@ impl ShardApi {
             .inspect_err(count_rejection)?;
 
         // If the text names colors, return a filter for the images with these colors, so that the search can rank them
-        // higher (boost them).
-        let boost = features::colors::color_filter(&colors);
+        // higher.
+        let color_condition = features::colors::color_filter(&colors);
         let common_words = omma_encoder::common_words(&request.text);
         let encoding = match embedding {
             Some(embedding) => Encoding::Embedding(vector::to_bytes(&embedding)),
@@ -55,7 +55,7 @@ impl ShardApi {
         Ok(EncodeTextResponse {
             encoding: Some(encoding),
             unknown_words,
-            boost,
+            color_condition,
             common_words,
         })
     }

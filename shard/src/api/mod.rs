@@ -8,6 +8,7 @@ mod encode;
 mod errors;
 mod events;
 mod group_commit;
+mod keyword_statistics;
 mod list;
 mod metadata;
 mod models;

@@ -96,6 +96,7 @@ impl GroupRead {
             hits,
             applied_index: self.applied_index,
             missing_counts,
+            keyword_statistics: self.keyword_statistics(&request.keyword_queries, slots.as_ref())?,
         })
     }
 
@@ -158,10 +159,15 @@ impl GroupRead {
         else {
             return;
         };
-        // The hits must be the plain nearest neighbors. That rules out a minimum score. Additional keyword retrievers
-        // are acceptable only if no hit matched a keyword, because the ranking then depends on the vectors alone.
-        let is_keyword_retriever = |other: &Retriever| matches!(other.kind, Some(Kind::Words(_)));
+        // The hits must be the plain nearest neighbors. That rules out minimum scores, boosts and summaries. Additional
+        // keyword retrievers are acceptable only if no hit matched a keyword, because the ranking then depends on the
+        // vectors alone.
+        let is_keyword_retriever = |other: &Retriever| matches!(other.kind, Some(Kind::Keywords(_)));
+        let is_cut_short = query.min_unboosted_score.is_some() && hits.len() < query.limit as usize;
         if options.min_score.is_some()
+            || is_cut_short
+            || !query.boosts.is_empty()
+            || query.summaries.is_some()
             || !other_retrievers.iter().all(is_keyword_retriever)
             || hits.iter().any(|hit| !hit.matches.is_empty())
         {
@@ -171,6 +177,7 @@ impl GroupRead {
         let uid = self.header.collection_uid;
         self.node.recall_sampler.maybe_measure(&self.state, || {
             let excludes_images = query.excluded.is_some()
+                || query.excluded_keywords.is_some()
                 || options
                     .expiry
                     .is_some_and(|expiry| self.state.has_expired_images(uid, expiry));

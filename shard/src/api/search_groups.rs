@@ -44,6 +44,7 @@ impl ShardApi {
         let SearchGroupsRequest {
             header,
             queries,
+            keyword_queries,
             consistency,
             field_ids,
             client,
@@ -71,7 +72,7 @@ impl ShardApi {
             .filter_map(|(replica, _)| replica.state.collection(replica.header.collection_uid))
             .map(|collection| collection.image_count)
             .sum();
-        let images_to_search = image_count.saturating_mul(queries.len() as u64);
+        let images_to_search = image_count.saturating_mul((queries.len() + keyword_queries.len()) as u64);
         let thread_count = ((images_to_search / IMAGES_PER_THREAD) as usize).clamp(1, core_count());
         let groups_per_thread = groups.len().div_ceil(thread_count).max(1);
         let mut batches = Vec::new();
@@ -88,6 +89,7 @@ impl ShardApi {
         }));
         let request = SearchGroupRequest {
             queries,
+            keyword_queries,
             field_ids,
             ..SearchGroupRequest::default()
         };

@@ -20,10 +20,18 @@ const FINGERPRINT_BYTES: usize = 16;
 
 /// Removes the updates from a request, and converts them into records.
 pub(super) fn take_records(request: &mut UpsertImagesRequest) -> Vec<UpsertRecord> {
+    if request.updates.is_empty() {
+        return Vec::new();
+    }
+
+    let mut fingerprints = std::mem::take(&mut request.request_fingerprints).into_iter();
     let keep_gps = request.header.as_ref().is_some_and(|header| header.keep_gps);
     let record = |mut update: AttributeUpdate| {
-        let digest = blake3::hash(&update.encode_to_vec());
-        let request_fingerprint = Bytes::copy_from_slice(&digest.as_bytes()[..FINGERPRINT_BYTES]);
+        // A request without fingerprints is only retried by the coordinator, which sends the same update again.
+        let request_fingerprint = fingerprints.next().unwrap_or_else(|| {
+            let digest = blake3::hash(&update.encode_to_vec());
+            Bytes::copy_from_slice(&digest.as_bytes()[..FINGERPRINT_BYTES])
+        });
         // Remove GPS coordinates, unless the collection is configured to store them.
         apply_gps_setting(&mut update.file_attributes, keep_gps);
         let id = std::mem::take(&mut update.id);

@@ -77,6 +77,6 @@ fn record_error(record: &UpsertRecord, problem: RecordProblem) -> ApiError {
         }
         RecordProblem::TooManyAttributes => too_many("attributes", "max-attributes"),
         RecordProblem::TooManyBytes => too_many("bytes of attributes", "max-attribute-bytes"),
-        RecordProblem::TooManyStrings => too_many("strings in its lists", "max-list-strings"),
+        RecordProblem::TooManyListValues => too_many("values in its lists", "max-list-values"),
     }
 }

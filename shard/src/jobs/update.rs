@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
+use omma_common::schema::update::list_value_count;
 use omma_proto::internal::v1::{GroupRequestHeader, MatchingUpdate, RecordProblem, UpsertRecord, UpsertRecords};
 use omma_proto::v1::WriteEffect;
-use omma_proto::v1::attribute_value::Kind;
 use prost::Message;
 
 use super::{JobStep, TARGET_STEP_DURATION};
@@ -43,11 +43,7 @@ impl JobStep<'_> {
 
         let (mean_attribute_bytes, _) = self.replica.state.mean_attribute_and_image_bytes(uid);
         let bytes_per_image = update.encoded_len() + mean_attribute_bytes;
-        let list_lengths = update.set.values().map(|value| match &value.kind {
-            Some(Kind::StringListValue(list)) => list.values.len(),
-            _ => 0,
-        });
-        let values_per_image = update.set.len() + update.remove.len() + list_lengths.sum::<usize>();
+        let values_per_image = update.set.len() + update.remove.len() + list_value_count(&update.set);
         let batch_size = (MAX_BYTES_PER_COMMAND / bytes_per_image.max(1))
             .min(MAX_VALUES_PER_COMMAND / values_per_image.max(1))
             .clamp(1, MAX_IMAGES_PER_COMMAND);

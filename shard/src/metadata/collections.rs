@@ -145,6 +145,15 @@ pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Comma
     if let Some(names) = update.text_attributes {
         collection.text_attributes = names.values;
     }
+    if let Some(languages) = update.languages {
+        collection.languages = languages.values;
+    }
+    if let Some(synonyms) = update.synonyms {
+        collection.synonyms = synonyms.values;
+    }
+    if let Some(declarations) = update.attribute_types {
+        collection.attribute_types = declarations.values;
+    }
     collection.target_recall = update.target_recall.or(collection.target_recall);
     collection.keep_gps |= update.keep_gps;
 

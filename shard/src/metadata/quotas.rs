@@ -12,6 +12,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{JobEntry, Metadata, MetadataCommand, MetadataOutcome, Quotas, SubscriptionEntry};
 use omma_proto::v1::{Collection, Field};
+use prost::encoding::{message, string};
 
 use super::{jobs, state, subscriptions};
 
@@ -44,6 +45,14 @@ impl CollectionResources<'_> {
         self.unfinished_jobs.iter().filter(|job| !is_background(job)).count()
     }
 
+    /// Returns the encoded size of the synonyms and the declared attribute types.
+    fn settings_bytes(&self) -> usize {
+        // The field number only determines the size of each entry's tag.
+        const FIELD_NUMBER: u32 = 23;
+        string::encoded_len_repeated(FIELD_NUMBER, &self.collection.synonyms)
+            + message::encoded_len_repeated(FIELD_NUMBER, &self.collection.attribute_types)
+    }
+
     /// Returns the size of all fields' weights, such as projection matrices, tag embeddings and query samples.
     fn weight_bytes(&self) -> usize {
         let field_bytes = |field: &Field| {
@@ -60,7 +69,7 @@ pub(crate) struct Resource {
     pub(crate) name: &'static str,
     /// The coordinator's flag that sets the quota.
     flag: &'static str,
-    /// Converts the flag's value into an amount: 1 for a count, or the bytes per MiB for a size.
+    /// Converts the flag's value into an amount: 1 for a count, or the bytes per KiB or MiB for a size.
     unit: u64,
     /// Returns the value of the flag.
     quota: fn(&Quotas) -> u64,
@@ -73,7 +82,7 @@ pub(crate) struct Resource {
 const JOB_QUOTA_ADVICE: &str = "wait for a job to end, or cancel one (`omma jobs`)";
 
 /// One entry for each limit in [`Quotas`].
-pub(crate) const RESOURCES: [Resource; 8] = [
+pub(crate) const RESOURCES: [Resource; 9] = [
     Resource {
         name: "collections",
         flag: "max-collections",
@@ -146,6 +155,14 @@ pub(crate) const RESOURCES: [Resource; 8] = [
         quota: |quotas| quotas.subscription_mib,
         amount: |resources| resources.subscriptions.iter().map(subscriptions::quota_bytes).sum(),
         advice: "delete a subscription",
+    },
+    Resource {
+        name: "settings_bytes",
+        flag: "max-settings-kib",
+        unit: 1 << 10,
+        quota: |quotas| quotas.settings_kib,
+        amount: |resources| resources.settings_bytes(),
+        advice: "remove synonyms or declared attribute types",
     },
 ];
 

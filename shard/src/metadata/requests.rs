@@ -8,8 +8,9 @@ use omma_common::limits::MAX_REMEMBERED_REQUESTS;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{
     IdempotencyKey, Metadata, MetadataCommand, MetadataRejection, RememberedRequest, RestoreCollection,
-    SubscriptionEntry,
+    SubscriptionEntry, UpdateCollection,
 };
+use omma_proto::v1::Collection;
 
 use super::effect::Effect;
 
@@ -36,9 +37,24 @@ pub(super) fn find_original(
 
     match original {
         None => Ok(None),
-        Some(original) if idempotency_key(original) == Some(request) => Ok(Some(original.clone())),
+        Some(original) if idempotency_key(original) == Some(request) => {
+            Ok(Some(with_current_settings(metadata, original.clone())))
+        }
         Some(_) => Err(MetadataRejection::RequestIdReused),
     }
+}
+
+/// Adds the current synonyms and attribute types to a remembered collection. They are too large to be stored with each
+/// request.
+fn with_current_settings(metadata: &Metadata, mut request: RememberedRequest) -> RememberedRequest {
+    let mut collections = metadata.collections.iter().flat_map(|entry| &entry.collection);
+    if let Some(remembered) = &mut request.collection
+        && let Some(current) = collections.find(|collection| collection.uid == remembered.uid)
+    {
+        remembered.synonyms.clone_from(&current.synonyms);
+        remembered.attribute_types.clone_from(&current.attribute_types);
+    }
+    request
 }
 
 /// Remembers an executed command if it has a request ID. Returns whether it was remembered.
@@ -50,7 +66,11 @@ pub(super) fn remember(metadata: &mut Metadata, mut command: MetadataCommand, ef
     strip_large_fields(&mut command);
     metadata.recent_requests.push(RememberedRequest {
         command: Some(command),
-        collection: Some(effect.collection.clone()),
+        collection: Some(Collection {
+            synonyms: Vec::new(),
+            attribute_types: Vec::new(),
+            ..effect.collection.clone()
+        }),
         job_id: effect.job_id,
     });
     if metadata.recent_requests.len() > MAX_REMEMBERED_REQUESTS {
@@ -64,6 +84,8 @@ fn strip_large_fields(command: &mut MetadataCommand) {
     match &mut command.command {
         Some(Command::StartDeletion(start)) => start.filter = None,
         Some(Command::StartUpdate(start)) => start.update = Default::default(),
+        Some(Command::CreateCollection(create)) => create.collection = None,
+        Some(Command::UpdateCollection(update)) => *update = UpdateCollection::default(),
         Some(Command::RestoreCollection(restore)) => *restore = RestoreCollection::default(),
         Some(Command::CreateSubscription(entry)) => {
             let mut subscription = entry.subscription.take();
@@ -103,7 +125,7 @@ mod tests {
     use omma_common::limits::*;
     use omma_proto::internal::v1::metadata_outcome::Outcome;
     use omma_proto::internal::v1::{MetadataOutcome, SetAlias, SetMovesPaused};
-    use omma_proto::v1::{Collection, Field, FieldKind, VectorSpace};
+    use omma_proto::v1::{Field, FieldKind, VectorSpace};
     use prost::Message;
 
     use super::*;
@@ -146,6 +168,19 @@ mod tests {
 
         run(&mut metadata, 2, "a", pause(true));
         assert!(metadata.moves_paused);
+    }
+
+    #[test]
+    fn synonyms_are_stored_once_but_returned_to_a_retry() {
+        let mut metadata = testing::empty_cluster();
+        let create = testing::create_collection_command(Collection {
+            synonyms: vec!["sofa, couch".into(); 1000],
+            ..testing::collection("c")
+        });
+
+        let first_attempt = run(&mut metadata, 1, "a", create.clone());
+        assert!(metadata.recent_requests[0].encoded_len() < 1000);
+        assert_eq!(run(&mut metadata, 1, "a", create).outcome, first_attempt.outcome);
     }
 
     #[test]
@@ -198,6 +233,7 @@ mod tests {
             keep_gps: true,
             target_recall: Some(0.9),
             text_attributes: vec![padded_name("t", number, MAX_TEXT_ATTRIBUTE_NAME_BYTES); MAX_TEXT_ATTRIBUTES],
+            synonyms: vec![padded_name("s", number, (MAX_SETTINGS_KIB << 10) / MAX_COLLECTIONS)],
             image_url: padded_name("u", number, MAX_IMAGE_URL_BYTES),
             expiry_attribute: padded_name("e", number, MAX_ATTRIBUTE_NAME_BYTES),
             ..testing::collection_with_fields(name, (0..MAX_FIELDS).map(field).collect())

@@ -13,12 +13,16 @@ use omma_common::attribute_keys::value_key;
 use omma_common::filter::is_in;
 use omma_common::plan::{Collapser, value_fingerprints};
 use omma_proto::internal::v1::Collapse;
+use omma_proto::v1::AttributeValue;
 
-use super::retrieve::{Candidate, Search, sort};
+use super::retrieve::{Candidate, Goal, Search, sort};
 use crate::group::state_machine::StateError;
+use crate::images::{DocId, SearchScope};
 
 /// The maximum number of candidates in a round. The number doubles after each round that makes little progress.
 const MAX_CANDIDATES: usize = 4096;
+/// For summaries, a round retrieves this many candidates for each hit, because they cost much less than another round.
+const SUMMARY_OVERSAMPLING: usize = 3;
 /// The approximate size limit of the filter by which one round excludes saturated values. If a value does not fit into
 /// the filter, its images are still retrieved, and are then rejected one by one.
 const MAX_EXCLUSION_FILTER_BYTES: usize = 256 << 10;
@@ -29,77 +33,119 @@ impl Search<'_> {
     /// Returns the best hits, with at most `max_hits` for each value of `attribute` across all pages. A hit whose
     /// attribute has several values does not count toward `max_hits` here, because the coordinator may still drop it
     /// when it merges the hits of all shard groups (see [`Collapser::try_admit_in_shard`]).
-    pub(super) fn collapsed_hits(
-        &self,
-        Collapse { attribute, max_hits }: &Collapse,
-    ) -> Result<Vec<Candidate>, StateError> {
-        let mut collapser = Collapser::new(*max_hits as usize).with_previous_pages(self.query.previous_pages.as_ref());
+    pub(super) fn collapsed_hits(&self, collapse: &Collapse) -> Result<Vec<Candidate>, StateError> {
+        let previous_pages = self.query.previous_pages.as_ref();
+        let mut page = CollapsedPage {
+            search: self,
+            collapse,
+            goal: self.goal(self.query.limit as usize),
+            collapser: Collapser::new(collapse.max_hits as usize).with_previous_pages(previous_pages),
+            hits: Vec::new(),
+        };
         // The scope is the set of images that may still become hits. It shrinks after each round.
         let mut scope = Cow::Borrowed(&self.filters.scope);
-        let mut hits = Vec::new();
-        let page_size = self.query.limit as usize;
-        // `self.offset_plus_limit` is the size of this page plus the number of hits on previous pages.
-        let mut candidate_limit = self.offset_plus_limit;
+        let oversampling = self.query.summaries.as_ref().map_or(1, |_| SUMMARY_OVERSAMPLING);
+        let initial_limit = oversampling * self.offset_plus_limit;
+        let mut candidate_limit = initial_limit;
         let started_at = Instant::now();
 
         while started_at.elapsed() < COLLAPSE_TIMEOUT {
-            let candidates = self.top_candidates(&scope, candidate_limit)?;
-            let previous_hit_count = hits.len();
-            let candidate_docs: Vec<_> = candidates.iter().map(|candidate| candidate.doc).collect();
+            let previous_hit_count = page.hits.len();
+            let Some(examined_docs) = page.run_round(&scope, candidate_limit)? else {
+                sort(&mut page.hits);
+                return Ok(page.hits);
+            };
 
-            let mut saturated_values = HashMap::new();
-            let mut saturated_value_bytes = 0;
-            for candidate in candidates {
-                let value = self.snapshot.attributes(candidate.doc)?.remove(attribute);
-                let collapse_fingerprints = value_fingerprints(value.as_ref());
-                let is_admitted =
-                    !self.previous_hits.contains(&candidate.id) && collapser.try_admit_in_shard(&collapse_fingerprints);
-                if saturated_value_bytes < MAX_EXCLUSION_FILTER_BYTES {
-                    for saturated_value in collapser.values_at_limit(value.as_ref()) {
-                        if let Entry::Vacant(entry) = saturated_values.entry(value_key(&saturated_value)) {
-                            saturated_value_bytes += entry.key().len();
-                            entry.insert(saturated_value);
-                        }
-                    }
-                }
-                if is_admitted {
-                    hits.push(Candidate {
-                        collapse_fingerprints,
-                        ..candidate
-                    });
-                }
-            }
-
-            if candidate_docs.len() < candidate_limit || hits.len() >= page_size {
-                sort(&mut hits);
-                hits.truncate(page_size);
-                return Ok(hits);
-            }
-
-            // Exclude this round's candidates and the images with saturated values from the next round. Doing so
-            // requires an owned scope with an allow list, which is created after the first round.
-            if let Cow::Borrowed(_) = scope {
-                scope = Cow::Owned(self.filters.scope_with_allow_list());
-            }
-            if let Some(allowed) = &mut scope.to_mut().allowed {
-                allowed.remove_keys(candidate_docs.into_iter());
-                let previous_allowed_count = allowed.len();
-                // The filter is evaluated on the current index instead of the snapshot. That is harmless: an image that
-                // got a saturated value after the snapshot is excluded, just as it would be in a slightly later search.
-                let has_saturated_value = is_in(attribute, saturated_values.into_values());
-                if let Some(selection) = self.snapshot.select_from_latest_index(&has_saturated_value)? {
-                    allowed.remove_all(&selection);
-                }
-
-                let excluded_count = previous_allowed_count - allowed.len();
-                let made_little_progress = hits.len() == previous_hit_count && excluded_count < candidate_limit;
-                candidate_limit = if made_little_progress {
-                    (2 * candidate_limit).min(MAX_CANDIDATES).max(candidate_limit)
-                } else {
-                    self.offset_plus_limit
-                };
-            }
+            let excluded_count = page.narrow_scope(scope.to_mut(), &examined_docs)?;
+            let made_little_progress = page.hits.len() == previous_hit_count && excluded_count < candidate_limit;
+            candidate_limit = if made_little_progress {
+                (2 * candidate_limit).min(MAX_CANDIDATES).max(candidate_limit)
+            } else {
+                initial_limit
+            };
         }
         Err(StateError::CollapseTimeout(COLLAPSE_TIMEOUT))
+    }
+}
+
+/// The hits that the rounds have admitted so far.
+struct CollapsedPage<'a> {
+    search: &'a Search<'a>,
+    collapse: &'a Collapse,
+    /// The requested hits, counted after collapsing.
+    goal: Goal,
+    collapser: Collapser,
+    hits: Vec<Candidate>,
+}
+
+impl CollapsedPage<'_> {
+    /// Admits hits from the top `limit` candidates in `scope`. Returns the examined documents if another round is
+    /// needed.
+    fn run_round(&mut self, scope: &SearchScope, limit: usize) -> Result<Option<Vec<DocId>>, StateError> {
+        let mut goal = self.search.goal(limit);
+        goal.exact_count = limit.min(goal.exact_count * limit.div_ceil(self.goal.limit.max(1)));
+
+        let mut examined_docs = Vec::new();
+        for mut candidate in self.search.top_candidates(scope, goal)? {
+            if self.hits.len() >= self.goal.limit {
+                break;
+            }
+            // If the exact candidates have yielded too few hits, the next round rescores the others.
+            if self.hits.len() < self.goal.exact_count && examined_docs.len() >= goal.exact_count {
+                return Ok(Some(examined_docs));
+            }
+
+            examined_docs.push(candidate.doc);
+            candidate.collapse_fingerprints = value_fingerprints(self.value(candidate.doc)?.as_ref());
+            if !self.search.previous_hits.contains(&candidate.id)
+                && self.collapser.try_admit_in_shard(&candidate.collapse_fingerprints)
+            {
+                self.hits.push(candidate);
+            }
+        }
+        Ok((examined_docs.len() == limit && self.hits.len() < self.goal.limit).then_some(examined_docs))
+    }
+
+    fn value(&self, doc: DocId) -> Result<Option<AttributeValue>, StateError> {
+        let names = std::slice::from_ref(&self.collapse.attribute);
+        Ok(self.search.attribute_values(doc, names)?.pop())
+    }
+
+    /// Removes `examined_docs` from `scope`, and the other images that share a saturated value with them. Returns the
+    /// number of these other images.
+    fn narrow_scope(&self, scope: &mut SearchScope, examined_docs: &[DocId]) -> Result<usize, StateError> {
+        let Some(mut allowed) = self.search.filters.allow_list(scope).cloned() else {
+            return Ok(0);
+        };
+        allowed.remove_keys(examined_docs.iter().copied());
+        let previous_count = allowed.len();
+
+        // The filter is evaluated on the current index instead of the snapshot. That is harmless: an image that got a
+        // saturated value after the snapshot is excluded, just as it would be in a slightly later search.
+        let has_saturated_value = is_in(&self.collapse.attribute, self.saturated_values(examined_docs)?);
+        if let Some(selection) = self.search.snapshot.select_from_latest_index(&has_saturated_value)? {
+            allowed.remove_all(&selection);
+        }
+        let excluded_count = previous_count - allowed.len();
+        scope.allowed = Some(allowed);
+        Ok(excluded_count)
+    }
+
+    /// Returns the distinct saturated values of `docs`, up to about [`MAX_EXCLUSION_FILTER_BYTES`].
+    fn saturated_values(&self, docs: &[DocId]) -> Result<Vec<AttributeValue>, StateError> {
+        let mut values = HashMap::new();
+        let mut bytes = 0;
+        for doc in docs {
+            for value in self.collapser.values_at_limit(self.value(*doc)?.as_ref()) {
+                if let Entry::Vacant(entry) = values.entry(value_key(&value)) {
+                    bytes += entry.key().len();
+                    entry.insert(value);
+                }
+            }
+            if bytes >= MAX_EXCLUSION_FILTER_BYTES {
+                break;
+            }
+        }
+        Ok(values.into_values().collect())
     }
 }

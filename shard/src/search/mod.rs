@@ -3,23 +3,37 @@
 //!
 //! A *retriever* finds and scores images, for example by vector similarity or by keywords. The *fused* score of an
 //! image combines the scores of all retrievers.
+//!
+//! | Module | Responsibility |
+//! |---|---|
+//! | `select` | Evaluates filters, keywords and boosts on the attribute index |
+//! | `retrieve` | Chooses one of the next three algorithms, and computes exact scores |
+//! | `nearest` | Ranks by vector similarity alone |
+//! | `in_memory` | Ranks without vectors |
+//! | `hybrid` | Ranks by vector similarity plus keywords and boosts |
+//! | `collapse` | Limits the hits for each value of an attribute |
+//! | `hits`, `profile` | Build the response |
 
 mod collapse;
+mod hits;
+mod hybrid;
+mod in_memory;
+mod nearest;
+mod profile;
 mod retrieve;
 mod select;
 
-use bytes::Bytes;
 use omma_common::ids::FieldId;
-use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_common::plan;
 use omma_common::slot::SlotSet;
-use omma_common::words::score;
-use omma_proto::internal::v1::{GroupHit, GroupHits, GroupQuery};
+use omma_proto::internal::v1::{GroupHits, GroupQuery};
 
-use self::retrieve::{Candidate, Search};
+use self::hits::HitBuilder;
+use self::profile::Profile;
+use self::retrieve::{Goal, Search};
 use self::select::FilterResults;
 use crate::group::state_machine::StateError;
 use crate::images::{Expiry, ImageState};
+use crate::metrics::{COMPARED_VECTORS, RESCORED_IMAGES};
 
 /// The parameters of a search that are not part of the query itself.
 #[derive(Debug, Clone, Copy, Default)]
@@ -45,8 +59,9 @@ pub struct SearchOptions<'a> {
 /// Fails if the group does not serve all requested slots, if the collection or one of the fields has been dropped, or
 /// if the hits exceed the maximum message size.
 pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -> Result<GroupHits, StateError> {
+    let mut profile = Profile::new(query);
     let (snapshot, mut filters) = state.snapshot_and_select(options.uid, options.slots, |context| {
-        FilterResults::evaluate(context, query, options.expiry)
+        FilterResults::evaluate(context, query, options.expiry, &mut profile)
     })?;
     for (index, id) in query.excluded_ids.iter().enumerate() {
         let doc = snapshot.find_doc_id(id)?;
@@ -63,58 +78,46 @@ pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -
     let mut candidates = match &query.collapse {
         Some(collapse) => search.collapsed_hits(collapse)?,
         None => {
-            let candidates =
-                search.top_candidates_above(&filters.scope, search.offset_plus_limit, options.min_score)?;
-            search.next_page(candidates, query.limit)
+            let goal = Goal {
+                min_score: options.min_score,
+                ..search.goal(search.offset_plus_limit)
+            };
+            search.next_page(search.top_candidates(&filters.scope, goal)?, query.limit)
         }
     };
     // A query can also ask for the best images of individual retrievers, regardless of their fused scores.
     let extra_candidates = search.per_retriever_hits(&mut candidates)?;
 
-    let mut response_bytes = 0;
-    let mut build_hit = |candidate: Candidate| -> Result<_, StateError> {
-        let Candidate {
-            doc,
-            id,
-            fused,
-            scores,
-            collapse_fingerprints,
-        } = candidate;
-        // If the keyword retriever matched this image, score the image again to find out which keywords matched.
-        let keyword_match =
-            match plan::find_keyword_retriever(query).filter(|(index, _)| filters.score(*index, doc).is_some()) {
-                Some((_, words)) => score::score_image(words, &id, &snapshot.attributes(doc)?),
-                None => None,
-            };
-        // The individual scores, keyed by the retriever's position, are reported only if there are several retrievers.
-        let retriever_scores = (0..)
-            .zip(scores)
-            .filter(|_| query.retrievers.len() > 1)
-            .filter_map(|(index, score)| Some((index, score?.value)));
-        let hit = GroupHit {
-            id,
-            score: fused.value,
-            r#box: fused.region,
-            scores: retriever_scores.collect(),
-            values: snapshot.values(doc, options.fields)?,
-            collapse_fingerprints,
-            matches: keyword_match.map(|(_, matches)| matches).unwrap_or_default(),
-        };
+    record_retrieval(&search, &mut profile);
 
-        // Check the response size after each hit, to fail before up to a thousand large hits have been loaded.
-        response_bytes += hit.values.values().map(Bytes::len).sum::<usize>();
-        if response_bytes > MAX_MESSAGE_BYTES {
-            Err(StateError::ResponseTooLarge)
-        } else {
-            Ok(hit)
-        }
+    let mut builder = HitBuilder::new(&search, options.fields);
+    let hits = match &query.summaries {
+        Some(summaries) => builder.build_summaries(candidates, &summaries.attributes)?,
+        None => builder.build_hits(candidates)?,
     };
-
-    let hits = candidates.into_iter().map(&mut build_hit).collect::<Result<_, _>>()?;
+    let extra_hits = builder.build_hits(extra_candidates)?;
+    profile.finish_step("build_hits", &[("hits", hits.len() + extra_hits.len())]);
     Ok(GroupHits {
         hits,
-        extra_hits: extra_candidates.into_iter().map(build_hit).collect::<Result<_, _>>()?,
+        extra_hits,
+        steps: profile.into_steps(),
     })
+}
+
+/// Adds the work of a query's vector searches to its profile and to the metrics.
+fn record_retrieval(search: &Search, profile: &mut Profile) {
+    let work = search.snapshot.search_work();
+    let counters = [
+        ("compared_vectors", work.compared_vectors),
+        ("rescored_images", work.rescored_keys),
+    ];
+    profile.finish_step("retrieve", &counters);
+
+    // Exact searches would dominate the counts.
+    if !search.is_exact() {
+        COMPARED_VECTORS.add(work.compared_vectors as u64);
+        RESCORED_IMAGES.add(work.rescored_keys as u64);
+    }
 }
 
 #[cfg(test)]

@@ -1,18 +1,18 @@
 //! Evaluates all filters of a query against the attribute index, consistently with the query's snapshot.
 //!
-//! This includes the two kinds of *retrievers* (the scoring clauses of a query) that need only that index. A keyword
-//! retriever scores text matches, and a condition retriever gives the score 1 to the documents that match a filter.
-//!
-//! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
+//! This includes everything else that needs only that index: keyword scores, boosts, doc values (the attribute values
+//! that are kept in memory), and *condition retrievers*, which give the score 1 to the documents that match a filter.
 
 use std::collections::BTreeMap;
 
+use omma_common::plan;
 use omma_index::AllowList;
-use omma_index::attributes::Selection;
+use omma_index::attributes::{Boosts, DocValues, KeywordScores, Selection};
+use omma_proto::internal::v1::GroupQuery;
 use omma_proto::internal::v1::retriever::Kind;
-use omma_proto::internal::v1::{GroupQuery, Retriever};
 use omma_proto::v1::Filter;
 
+use super::profile::Profile;
 use crate::images::{DocId, Expiry, FilterEvaluator, SearchScope};
 
 /// If a query without a filter excludes at most this many images, they are put on a deny list (`excluded_docs`). If it
@@ -23,95 +23,136 @@ const MAX_DENY_LIST_LEN: usize = 64;
 pub(super) struct FilterResults {
     /// The documents that are eligible as hits.
     pub(super) scope: SearchScope,
-    /// All documents, including those on the deny list. Field collapsing needs an allow list that it can narrow, so
-    /// this is set only if the query collapses its hits and `scope` has no allow list. (Collapsing limits the number
-    /// of hits that share an attribute value.)
+    /// All documents, including those on the deny list. Set only if `scope` has no allow list, and the query needs one.
     all_docs: Option<Selection>,
-    /// The results of each condition or keyword retriever, by its position in the query. The results are grouped into
-    /// *tiers* of documents with the same score, best tier first.
-    tiers: BTreeMap<usize, Vec<(f32, Selection)>>,
+    /// The matches of each condition retriever, by its position in the query.
+    pub(super) conditions: BTreeMap<usize, Selection>,
+    /// The position and the scores of the keyword retriever, unless it has no matches.
+    pub(super) keywords: Option<(usize, KeywordScores)>,
+    /// `None` if the query has no boosts.
+    pub(super) boosts: Option<Boosts>,
+    /// The image IDs, and the attributes of summaries. `None` for a plain nearest-neighbor search.
+    pub(super) doc_values: Option<DocValues>,
 }
 
 impl FilterResults {
-    pub(super) fn evaluate(evaluator: FilterEvaluator, query: &GroupQuery, expiry: Option<&Expiry>) -> Self {
-        let evaluate_tiers = |(position, retriever): (usize, &Retriever)| match &retriever.kind {
-            Some(Kind::Condition(filter)) => Some((position, vec![(1.0, evaluator.index.select(filter))])),
-            Some(Kind::Words(words)) => Some((position, evaluator.index.keyword_score_tiers(words))),
-            _ => None,
+    pub(super) fn evaluate(
+        evaluator: FilterEvaluator,
+        query: &GroupQuery,
+        expiry: Option<&Expiry>,
+        profile: &mut Profile,
+    ) -> Self {
+        let index = evaluator.index;
+        let mut results = Self {
+            scope: select_scope(evaluator, query, expiry),
+            all_docs: None,
+            conditions: BTreeMap::new(),
+            keywords: None,
+            boosts: None,
+            doc_values: None,
         };
-        let tiers = query.retrievers.iter().enumerate().filter_map(evaluate_tiers).collect();
-
-        let exclusions: Vec<_> = query
-            .excluded
-            .iter()
-            .filter_map(|filter| evaluator.index.select_non_empty(filter))
-            .chain(evaluator.select_expired(expiry))
-            .collect();
-        let select_all = || evaluator.index.select(&Filter::default());
-        let mut scope = SearchScope {
-            allowed: query
-                .filter
-                .as_ref()
-                .map(|filter| evaluator.select_ignoring_expiry_and_slots(filter)),
-            max_ties: query.max_ties,
-            ..SearchScope::default()
-        };
-        if scope.allowed.is_none() && exclusions.iter().map(Selection::len).sum::<usize>() <= MAX_DENY_LIST_LEN {
-            scope.excluded_docs.extend(exclusions.iter().flat_map(Selection::keys));
-        } else {
-            let allowed = scope.allowed.get_or_insert_with(select_all);
-            for selection in &exclusions {
-                allowed.remove_all(selection);
+        for (position, retriever) in query.retrievers.iter().enumerate() {
+            if let Some(Kind::Condition(filter)) = &retriever.kind {
+                results.conditions.insert(position, index.select(filter));
             }
         }
+        let allowed = results.scope.allowed.as_ref();
+        profile.finish_step("filter", &[("matches", allowed.map_or(index.len(), Selection::len))]);
 
-        let all_docs = (scope.allowed.is_none() && query.collapse.is_some()).then(select_all);
-        Self { scope, all_docs, tiers }
-    }
-
-    /// Returns the scope with an explicit allow list, which the caller can narrow. Only valid for a query that uses
-    /// field collapsing.
-    pub(super) fn scope_with_allow_list(&self) -> SearchScope {
-        SearchScope {
-            allowed: self.scope.allowed.clone().or_else(|| self.all_docs.clone()),
-            excluded_docs: self.scope.excluded_docs.clone(),
-            ..self.scope
+        if let Some((position, keywords)) = plan::find_keyword_retriever(query) {
+            let scores = index.keyword_scores(keywords, allowed);
+            profile.finish_step("keyword_search", &[("matches", scores.len())]);
+            results.keywords = (!scores.is_empty()).then_some((position, scores));
         }
+        if !query.boosts.is_empty() {
+            results.boosts = Some(evaluator.boosts(&query.boosts, allowed));
+            profile.finish_step("boosts", &[]);
+        }
+
+        if !results.is_plain_search(query) {
+            results.doc_values = Some(index.doc_values(summary_attributes(query)));
+        }
+        if allowed.is_none() && (results.doc_values.is_some() || query.collapse.is_some()) {
+            results.all_docs = Some(index.select(&Filter::default()));
+        }
+        results
     }
 
-    /// Returns the non-empty tiers of a condition or keyword retriever within `scope`, with their scores, best first.
-    pub(super) fn tiers<'a>(
-        &'a self,
-        scope: &'a SearchScope,
-        retriever: usize,
-    ) -> impl Iterator<Item = (f32, SearchScope)> + 'a {
-        self.tiers
-            .get(&retriever)
-            .into_iter()
-            .flatten()
-            .filter_map(|(score, tier)| {
-                let allowed = scope
-                    .allowed
-                    .as_ref()
-                    .map_or_else(|| tier.clone(), |allowed| allowed.intersection(tier));
-                if allowed.is_empty() {
-                    return None;
-                }
-                let tier_scope = SearchScope {
-                    allowed: Some(allowed),
-                    excluded_docs: scope.excluded_docs.clone(),
-                    ..*scope
-                };
-                Some((*score, tier_scope))
-            })
+    /// Whether the hits are simply the nearest neighbors, and it takes a vector index to find them.
+    fn is_plain_search(&self, query: &GroupQuery) -> bool {
+        let mut kinds = query.retrievers.iter().map(|retriever| &retriever.kind);
+        let allowed = self.scope.allowed.as_ref();
+        kinds.any(|kind| matches!(kind, Some(Kind::Knn(_))))
+            && self.keywords.is_none()
+            && self.boosts.is_none()
+            && query.summaries.is_none()
+            && allowed.is_none_or(|allowed| allowed.len() > query.limit as usize)
+    }
+
+    /// Returns the allow list of `scope`, or else all documents. A plain search without collapsing may get `None`.
+    pub(super) fn allow_list<'a>(&'a self, scope: &'a SearchScope) -> Option<&'a Selection> {
+        scope.allowed.as_ref().or(self.all_docs.as_ref())
     }
 
     /// Returns the score that a condition or keyword retriever gives to a document.
     pub(super) fn score(&self, retriever: usize, doc: DocId) -> Option<f32> {
-        self.tiers
-            .get(&retriever)?
-            .iter()
-            .find(|(_, tier)| tier.contains(doc))
-            .map(|(score, _)| *score)
+        match &self.keywords {
+            Some((position, scores)) if *position == retriever => scores.get(doc),
+            _ => self.conditions.get(&retriever)?.contains(doc).then_some(1.0),
+        }
     }
+
+    pub(super) fn keyword_score(&self, doc: DocId) -> Option<f32> {
+        self.keywords.as_ref().and_then(|(_, scores)| scores.get(doc))
+    }
+
+    /// Returns the sum of a document's boosts.
+    pub(super) fn boost(&self, doc: DocId) -> f32 {
+        self.boosts.as_ref().map_or(0.0, |boosts| boosts.total(doc))
+    }
+
+    /// Returns an upper bound on [`Self::boost`].
+    pub(super) fn max_boost(&self) -> f32 {
+        self.boosts.as_ref().map_or(0.0, |boosts| *boosts.bounds().end())
+    }
+}
+
+/// Evaluates the filter and the exclusions of a query, except for its excluded IDs.
+fn select_scope(evaluator: FilterEvaluator, query: &GroupQuery, expiry: Option<&Expiry>) -> SearchScope {
+    let index = evaluator.index;
+    let exclusions: Vec<_> = query
+        .excluded
+        .iter()
+        .filter_map(|filter| index.select_non_empty(filter))
+        .chain(query.excluded_keywords.iter().map(|terms| index.select_any_term(terms)))
+        .chain(evaluator.select_expired(expiry))
+        .collect();
+    let mut scope = SearchScope {
+        allowed: query
+            .filter
+            .as_ref()
+            .map(|filter| evaluator.select_ignoring_expiry_and_slots(filter)),
+        max_ties: query.max_ties,
+        ..SearchScope::default()
+    };
+
+    if scope.allowed.is_none() && exclusions.iter().map(Selection::len).sum::<usize>() <= MAX_DENY_LIST_LEN {
+        scope.excluded_docs.extend(exclusions.iter().flat_map(Selection::keys));
+    } else {
+        let allowed = scope.allowed.get_or_insert_with(|| index.select(&Filter::default()));
+        for selection in &exclusions {
+            allowed.remove_all(selection);
+        }
+    }
+    scope
+}
+
+/// Returns the attributes that a query reads for each summary.
+fn summary_attributes(query: &GroupQuery) -> Vec<&str> {
+    let Some(summaries) = &query.summaries else {
+        return Vec::new();
+    };
+    let collapse_attribute = query.collapse.as_ref().map(|collapse| &collapse.attribute);
+    let attributes = summaries.attributes.iter().chain(collapse_attribute);
+    attributes.map(String::as_str).collect()
 }

@@ -1,14 +1,15 @@
 //! Compares searches with several retrievers against brute force, after updates, restarts and snapshot transfers.
 
+mod ranking;
+
 use std::collections::BTreeMap;
 
 use omma_common::boxes;
 use omma_common::embeddings::Embeddings;
 use omma_common::plan::{self, fusion};
 use omma_common::vector::to_bytes;
-use omma_common::words::{self, score};
 use omma_index::dot;
-use omma_proto::internal::v1::{Bonus, Fusion, GroupHit, GroupQuery, Retriever, Signal, UpsertRecord, Word, Words};
+use omma_proto::internal::v1::{Fusion, GroupHit, GroupQuery, Retriever, Signal, UpsertRecord};
 use omma_proto::v1::BoundingBox;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -275,74 +276,4 @@ fn several_fields_rank_by_the_weighted_sum_of_their_scores() {
         hits.into_iter().map(|hit| (hit.id, hit.score)).collect::<Vec<_>>(),
         expected[..20]
     );
-}
-
-#[test]
-fn hybrid_search_matches_brute_force_for_any_keyword_weight() {
-    let dir = tempfile::tempdir().unwrap();
-    let rng = &mut StdRng::seed_from_u64(seed());
-    let names = ["red kettle", "kettle", "red kettles", "kettel", "lamp", "lamp", "lamp"];
-    let images: Vec<_> = (0..60)
-        .map(|n| (format!("{} {n}", names[rng.random_range(0..7)]), unit(rng)))
-        .collect();
-    let state = open(&dir);
-    apply(
-        &state,
-        1,
-        upsert_in(
-            schema(FIRST, &[FIRST]),
-            images.iter().map(|(id, vector)| embedded(id, vector)).collect(),
-        ),
-    );
-
-    let keywords = words::tokenize_query("red kettle").into_iter().map(|text| Word {
-        text,
-        ..Word::default()
-    });
-    let keywords = Words {
-        words: keywords.collect(),
-        attributes: vec![words::ID_ATTRIBUTE.to_owned()],
-    };
-    for (k, weight) in [1, 3, 10, 99]
-        .into_iter()
-        .flat_map(|k| [0.01, 0.1, 0.5, 3.0].map(|weight| (k, weight)))
-    {
-        let embedding = unit(rng);
-        let signal = Signal {
-            weight: 1.0,
-            baseline: 0.0,
-            inputs: vec![fusion::whole_image_input(0)],
-        };
-        let mut query = fused_query(
-            [
-                plan::knn_retriever(FIRST, to_bytes(&embedding)),
-                plan::keyword_retriever(keywords.clone()),
-            ],
-            vec![signal],
-            k,
-        );
-        let query_fusion = query.fusion.get_or_insert_default();
-        query_fusion.bonus = Some(Bonus { retriever: 1, weight });
-
-        let score = |(id, vector): &(String, Vec<f32>)| {
-            let similarity = dot(&embedding, vector);
-            let keyword_score = score::score_image(&keywords, id, &BTreeMap::new());
-            (
-                id.clone(),
-                keyword_score.map_or(similarity, |(keyword_score, _)| {
-                    fusion::add_keyword_bonus(query_fusion, similarity, keyword_score)
-                }),
-            )
-        };
-        let mut expected: Vec<_> = images.iter().map(score).collect();
-        expected.sort_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0)));
-        expected.truncate(k);
-
-        let hits = state
-            .find(query, None)
-            .unwrap()
-            .into_iter()
-            .map(|hit| (hit.id, hit.score));
-        assert_eq!(hits.collect::<Vec<_>>(), expected, "{k} {weight}");
-    }
 }

@@ -6,6 +6,7 @@
 //!
 //! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
+mod attribute_settings;
 mod delete;
 mod estimate;
 mod fields;
@@ -17,8 +18,9 @@ pub(super) mod show;
 
 use std::path::PathBuf;
 
+use attribute_settings::AttributeSettingsArgs;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use omma_client::proto::{Field, IndexType, Quantization, VectorSpace};
 use omma_client::{CollectionChanges, CollectionOptions, Omma};
 use omma_common::limits::MAX_DIMENSION;
@@ -75,6 +77,7 @@ pub(crate) enum CollectionCommand {
 }
 
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("settings").multiple(true))]
 pub(crate) struct CreateArgs {
     #[command(flatten)]
     collection_arg: CollectionArg,
@@ -113,9 +116,8 @@ pub(crate) struct CreateArgs {
     /// deleted soon afterwards.
     #[arg(long, value_name = "ATTRIBUTE")]
     expiry_attribute: Option<String>,
-    /// Attributes to include in keyword search, in addition to the ID, title, caption and keywords.
-    #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
-    text_attributes: Vec<String>,
+    #[command(flatten)]
+    attribute_settings: AttributeSettingsArgs,
     /// Target recall@10 of approximate search, from 0.5 to 0.999. Defaults to 0.97.
     #[arg(long, value_name = "SHARE")]
     target_recall: Option<f64>,
@@ -126,7 +128,9 @@ pub(crate) struct CreateArgs {
 }
 
 #[derive(Debug, Args)]
-#[group(required = true, multiple = true)]
+#[command(group = ArgGroup::new("settings").required(true).multiple(true).args([
+    "expiry_attribute", "no_expiry", "image_url", "keep_gps", "default_model", "target_recall", "tenant", "regions",
+]))]
 pub(crate) struct UpdateArgs {
     /// Attribute that holds each image's expiration time (see `omma collection create --help`). Images whose time has
     /// already passed expire immediately, so this option requires --collection.
@@ -149,9 +153,8 @@ pub(crate) struct UpdateArgs {
     /// Default model or field for searches. If the field is still being backfilled, searches miss the remaining images.
     #[arg(long, visible_alias = "default-field", value_name = "NAME")]
     default_model: Option<String>,
-    /// Additional attributes to include in keyword search, or "" for none. Applies to all images immediately.
-    #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
-    text_attributes: Option<Vec<String>>,
+    #[command(flatten)]
+    attribute_settings: AttributeSettingsArgs,
     /// Target recall@10 of approximate search, from 0.5 to 0.999. Higher values make searches slower.
     #[arg(long, value_name = "SHARE")]
     target_recall: Option<f64>,
@@ -230,8 +233,8 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
                 keep_gps: changes.keep_gps,
                 default_field: changes.default_model,
                 tenant: changes.tenant,
-                text_attributes: changes.text_attributes.as_deref().map(unique_names),
                 target_recall: changes.target_recall,
+                ..changes.attribute_settings.read().await?
             };
             let collection = omma.update_collection(&collection_arg.collection, changes).await?;
             match regions {
@@ -252,6 +255,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
 
 async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), CliError> {
     let name = &args.collection_arg.collection;
+    let settings = args.attribute_settings.read().await?;
     // Check the name first, because downloading a model can take a long time.
     if !args.models.is_empty() {
         omma_common::ids::check_collection_name(name)
@@ -302,22 +306,13 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
         image_url: args.image_url.unwrap_or_default(),
         expiry_attribute: args.expiry_attribute.unwrap_or_default(),
         tenant: args.tenant.unwrap_or_default(),
-        text_attributes: unique_names(&args.text_attributes),
+        text_attributes: settings.text_attributes.unwrap_or_default(),
+        languages: settings.languages.unwrap_or_default(),
+        synonyms: settings.synonyms.unwrap_or_default(),
+        attribute_types: settings.attribute_types.unwrap_or_default(),
         target_recall: args.target_recall,
     };
     let collection = omma.create_collection_with(name, options).await?;
     let text = describe_collection(omma, &collection).await;
     context.output.print_result(|| json!(collection), || text)
-}
-
-/// Trims, sorts and deduplicates the items of a comma-separated list, and drops empty ones.
-fn unique_names(items: &[String]) -> Vec<String> {
-    let mut names: Vec<String> = items
-        .iter()
-        .map(|name| name.trim().to_owned())
-        .filter(|name| !name.is_empty())
-        .collect();
-    names.sort();
-    names.dedup();
-    names
 }

@@ -8,6 +8,7 @@ use omma_client::proto::{Collection, IndexType};
 use omma_common::limits::DEFAULT_TARGET_RECALL;
 use omma_common::schema::{FieldView, Schema};
 
+use super::attribute_settings;
 use super::incomplete::{self, IncompleteField};
 use crate::exit::CliError;
 use crate::json;
@@ -48,16 +49,13 @@ pub(super) async fn describe_with_expired_count(omma: &Omma, collection: &Collec
         format!(" of the tenant {}", collection.tenant)
     };
 
-    let text_attributes = match collection.text_attributes.join(", ") {
-        names if names.is_empty() => names,
-        names => format!("\nKeyword search also covers: {names}."),
-    };
+    let settings = attribute_settings::describe(collection);
     let index = match collection.index() {
         IndexType::Unspecified | IndexType::Auto => "",
         IndexType::Hnsw => "\nThe index type is hnsw: one HNSW graph at any size.",
     };
     format!(
-        "Collection {}{tenant}, created at {}{}\n\n{}{}{}{text_attributes}{index}{}",
+        "Collection {}{tenant}, created at {}{}\n\n{}{}{}{settings}{index}{}",
         collection.name,
         create_time.unwrap_or_default(),
         images.unwrap_or_default(),

@@ -2,11 +2,12 @@
 
 use clap::ValueEnum;
 use omma_client::attributes::{boolean, float, integer, parse_timestamp, string, strings, timestamp};
-use omma_client::proto::AttributeValue;
+use omma_client::proto::{self, AttributeValue};
+use omma_common::attribute_types::convert;
 
 /// The type of a column, inferred from its cells or declared in its header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum AttributeType {
+pub(crate) enum AttributeType {
     String,
     Integer,
     Float,
@@ -14,15 +15,19 @@ pub(super) enum AttributeType {
     Timestamp,
     /// A list of strings.
     Strings,
+    /// A list of numbers.
+    Numbers,
 }
 
-const TYPE_NAMES: [(&str, AttributeType); 6] = [
+const TYPE_NAMES: [(&str, AttributeType); 8] = [
     ("string", AttributeType::String),
     ("integer", AttributeType::Integer),
     ("float", AttributeType::Float),
     ("bool", AttributeType::Bool),
+    ("boolean", AttributeType::Bool),
     ("timestamp", AttributeType::Timestamp),
     ("strings", AttributeType::Strings),
+    ("numbers", AttributeType::Numbers),
 ];
 
 impl AttributeType {
@@ -66,12 +71,16 @@ pub(super) enum CellFormat {
     DayFirst,
     /// 12/31/2024
     MonthFirst,
+    /// `[38, 38.5]`
+    NumberList,
     /// ["cat", "dog"], or ['cat', 'dog'] as Python writes it
     List,
     /// Any text.
     String,
     /// A list of strings that are separated by semicolons: cat; dog
     Strings,
+    /// A list of numbers that are separated by semicolons: 38; 38.5
+    Numbers,
 }
 
 impl CellFormat {
@@ -83,6 +92,7 @@ impl CellFormat {
             Self::YearFirst | Self::DayFirst | Self::MonthFirst => AttributeType::Timestamp,
             Self::String => AttributeType::String,
             Self::List | Self::Strings => AttributeType::Strings,
+            Self::NumberList | Self::Numbers => AttributeType::Numbers,
         }
     }
 }
@@ -120,6 +130,9 @@ pub(super) fn parse_cell(cell: &str, format: CellFormat) -> Option<AttributeValu
         CellFormat::YearFirst | CellFormat::DayFirst | CellFormat::MonthFirst => {
             parse_timestamp(&DateTimeParts::parse(cell)?.to_rfc3339(format)?).map(timestamp)
         }
+        CellFormat::NumberList if cell.contains(['"', '\'']) => None,
+        CellFormat::NumberList => convert(&strings(parse_list(cell)?), proto::AttributeType::Float).ok(),
+        CellFormat::Numbers => convert(&parse_cell(cell, CellFormat::Strings)?, proto::AttributeType::Float).ok(),
         CellFormat::List => parse_list(cell).map(strings),
         CellFormat::Strings => Some(strings(
             cell.split(LIST_SEPARATOR)

@@ -21,7 +21,7 @@ pub(super) struct ColumnParser {
 
 impl ColumnParser {
     /// Returns a parser that reads every cell as a string, even if it looks like a number or a time.
-    pub(super) fn forced_string(reason: String) -> Self {
+    fn forced_string(reason: String) -> Self {
         Self {
             format: CellFormat::String,
             unit: None,
@@ -109,6 +109,25 @@ pub(super) fn best_format_for_type(
         unit,
         reason: describe_format(&cells_without_unit, format, unit),
     }
+}
+
+/// Returns the parser for a column whose type comes from the collection. Unlike a type in the header, that type also
+/// allows lists.
+pub(super) fn format_for_collection_type(
+    cells: &[(u64, &str)],
+    (value_type, reason): &(AttributeType, String),
+    column_separator: u8,
+) -> ColumnParser {
+    let has_lists = cells
+        .iter()
+        .all(|(_, cell)| parse_cell(cell, CellFormat::List).is_some());
+    let mut parser = match value_type {
+        AttributeType::String if has_lists => best_format_for_type(cells, AttributeType::Strings, column_separator),
+        _ if has_lists => infer_format(cells, column_separator),
+        _ => best_format_for_type(cells, *value_type, column_separator),
+    };
+    parser.reason = parser.reason.or_else(|| Some(reason.clone()));
+    parser
 }
 
 fn first_unit(cells: &[(u64, &str)]) -> Option<&'static str> {
@@ -261,7 +280,7 @@ fn is_mostly_number(cell: &str) -> bool {
 fn explain_outlier(cells: &[(u64, &str)], formats: &[CellFormat]) -> Option<String> {
     let specific_formats = formats
         .iter()
-        .filter(|format| !matches!(format, CellFormat::String | CellFormat::Strings));
+        .filter(|format| !matches!(format, CellFormat::String | CellFormat::Strings | CellFormat::Numbers));
     let count_valid = |format: CellFormat| {
         cells
             .iter()
@@ -279,7 +298,7 @@ fn explain_outlier(cells: &[(u64, &str)], formats: &[CellFormat]) -> Option<Stri
     let type_name = match format.value_type() {
         AttributeType::Timestamp => "times",
         AttributeType::Bool => "bools",
-        AttributeType::Strings => "lists",
+        AttributeType::Strings | AttributeType::Numbers => "lists",
         _ => "numbers",
     };
     Some(format!(

@@ -8,13 +8,12 @@ use serde_json::Value;
 
 use super::cells::{AttributeType, CellFormat, parse_cell};
 use super::invalid_values::InvalidValues;
-use super::{AttributeTable, Attributes, StringColumns, push_row, split_name_and_type, type_name};
+use super::{AttributeTable, Attributes, ColumnTypes, push_row, split_name_and_type, type_name};
 
 /// Parses one image's attributes from each line. A key may declare its type, as in "price:float".
 ///
-/// `string_columns` names the attributes to read as strings if no type is declared. It maps each name to an
-/// explanation of why the attribute is read as a string, which the user sees in the summary of types.
-pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<AttributeTable, String> {
+/// `column_types` applies to the keys that declare no type, unless their values are lists.
+pub(super) fn parse(text: &str, column_types: &ColumnTypes) -> Result<AttributeTable, String> {
     let mut rows = Vec::new();
     let mut invalid_values = InvalidValues::default();
     for (line, text) in (1..).zip(text.lines()).filter(|(_, text)| !text.trim().is_empty()) {
@@ -28,8 +27,10 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Attrib
         let mut attributes = Attributes::new();
         for (name, value) in object.iter().filter(|(name, value)| *name != "id" && !value.is_null()) {
             let (name, declared_type) = split_name_and_type(name);
-            let declared_type =
-                declared_type.or_else(|| string_columns.contains_key(name).then_some(AttributeType::String));
+            let declared_type = match column_types.get(name) {
+                Some((column_type, _)) if !value.is_array() => declared_type.or(Some(*column_type)),
+                _ => declared_type,
+            };
             match (from_json(value, declared_type), declared_type) {
                 (Some(value), _) => {
                     attributes.insert(name.to_owned(), value);
@@ -41,7 +42,7 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Attrib
                 (None, None) => {
                     invalid_values.add(
                         name,
-                        &format!("line {line}, {name}: {value} is not a string, number, bool or list of strings"),
+                        &format!("line {line}, {name}: {value} is not a string, number, bool or list of one type"),
                     );
                 }
             }
@@ -49,7 +50,7 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Attrib
         push_row(&mut rows, id, attributes, line)?;
     }
 
-    let summary = summarize_types(&rows, string_columns);
+    let summary = summarize_types(&rows, column_types);
     let summary = if summary.is_empty() { None } else { Some(summary) };
     Ok(AttributeTable {
         first_errors: invalid_values.first_error_by_attribute(),
@@ -60,7 +61,7 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Attrib
 }
 
 /// Summarizes the type of each attribute for the user.
-fn summarize_types(rows: &[(String, Attributes)], string_columns: &StringColumns) -> String {
+fn summarize_types(rows: &[(String, Attributes)], column_types: &ColumnTypes) -> String {
     let mut types: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (name, value) in rows.iter().flat_map(|(_, attributes)| attributes) {
         types.entry(name).or_default().insert(type_name(value));
@@ -68,9 +69,9 @@ fn summarize_types(rows: &[(String, Attributes)], string_columns: &StringColumns
 
     let describe = |(name, types): (&str, BTreeSet<&str>)| {
         let names: Vec<_> = types.into_iter().collect();
-        let reason = match (names.as_slice(), string_columns.get(name)) {
+        let reason = match (names.as_slice(), column_types.get(name)) {
             _ if names.len() > 1 => " (mixed)".to_owned(),
-            (["string"], Some(reason)) => format!(" ({reason})"),
+            (_, Some((_, reason))) => format!(" ({reason})"),
             _ => String::new(),
         };
         format!("{name} is {}{reason}", names.join(" or "))
@@ -91,7 +92,10 @@ fn from_json(json: &Value, declared_type: Option<AttributeType>) -> Option<Attri
         (Value::Number(n), Some(AttributeType::Integer)) => n.as_i64().map(integer),
         (Value::Number(n), None) if n.is_f64() => n.as_f64().map(float),
         (Value::Number(n), None) => n.as_i64().map(integer),
-        (Value::Array(items), None | Some(AttributeType::Strings)) => {
+        (Value::Bool(b), Some(AttributeType::String)) => Some(string(b.to_string())),
+        (Value::Array(_), None) => serde_json::from_value(json.clone()).ok(),
+        (Value::Array(_), Some(AttributeType::Numbers)) => parse_cell(&json.to_string(), CellFormat::NumberList),
+        (Value::Array(items), Some(AttributeType::Strings)) => {
             let texts: Option<Vec<&str>> = items.iter().map(Value::as_str).collect();
             texts.map(strings)
         }
@@ -107,7 +111,7 @@ mod tests {
     use crate::attributes::AttributesById;
 
     fn parse(text: &str) -> Result<AttributeTable, String> {
-        super::parse(text, &StringColumns::new())
+        super::parse(text, &ColumnTypes::new())
     }
 
     fn attributes(pairs: &[(&str, AttributeValue)]) -> Attributes {
@@ -151,7 +155,11 @@ mod tests {
     fn numbers_can_be_read_as_strings() {
         let table = super::parse(
             "{\"id\": \"a\", \"sku\": 417}",
-            &[("sku".to_owned(), "to match the stored values".to_owned())].into(),
+            &[(
+                "sku".to_owned(),
+                (AttributeType::String, "to match the stored values".to_owned()),
+            )]
+            .into(),
         )
         .unwrap();
         assert_eq!(table.rows[0].1, attributes(&[("sku", string("417"))]));

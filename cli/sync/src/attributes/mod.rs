@@ -13,13 +13,14 @@ use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 
 use icu_normalizer::ComposingNormalizerBorrowed;
-use omma_client::proto::AttributeValue;
 use omma_client::proto::attribute_value::Kind;
+use omma_client::proto::{self, AttributeDeclaration, AttributeValue};
+use omma_common::attribute_types::convert;
 use omma_common::limits::MAX_ATTRIBUTES;
 
 use crate::sources::listing::SourceFile;
 use crate::sources::skipped::CountWithExample;
-use cells::AttributeType;
+pub(crate) use cells::AttributeType;
 pub use column::read_column;
 
 /// Shown by `omma index --help`.
@@ -30,19 +31,37 @@ Attributes from a file (--attributes):
                      or else in the first column that contains image file names.
   .jsonl             One JSON object per line, with an \"id\".
   Column types are inferred from all cells, and printed. JSON values keep their types. To declare a type, append it to
-  the name: \"price:float\", \"taken:timestamp\". The types are string, integer, float, bool, timestamp and strings
-  (separated by ';'). Times without a time zone are in UTC. Numbers with leading zeros (00417) are strings. A unit
-  (5,99 €) is removed if all cells have it. Empty cells, n/a, NaN, null and - are ignored. Cells that do not match the
-  declared type are skipped and counted. Images keep existing attributes that the file does not set.";
+  the name: \"price:float\", \"taken:timestamp\". The types are string, integer, float, bool, timestamp, and the lists
+  strings and numbers (separated by ';'). Types that the collection declares also apply. Times without a time zone are
+  in UTC. Numbers with leading zeros (00417) are strings. A unit (5,99 €) is removed if all cells have it. Empty cells,
+  n/a, NaN, null and - are ignored. Cells that do not match the declared type are skipped and counted. Images keep
+  existing attributes that the file does not set.";
 
 /// The attributes of one image, by name.
 pub type Attributes = BTreeMap<String, AttributeValue>;
 /// Attributes by the ID of an image or video.
 pub type AttributesById = HashMap<String, Attributes>;
 
-/// The columns to read as strings, even if their cells look like another type. Maps each column name to the reason that
-/// is shown to the user. A type that is declared in the header, as in "price:float", takes precedence.
-pub(crate) type StringColumns = BTreeMap<String, String>;
+/// The columns whose types come from the collection instead of being inferred. Each type has a reason that is shown to
+/// the user. A type that is declared in the header, as in "price:float", takes precedence.
+pub(crate) type ColumnTypes = BTreeMap<String, (AttributeType, String)>;
+
+/// Returns the column types that follow from a collection's declarations.
+pub(crate) fn declared_column_types(declarations: &[AttributeDeclaration]) -> ColumnTypes {
+    let mut column_types = ColumnTypes::new();
+    for declaration in declarations {
+        let column_type = match declaration.r#type() {
+            proto::AttributeType::String => AttributeType::String,
+            proto::AttributeType::Float => AttributeType::Float,
+            proto::AttributeType::Timestamp => AttributeType::Timestamp,
+            // Integers and booleans are inferred and then converted, which also accepts cells such as 9.0 and 1.
+            _ => continue,
+        };
+        let reason = "as the collection declares".to_owned();
+        column_types.insert(declaration.attribute.clone(), (column_type, reason));
+    }
+    column_types
+}
 
 /// The content of an attribute file.
 #[derive(Debug, Default, Clone, PartialEq)]
@@ -68,11 +87,11 @@ pub(crate) struct MatchedRows {
 }
 
 /// Reads an attribute file. Error messages include the file name and the line. Performs blocking I/O.
-pub(crate) fn read(path: &Path, string_columns: &StringColumns) -> Result<AttributeTable, String> {
+pub(crate) fn read(path: &Path, column_types: &ColumnTypes) -> Result<AttributeTable, String> {
     let name = path.display();
     let bytes = std::fs::read(path).map_err(|e| format!("cannot read {name}: {e}"))?;
     let extension = path.extension().and_then(|e| e.to_str()).map(str::to_ascii_lowercase);
-    let parse: fn(&str, &StringColumns) -> Result<AttributeTable, String> = match extension.as_deref() {
+    let parse: fn(&str, &ColumnTypes) -> Result<AttributeTable, String> = match extension.as_deref() {
         Some("csv" | "tsv" | "tab" | "txt") => table::parse,
         Some("jsonl" | "ndjson") => json_lines::parse,
         Some("xlsx" | "xls" | "ods" | "numbers") => {
@@ -82,7 +101,7 @@ pub(crate) fn read(path: &Path, string_columns: &StringColumns) -> Result<Attrib
     };
 
     let table = text::decode(bytes).and_then(|(text, is_windows_1252)| {
-        let mut table = parse(&text, string_columns)?;
+        let mut table = parse(&text, column_types)?;
         if is_windows_1252 && let Some(summary) = &mut table.summary {
             summary.insert_str(0, "decoded as Windows-1252; ");
         }
@@ -92,6 +111,28 @@ pub(crate) fn read(path: &Path, string_columns: &StringColumns) -> Result<Attrib
 }
 
 impl AttributeTable {
+    /// Converts the values as the server does, so that they can be compared with stored ones. Values that the server
+    /// would reject are skipped and counted.
+    pub(crate) fn convert_to_declared_types(&mut self, declarations: &[AttributeDeclaration]) {
+        for (file_name, attributes) in &mut self.rows {
+            for declaration in declarations {
+                let Some((name, value)) = attributes.remove_entry(&declaration.attribute) else {
+                    continue;
+                };
+                match convert(&value, declaration.r#type()) {
+                    Ok(converted) => {
+                        attributes.insert(name, converted);
+                    }
+                    Err(problem) => {
+                        let message = format!("{name} of {file_name} {problem}");
+                        self.invalid_values.add(&message);
+                        self.first_errors.entry(name).or_insert(message);
+                    }
+                }
+            }
+        }
+    }
+
     /// Checks that every value of `attribute` is a timestamp. `attribute` is the collection's expiry attribute, which
     /// holds the time at which an image is deleted. An image with a value of another type would never expire.
     ///
@@ -200,6 +241,7 @@ pub(crate) fn type_name(value: &AttributeValue) -> &'static str {
         Some(Kind::BoolValue(_)) => AttributeType::Bool,
         Some(Kind::TimestampValue(_)) => AttributeType::Timestamp,
         Some(Kind::StringListValue(_)) => AttributeType::Strings,
+        Some(Kind::NumberListValue(_)) => AttributeType::Numbers,
         Some(Kind::StringValue(_)) | None => AttributeType::String,
     };
     kind.name()
@@ -228,9 +270,43 @@ fn push_row(rows: &mut Vec<(String, Attributes)>, id: &str, attributes: Attribut
 
 #[cfg(test)]
 mod tests {
-    use omma_client::attributes::integer;
+    use omma_client::attributes::{boolean, float, integer, numbers, string};
 
     use super::*;
+
+    #[test]
+    fn lists_of_numbers_are_read_from_both_formats() {
+        let no_types = ColumnTypes::new();
+        for table in [
+            table::parse("id,sizes:numbers\na.jpg,38;38.5\n", &no_types),
+            table::parse("id,sizes\na.jpg,\"[38, 38.5]\"\n", &no_types),
+            json_lines::parse(r#"{"id": "a.jpg", "sizes": [38, 38.5]}"#, &no_types),
+        ] {
+            assert_eq!(table.unwrap().rows[0].1["sizes"], numbers([38.0, 38.5]));
+        }
+    }
+
+    #[test]
+    fn cells_get_the_types_that_the_collection_declares() {
+        for (declared, [cell, other_cell], expected, invalid_count) in [
+            (proto::AttributeType::String, ["1.10", "2"], string("1.10"), 0),
+            (proto::AttributeType::Float, ["9 €", "cheap"], float(9.0), 1),
+            (proto::AttributeType::Float, ["[38]", "[]"], numbers([38.0]), 0),
+            (proto::AttributeType::Integer, ["9.0", "9.5"], integer(9), 1),
+            (proto::AttributeType::Boolean, ["1", "0"], boolean(true), 0),
+        ] {
+            let declarations = [AttributeDeclaration {
+                attribute: "x".into(),
+                r#type: declared.into(),
+            }];
+            let csv = format!("id,x\na.jpg,{cell}\nb.jpg,{other_cell}\n");
+
+            let mut table = table::parse(&csv, &declared_column_types(&declarations)).unwrap();
+            table.convert_to_declared_types(&declarations);
+            assert_eq!(table.rows[0].1["x"], expected);
+            assert_eq!(table.invalid_values.count, invalid_count, "{other_cell}");
+        }
+    }
 
     #[test]
     fn every_value_of_the_expiry_attribute_must_be_a_time() {
@@ -239,7 +315,7 @@ mod tests {
             let csv = |cell: &str| {
                 table::parse(
                     &format!("id,{header}\na.jpg,{time}\nb.jpg,{cell}\n"),
-                    &StringColumns::new(),
+                    &ColumnTypes::new(),
                 )
                 .unwrap()
             };
@@ -251,7 +327,7 @@ mod tests {
                 let line = |id: &str, value: &str| format!(r#"{{"id": "{id}", "{header}": "{value}"}}"#);
                 let lines = [line("a.jpg", time), line("b.jpg", cell)].join("\n");
 
-                for table in [csv(cell), json_lines::parse(&lines, &StringColumns::new()).unwrap()] {
+                for table in [csv(cell), json_lines::parse(&lines, &ColumnTypes::new()).unwrap()] {
                     assert!(table.check_expiry_times("until").is_err(), "{header} {cell}");
                     assert_eq!(table.check_expiry_times("other"), Ok(()));
                 }
@@ -363,7 +439,7 @@ mod tests {
 
     #[test]
     fn unsupported_files_are_rejected_with_a_hint() {
-        let read = |path: &Path| read(path, &StringColumns::new());
+        let read = |path: &Path| read(path, &ColumnTypes::new());
         assert!(
             read(Path::new("/no/such/file.csv"))
                 .unwrap_err()

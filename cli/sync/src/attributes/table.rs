@@ -10,10 +10,10 @@ use std::path::Path;
 use csv::StringRecord;
 
 use super::cells::{AttributeType, is_placeholder};
-use super::columns::{ColumnParser, best_format_for_type, infer_format};
+use super::columns::{ColumnParser, best_format_for_type, format_for_collection_type, infer_format};
 use super::invalid_values::InvalidValues;
 use super::text::{detect_separator, parse_records};
-use super::{AttributeTable, Attributes, StringColumns, push_row, split_name_and_type};
+use super::{AttributeTable, Attributes, ColumnTypes, push_row, split_name_and_type};
 use crate::kind::{FileKind, classify_name};
 use crate::sources::skipped::CountWithExample;
 
@@ -28,8 +28,8 @@ struct Column {
     is_empty: bool,
 }
 
-/// Parses a table. The `string_columns` are read as strings, unless their header declares a type.
-pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<AttributeTable, String> {
+/// Parses a table. The `column_types` are read as strings, unless their header declares a type.
+pub(super) fn parse(text: &str, column_types: &ColumnTypes) -> Result<AttributeTable, String> {
     let full_text = text;
     let (separator, separator_name, text) = detect_separator(text, is_id_header);
     let (headers, mut rows) = parse_records(text, separator)?;
@@ -56,7 +56,7 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Attrib
     // Skip rows without an ID, such as a row of totals.
     rows.retain(has_id);
 
-    let (columns, unnamed_count) = infer_columns(&headers, &rows, id_column, separator, string_columns)?;
+    let (columns, unnamed_count) = infer_columns(&headers, &rows, id_column, separator, column_types)?;
     let mut parsed_rows = Vec::new();
     let mut placeholders = CountWithExample::default();
     let mut invalid_values = InvalidValues::default();
@@ -77,7 +77,7 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Attrib
                 Some(value) => {
                     attributes.insert(name.clone(), value);
                 }
-                // A cell can only be invalid if the header declares a type, since an inferred type fits all cells.
+                // A cell can only be invalid if its type is declared, since an inferred type fits all cells.
                 None => invalid_values.add(
                     name,
                     &format!(
@@ -203,7 +203,7 @@ fn infer_columns(
     rows: &[StringRecord],
     id_column: usize,
     separator: u8,
-    string_columns: &StringColumns,
+    column_types: &ColumnTypes,
 ) -> Result<(Vec<Column>, usize), String> {
     let mut columns = Vec::new();
     let mut unnamed_count = 0;
@@ -224,9 +224,9 @@ fn infer_columns(
         let cells: Vec<_> = cells
             .filter(|(_, cell)| !is_missing_value(cell, declared_type))
             .collect();
-        let parser = match (declared_type, string_columns.get(&name)) {
+        let parser = match (declared_type, column_types.get(&name)) {
             (Some(kind), _) => best_format_for_type(&cells, kind, separator),
-            (None, Some(reason)) => ColumnParser::forced_string(reason.clone()),
+            (None, Some(column_type)) => format_for_collection_type(&cells, column_type, separator),
             (None, None) => infer_format(&cells, separator),
         };
         let is_empty = cells.is_empty();

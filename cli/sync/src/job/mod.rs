@@ -26,7 +26,7 @@ use omma_common::shutdown::Shutdown;
 use selection::select_files;
 use table::{read_table, reconcile_attribute_types};
 
-use crate::attributes::{AttributeTable, AttributesById, StringColumns};
+use crate::attributes::{AttributeTable, AttributesById, ColumnTypes};
 use crate::changes::folder_content::FolderContent;
 use crate::changes::missing_images::PruneMode;
 use crate::changes::renames::RenameDetector;
@@ -88,7 +88,7 @@ impl<'a> IndexJob<'a> {
         }
 
         let mut attribute_table = match options.attributes.clone() {
-            Some(path) => read_table(path, StringColumns::new()).await?,
+            Some(path) => read_table(path, ColumnTypes::new()).await?,
             None => AttributeTable::default(),
         };
         let omma = client.connect().await?;

@@ -8,26 +8,25 @@ use omma_cli_common::text::describe_type;
 use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::{AttributeValue, Collection, Image};
 use omma_client::{ClientError, ListOptions, Omma, filter};
+use omma_common::attribute_types::declared_type;
 use omma_common::limits::MAX_IDS;
 
-use crate::attributes::{self, AttributeTable, StringColumns, type_name};
+use crate::attributes::{self, AttributeTable, AttributeType, ColumnTypes, declared_column_types, type_name};
 use crate::error::{SyncError, run_blocking};
 use crate::ids::source_file_id;
 use crate::observer::{Event, Observer};
 use crate::sources::listing::SourceFile;
 
-pub(super) async fn read_table(path: PathBuf, string_columns: StringColumns) -> Result<AttributeTable, SyncError> {
-    let read = run_blocking("reading the attributes", move || {
-        attributes::read(&path, &string_columns)
-    });
+pub(super) async fn read_table(path: PathBuf, column_types: ColumnTypes) -> Result<AttributeTable, SyncError> {
+    let read = run_blocking("reading the attributes", move || attributes::read(&path, &column_types));
     read.await?.map_err(SyncError::Usage)
 }
 
 /// Reconciles the table's types with the collection, and reports how the table was parsed.
 ///
-/// If stored images have an attribute as a string, the table's column is also read as strings, because a filter matches
-/// only one type. With `replace_attributes`, the table keeps its inferred types. Any remaining mismatch causes a
-/// warning.
+/// The collection's declared types always apply. If stored images have an undeclared attribute as a string, the table's
+/// column is also read as strings, because a filter matches only one type. With `replace_attributes`, the column keeps
+/// its inferred type. Any remaining mismatch causes a warning.
 ///
 /// # Errors
 /// Fails if a value of the collection's expiry attribute, which says when to delete an image, is not a time.
@@ -42,6 +41,11 @@ pub(super) async fn reconcile_attribute_types(
 ) -> Result<AttributeTable, SyncError> {
     let file = path.display().to_string();
     let name = &collection.name;
+    let declarations = &collection.attribute_types;
+    if !declarations.is_empty() {
+        table = read_table(path.clone(), declared_column_types(declarations)).await?;
+        table.convert_to_declared_types(declarations);
+    }
     table
         .check_expiry_times(&collection.expiry_attribute)
         .map_err(|problem| SyncError::Usage(format!("{file}: {problem}")))?;
@@ -62,12 +66,15 @@ pub(super) async fn reconcile_attribute_types(
             "as for {id} in {name}; call it {attribute}:{} to change that",
             type_name(value)
         );
-        Some((attribute.to_owned(), reason))
+        Some((attribute.to_owned(), (AttributeType::String, reason)))
     };
-    let mut string_columns: StringColumns = table.example_values().into_iter().filter_map(string_override).collect();
-    string_columns.remove(&collection.expiry_attribute);
-    if !string_columns.is_empty() && !replace_attributes {
-        table = read_table(path, string_columns).await?;
+    let mut column_types: ColumnTypes = table.example_values().into_iter().filter_map(string_override).collect();
+    column_types.remove(&collection.expiry_attribute);
+    column_types.retain(|attribute, _| declared_type(declarations, attribute).is_none());
+    if !column_types.is_empty() && !replace_attributes {
+        column_types.extend(declared_column_types(declarations));
+        table = read_table(path, column_types).await?;
+        table.convert_to_declared_types(declarations);
     }
 
     for (attribute, value) in table.example_values() {

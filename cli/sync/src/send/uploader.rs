@@ -17,6 +17,7 @@ use omma_client::attributes::boolean;
 use omma_client::proto::new_image::Data;
 use omma_client::proto::{Image, NewImage};
 use omma_client::{ClientError, Omma, ReadOptions};
+use omma_common::attribute_types::convert;
 use omma_common::file_attributes::{is_up_to_date, merge};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -285,6 +286,15 @@ impl Uploader<'_> {
                 .cloned()
                 .unwrap_or_default(),
         );
+
+        // Convert the values as the server does. Otherwise they would differ from the stored ones in every run.
+        for declaration in &self.settings.collection.attribute_types {
+            if let Some(value) = attributes.get_mut(&declaration.attribute)
+                && let Ok(converted) = convert(value, declaration.r#type())
+            {
+                *value = converted;
+            }
+        }
         attributes
     }
 

@@ -61,7 +61,7 @@ fn everything_in_the_grammar_is_understood() {
         ("a in ('x', \"y\")", is_in("a", [string("x"), string("y")])),
         ("a not in (1)", not(is_in("a", [integer(1)]))),
         ("a HAS words 'x y'", has_words("a", "x y")),
-        ("not id has words 'x'", not(has_words(words::ID_ATTRIBUTE, "x"))),
+        ("not id has words 'x'", not(has_words(ID_ATTRIBUTE, "x"))),
         ("has has words 'words'", has_words("has", "words")),
         ("contains = 1", equals("contains", integer(1))),
         ("not exists(sold)", not(exists("sold"))),

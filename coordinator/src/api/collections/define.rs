@@ -90,6 +90,9 @@ pub(crate) async fn resolve_collection(
     validate::image_url(&format!("{path}image_url"), &definition.image_url)?;
     validate::expiry_attribute(&format!("{path}expiry_attribute"), &definition.expiry_attribute)?;
     validate::text_attributes(&format!("{path}text_attributes"), &definition.text_attributes)?;
+    validate::languages(&format!("{path}languages"), &definition.languages)?;
+    omma_text::validate_synonyms(&format!("{path}synonyms"), &definition.synonyms)?;
+    validate::attribute_types(&format!("{path}attribute_types"), &mut definition.attribute_types)?;
     validate::target_recall(&format!("{path}target_recall"), definition.target_recall)?;
     validate::check_entry_count(
         &format!("{path}fields"),

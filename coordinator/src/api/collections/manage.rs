@@ -41,6 +41,9 @@ pub(crate) async fn create(
         expiry_attribute,
         tenant,
         text_attributes,
+        languages,
+        synonyms,
+        attribute_types,
         target_recall,
         request_id: _,
     } = request;
@@ -70,6 +73,9 @@ pub(crate) async fn create(
         expiry_attribute,
         tenant,
         text_attributes,
+        languages,
+        synonyms,
+        attribute_types,
         target_recall,
         ..Default::default()
     };
@@ -157,39 +163,46 @@ pub(crate) async fn update(
     }
 
     let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
-    let pb::UpdateCollectionRequest {
-        collection: name,
-        expiry_attribute,
-        image_url,
-        default_field,
-        keep_gps,
-        tenant,
-        text_attributes: values,
-        clear_text_attributes,
-        target_recall,
-        request_id: _,
-    } = request;
-    validate::target_recall("target_recall", target_recall)?;
-    validate::text_attributes("text_attributes", &values)?;
-    // `None` leaves the setting unchanged. An empty list only replaces it if `clear_text_attributes` is set.
-    let text_attributes = (clear_text_attributes || !values.is_empty()).then_some(pb::StringList { values });
-    if let Some(attribute) = expiry_attribute.as_deref().filter(|attribute| !attribute.is_empty()) {
-        expiry::check_new_attribute(&context, &name, attribute).await?;
+    let update = to_update_command(request)?;
+    let name = update.name.clone();
+    if !update.expiry_attribute().is_empty() {
+        expiry::check_new_attribute(&context, &name, update.expiry_attribute()).await?;
     }
 
-    let update = node::UpdateCollection {
-        name: name.clone(),
-        expiry_attribute,
-        image_url,
-        default_field,
-        keep_gps,
-        tenant,
-        text_attributes,
-        target_recall,
-    };
     let outcome = change_collection(&context, &idempotency_key, &name, Command::UpdateCollection(update)).await?;
     Ok(pb::UpdateCollectionResponse {
         collection: Some(outcome.collection),
+    })
+}
+
+/// Validates the search settings and attribute types of a request, and converts it to a command.
+fn to_update_command(mut request: pb::UpdateCollectionRequest) -> Result<node::UpdateCollection, ApiError> {
+    validate::target_recall("target_recall", request.target_recall)?;
+    validate::text_attributes("text_attributes", &request.text_attributes)?;
+    validate::languages("languages", &request.languages)?;
+    omma_text::validate_synonyms("synonyms", &request.synonyms)?;
+    validate::attribute_types("attribute_types", &mut request.attribute_types)?;
+
+    // An empty list leaves its setting unchanged, unless the request clears the setting.
+    let sets_text_attributes = request.clear_text_attributes || !request.text_attributes.is_empty();
+    let sets_languages = !request.languages.is_empty();
+    let sets_synonyms = request.clear_synonyms || !request.synonyms.is_empty();
+    let sets_types = request.clear_attribute_types || !request.attribute_types.is_empty();
+    let to_list = |values| pb::StringList { values };
+    Ok(node::UpdateCollection {
+        name: request.collection,
+        expiry_attribute: request.expiry_attribute,
+        image_url: request.image_url,
+        default_field: request.default_field,
+        keep_gps: request.keep_gps,
+        tenant: request.tenant,
+        target_recall: request.target_recall,
+        text_attributes: sets_text_attributes.then(|| to_list(request.text_attributes)),
+        languages: sets_languages.then(|| to_list(request.languages)),
+        synonyms: sets_synonyms.then(|| to_list(request.synonyms)),
+        attribute_types: sets_types.then_some(node::AttributeDeclarations {
+            values: request.attribute_types,
+        }),
     })
 }
 

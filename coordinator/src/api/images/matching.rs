@@ -42,8 +42,8 @@ pub(crate) async fn delete_matching_images(
 ) -> Result<pb::DeleteMatchingImagesResponse, ApiError> {
     let missing_filter_error =
         || ApiError::invalid_field("filter", "must be set: to delete all images, delete the collection");
-    let job_filter =
-        &filter::validate_for_write("filter", request.filter.as_ref())?.ok_or_else(missing_filter_error)?;
+    let job_filter = &filter::validate_for_write("filter", request.filter.as_ref(), &collection.entry.attribute_types)?
+        .ok_or_else(missing_filter_error)?;
     reject_unsafe_filter(collection.schema(), job_filter)?;
     let idempotency_key = build_idempotency_key(&context, &*request, &request.request_id)?;
 
@@ -89,7 +89,7 @@ pub(crate) async fn update_matching_images(
     collection: Arc<Collection>,
     request: Arc<pb::UpdateMatchingImagesRequest>,
 ) -> Result<pb::UpdateMatchingImagesResponse, ApiError> {
-    let job_filter = filter::validate_for_write("filter", request.filter.as_ref())?;
+    let job_filter = filter::validate_for_write("filter", request.filter.as_ref(), &collection.entry.attribute_types)?;
     let limits = &context.coordinator.limits;
     let has_exactly_one_selector = job_filter.is_some() != request.all_images;
     if !has_exactly_one_selector {
@@ -104,7 +104,7 @@ pub(crate) async fn update_matching_images(
         remove: request.remove.clone(),
         ..Default::default()
     };
-    updates::check_changes(&update, &collection, limits)?;
+    updates::check_changes(&mut update, &collection, limits)?;
 
     let reader = GroupReader {
         context: &context,

@@ -152,7 +152,7 @@ pub(crate) async fn count_images(
     request: Arc<pb::CountImagesRequest>,
 ) -> Result<pb::CountImagesResponse, ApiError> {
     let read_consistency = validate::read_consistency(request.consistency, &request.session_tokens)?;
-    let filter = filter::validate("filter", request.filter.as_ref())?;
+    let filter = filter::validate("filter", request.filter.as_ref(), &collection.entry.attribute_types)?;
     let attribute_count = request.attributes.len();
     validate::check_entry_count(
         "attributes",

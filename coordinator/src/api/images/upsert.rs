@@ -14,6 +14,7 @@ use futures::future::join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
 use omma_common::limits::MAX_REQUEST_ID_BYTES;
+use omma_common::schema::image::replay_record;
 use omma_common::session::Session;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1::{self as pb, NewImage, WriteResult};
@@ -87,13 +88,20 @@ pub(crate) async fn write_images(
 }
 
 /// A write to one image: an upsert or an attribute update.
-pub(super) trait ImageWrite: Message + Clone {
+pub(crate) trait ImageWrite: Message + Clone {
     fn id(&self) -> &str;
+
+    /// Returns the record under which a shard group looks up the result of an earlier attempt.
+    fn replay_record(&self, digest: &[u8]) -> node::UpsertRecord;
 }
 
 impl ImageWrite for NewImage {
     fn id(&self) -> &str {
         &self.id
+    }
+
+    fn replay_record(&self, digest: &[u8]) -> node::UpsertRecord {
+        replay_record(self, digest)
     }
 }
 

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1::{GroupRequestHeader, IdempotencyKey};
-use omma_proto::v1::NewImage;
 use omma_proto::v1::new_image::Data;
+use omma_proto::v1::{AttributeUpdate, NewImage};
 use prost::{Message, Name};
 
 use crate::cluster_map::Collection;
@@ -35,7 +35,7 @@ pub(crate) struct WriteId {
     /// The namespace of the request ID: a hash of the caller and of the collection name in the request. The
     /// collection's UID would not work, because an alias may point to another collection by the time of a retry.
     scope: u64,
-    /// A digest of each image as the client sent it, independent of the schema. Only set for upserts with a request ID.
+    /// A digest of each image or update as the client sent it, independent of the schema. Empty without a request ID.
     pub(crate) image_digests: Vec<Bytes>,
 }
 
@@ -58,6 +58,26 @@ impl WriteId {
         request_id: &str,
         images: &[NewImage],
     ) -> Result<Self, ApiError> {
+        Self::with_digests(context, name, request_id, images, image_digest).await
+    }
+
+    /// Identifies attribute `updates`, which need not have been validated.
+    pub(crate) async fn for_updates(
+        context: &Context,
+        name: &str,
+        request_id: &str,
+        updates: &[AttributeUpdate],
+    ) -> Result<Self, ApiError> {
+        Self::with_digests(context, name, request_id, updates, update_digest).await
+    }
+
+    async fn with_digests<W: Message + Clone + 'static>(
+        context: &Context,
+        name: &str,
+        request_id: &str,
+        writes: &[W],
+        digest: fn(&W) -> Bytes,
+    ) -> Result<Self, ApiError> {
         /// Hashing more than this would block the async worker for too long.
         const MAX_INLINE_HASH_BYTES: usize = 256 << 10;
 
@@ -66,13 +86,13 @@ impl WriteId {
             return Ok(write_id);
         }
 
-        let total_bytes: usize = images.iter().map(Message::encoded_len).sum();
+        let total_bytes: usize = writes.iter().map(Message::encoded_len).sum();
         let image_digests = if total_bytes <= MAX_INLINE_HASH_BYTES {
-            images.iter().map(image_digest).collect()
+            writes.iter().map(digest).collect()
         } else {
-            let images = images.to_vec();
+            let writes = writes.to_vec();
             context
-                .run_blocking(move || images.iter().map(image_digest).collect())
+                .run_blocking(move || writes.iter().map(digest).collect())
                 .await?
         };
         Ok(Self {
@@ -88,6 +108,10 @@ impl WriteId {
             ..collection.request_header(group)
         }
     }
+}
+
+fn update_digest(update: &AttributeUpdate) -> Bytes {
+    Bytes::copy_from_slice(&blake3::hash(&update.encode_to_vec()).as_bytes()[..DIGEST_BYTES])
 }
 
 fn image_digest(image: &NewImage) -> Bytes {

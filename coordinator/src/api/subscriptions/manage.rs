@@ -117,7 +117,7 @@ async fn build_entry(
         read_consistency: &ReadConsistency::linearizable(),
     };
     let query = to_query(request)?;
-    let client_filter = filter::validate("filter", request.filter.as_ref())?;
+    let client_filter = filter::validate("filter", request.filter.as_ref(), &collection.entry.attribute_types)?;
     let bytes = client_filter.as_ref().map_or(0, Message::encoded_len);
     validate::bytes_at_most(
         "filter",
@@ -215,12 +215,12 @@ async fn build_similarity_entry(reader: GroupReader<'_>, query: &pb::Query) -> R
     // that step, so use the minimum score for unverified hits.
     let threshold = Threshold::new(query.min_score, query.min_relevance, plan.scale);
     let min_score = threshold.map_or(0.0, Threshold::min_unverified_score).clamp(-1.0, 1.0);
-    // In a search, colors in the text only boost matching images. In a subscription, they become part of the filter.
+    // In a search, colors in the text only favor matching images. In a subscription, they become part of the filter.
     let filter = plan
         .query
         .filter
         .iter()
-        .chain(plan.boost())
+        .chain(plan.color_condition())
         .cloned()
         .reduce(|a, b| all_of([a, b]));
     Ok(SubscriptionEntry {
@@ -477,7 +477,9 @@ pub(crate) fn validate_restored_entry(
     )?;
     let client_filter = decode(&entry.original_filter);
     let parsed_filter = decode(&entry.filter);
-    filter::validate(path, client_filter.as_ref())?;
+    // A subscription keeps the filter that it was created with, even if attribute types were declared later.
+    let no_types = &[];
+    filter::validate(path, client_filter.as_ref(), no_types)?;
     validate::resource_name(path, &subscription.name)?;
     let mut embedding = vector::from_bytes(&entry.embedding).map_err(|_| invalid_definition())?;
     // Only a filter-only subscription, which has a filter and names no vector field, may lack an embedding.
@@ -502,6 +504,6 @@ pub(crate) fn validate_restored_entry(
         && has_finite_scores
         && has_valid_scale
         && is_filter_decodable
-        && filter::validate(path, parsed_filter.as_ref())? == parsed_filter;
+        && filter::validate(path, parsed_filter.as_ref(), no_types)? == parsed_filter;
     if is_valid { Ok(entry) } else { Err(invalid_definition()) }
 }

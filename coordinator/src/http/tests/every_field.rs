@@ -37,6 +37,10 @@ fn samples(document: &Value, schema: &Value) -> Vec<Value> {
     }
 
     let property_samples = |schema, name: &str| {
+        // A schema cannot express that a leading minus selects descending order.
+        if name == "order_by" {
+            return vec![json!({ name: format!("-{TEXT}") })];
+        }
         samples(document, schema)
             .into_iter()
             .map(|v| json!({ name: v }))
@@ -71,7 +75,13 @@ fn samples(document: &Value, schema: &Value) -> Vec<Value> {
                     .into_iter()
                     .flatten()
                     .flat_map(|value| by_property.iter().map(move |other| [&other[0], value]));
-                let pairs = pairs.chain(unpaired.into_iter().flatten().map(|value| [value, value]));
+                // A search is only valid with something to search for, such as keywords.
+                let keywords = by_property
+                    .iter()
+                    .flatten()
+                    .find(|value| value.get("keywords").is_some());
+                let unpaired = unpaired.into_iter().flatten();
+                let pairs = pairs.chain(unpaired.map(|value| [keywords.unwrap_or(value), value]));
                 pairs
                     .map(|pair| {
                         pair.iter()

@@ -327,18 +327,22 @@ const SEARCH_OPTIONS = { consistency: 'any', allow_partial: true };
  *   filter?: string,
  *   attribute_names?: string,
  *   min_relevance?: number,
+ *   min_score?: number,
+ *   facets?: Rest.Facet[],
  *   collapse_duplicates?: boolean,
  * }} options
  * @returns {Promise<Rest.Search>}
  */
-export async function search(collection, targets, { signal, models, ...options }) {
+export async function search(collection, targets, { signal, models, facets = [], ...options }) {
   const [first, ...others] = targets;
+  const facetTexts = facets.map((facet) => JSON.stringify(facet));
+  const repeatedParams = [...repeatParameter('field', models), ...repeatParameter('facet', facetTexts)];
 
   /** @param {Params} [extraParams] */
   const path = (extraParams) =>
     collectionPath(
       collection,
-      `/search?${queryString([...Object.entries({ ...SEARCH_OPTIONS, ...extraParams }), ...repeatParameter('field', models)])}`,
+      `/search?${queryString([...Object.entries({ ...SEARCH_OPTIONS, ...extraParams }), ...repeatedParams])}`,
     );
 
   if (first.image && !others.length) {

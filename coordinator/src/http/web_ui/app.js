@@ -691,8 +691,7 @@ initHeader({
   setCaption: (captionAttribute) => refine({ captionAttribute }, { historyMode: 'replace' }),
   getFacetContext: () => ({
     collectionInfo: findCollection(),
-    filter: currentState?.filter ?? '',
-    captionAttribute: currentState?.captionAttribute,
+    state: currentState,
     ids: (parseRoute().mapFragment ? mapImages : gallery.active.hits).slice(0, FACET_SAMPLE_SIZE).map(({ id }) => id),
   }),
 });

@@ -1,11 +1,19 @@
-// Suggests frequent attribute values below the filter field. A click adds the condition.
+// Suggests frequent attribute values below the filter field. A click adds the condition. During a search, the values
+// and their counts are those of its results.
 import { countValues, listImages, quoteAttribute, quoteString } from './api.js';
 import { periodName, takenInFilter, toPeriods } from './dates.js';
 import { sortableComputedAttributes } from './order.js';
+import { hasQuery, usesRecommendations } from './query.js';
+import { countResults } from './result_facets.js';
 import { getImageDetails } from './thumbnails.js';
-import { el, formatList, formatNumber, formatValue } from './ui.js';
+import { el, formatList, formatNumber, formatValue, nonNull } from './ui.js';
 
-/** @typedef {{ name: string, values?: Rest.ValueCount[] }} Facet */
+/**
+ * @typedef {object} Facet
+ * @property {string} name
+ * @property {Rest.ValueCount[]} [values] The most frequent values in the collection.
+ * @property {import('./result_facets.js').ResultCounts} [inResults] The counts among the results of the search.
+ */
 /**
  * @typedef {{ text: string, count?: number, condition: string }} Suggestion `count` is the number of matching images.
  */
@@ -61,15 +69,21 @@ function addCondition(filter, condition) {
 }
 
 /**
- * Removes all conditions on an attribute from a filter. An `and` inside quotes, parentheses or `between` is not a
- * separator.
+ * Splits a filter into its conditions. An `and` inside quotes, parentheses or `between` is not a separator.
+ * @param {string} filter
+ */
+function splitConditions(filter) {
+  const parts = [...filter.matchAll(/((?:(['"`])(?:\\.|.)*?\2|\([^)]*\)|between \S+ and |(?! and ).)+)(?: and |$)/gi)];
+  return parts.map(([, part]) => part);
+}
+
+/**
+ * Removes all conditions on an attribute from a filter.
  * @param {string} filter
  * @param {string} name
  */
 function removeAttribute(filter, name) {
-  const parts = [...filter.matchAll(/((?:(['"`])(?:\\.|.)*?\2|\([^)]*\)|between \S+ and |(?! and ).)+)(?: and |$)/gi)];
-  return parts
-    .map(([, part]) => part)
+  return splitConditions(filter)
     .filter((part) => !attributesInFilter(part).includes(name))
     .join(' and ');
 }
@@ -80,10 +94,11 @@ function removeAttribute(filter, name) {
  * still select its other values.
  * @param {Rest.Collection} collection
  * @param {string[]} ids
- * @param {string} filter
+ * @param {LoadedState} state
  * @returns {Promise<Facet[]>}
  */
-async function loadFacets(collection, ids, filter) {
+async function loadFacets(collection, ids, state) {
+  const { filter } = state;
   const details = await Promise.all(ids.map((id) => getImageDetails(collection.name, id)));
   const computedNames = collection.fields.flatMap(({ name, kind, attributes = [] }) =>
     kind === 'keywords' ? [name] : attributes.filter((item) => /\.(label|cluster)$/.test(item)),
@@ -104,13 +119,30 @@ async function loadFacets(collection, ids, filter) {
   // Facets that are counted with the same filter share one request.
   const groups = Map.groupBy(names, (name) => (filteredNames.includes(name) ? removeAttribute(filter, name) : filter));
   const requests = [...groups].map(([baseFilter, attributes]) =>
-    countValues(collection.name, attributes, MAX_LOADED_VALUES, baseFilter).catch(() => ({})),
+    countFacets({ ...state, filter: baseFilter }, attributes),
   );
-  const valueCounts = Object.assign({}, ...(await Promise.all(requests)));
-  return [...new Set([...names, ...sortableComputedAttributes(collection)])].map((name) => ({
-    name,
-    ...valueCounts[name],
-  }));
+  const facets = (await Promise.all(requests)).flat();
+  const allNames = new Set([...names, ...sortableComputedAttributes(collection)]);
+  return [...allNames].map((name) => facets.find((facet) => facet.name === name) ?? { name });
+}
+
+/**
+ * Counts the values of attributes in the filtered collection, and among the results if `state` is a search. Returns no
+ * facets if a request fails.
+ * @param {LoadedState} state
+ * @param {string[]} names
+ * @returns {Promise<Facet[]>}
+ */
+async function countFacets(state, names) {
+  try {
+    const [inCollection, inResults] = await Promise.all([
+      countValues(nonNull(state.collection), names, MAX_LOADED_VALUES, state.filter),
+      hasQuery(state) && !usesRecommendations(state) ? countResults(state, names) : undefined,
+    ]);
+    return names.map((name) => ({ name, values: inCollection[name]?.values, inResults: inResults?.get(name) }));
+  } catch {
+    return [];
+  }
 }
 
 /**
@@ -225,14 +257,52 @@ function suggestDates(values, filter, word) {
 }
 
 /**
+ * Suggests a numeric range among `values`.
+ * @param {string} name
+ * @param {Rest.FacetRange} range
+ * @param {Rest.ValueCount[]} values
+ * @returns {Suggestion}
+ */
+function suggestRange(name, { at_least: from = -Infinity, less_than: end = Infinity, count }, values) {
+  /** @type {(text: string, comparison: string) => Suggestion} */
+  const suggestion = (text, comparison) => ({ text, count, condition: `${quoteAttribute(name)} ${comparison}` });
+  if (from === -Infinity) return suggestion(`less than ${formatValue(end)}`, `< ${filterLiteral(end)}`);
+  if (end === Infinity) return suggestion(`at least ${formatValue(from)}`, `>= ${filterLiteral(from)}`);
+
+  // Two comparisons could match different members of a list, so use `between`, whose upper bound is inclusive.
+  const to = Math.max(from, ...values.map(({ value }) => Number(value)).filter((number) => number < end));
+  const text = from === to ? formatValue(from) : `${formatValue(from)} to ${formatValue(to)}`;
+  return suggestion(text, `between ${filterLiteral(from)} and ${filterLiteral(to)}`);
+}
+
+/**
+ * Adds the filter's conditions on an attribute that are not among its suggestions, so that a click can remove them. For
+ * example, a selected range is no longer suggested after another condition has changed the boundaries.
+ * @param {Suggestion[]} suggestions
+ * @param {string} name
+ * @param {string} filter
+ * @returns {Suggestion[]}
+ */
+function addActiveConditions(suggestions, name, filter) {
+  const prefix = `${quoteAttribute(name)} `;
+  const missing = splitConditions(filter)
+    .filter((condition) => condition.startsWith(prefix) && attributesInFilter(condition).length === 1)
+    .filter((condition) => !suggestions.some((item) => item.condition === condition));
+  return [...suggestions, ...missing.map((condition) => ({ text: condition.slice(prefix.length), condition }))];
+}
+
+/**
  * Suggests conditions for one attribute: the values that contain `word`, or else the most frequent values. For
- * timestamps, and for numbers with many distinct values, suggests two ranges instead: below and above the median.
+ * timestamps, and for numbers with many distinct values, suggests ranges instead: those that were counted among the
+ * results, or else below and above the median.
  * @param {Facet} facet
  * @param {string} filter
  * @param {string} [word]
  * @returns {Suggestion[]}
  */
-function suggestConditions({ name, values = [] }, filter, word) {
+function suggestConditions({ name, values: allValues = [], inResults }, filter, word) {
+  const { values = allValues, ranges } = inResults ?? {};
+
   /**
    * @param {string} text
    * @param {string} operator
@@ -258,7 +328,8 @@ function suggestConditions({ name, values = [] }, filter, word) {
       .slice(0, MAX_SUGGESTIONS);
   }
 
-  const { value: first, image_count: topCount } = values[0] ?? {};
+  const first = values[0]?.value;
+  const topCount = allValues[0]?.image_count;
   const hasNoAlternatives = values.length < 2 && !filter;
   const looksLikeIdentifier = topCount === 1 && typeof first === 'string' && !FILE_FACETS.includes(name);
   if (!values.length || hasNoAlternatives || looksLikeIdentifier) return [];
@@ -268,6 +339,10 @@ function suggestConditions({ name, values = [] }, filter, word) {
       .toSorted((a, b) => Number(b.value) - Number(a.value))
       .slice(0, MAX_YEAR_SUGGESTIONS)
       .map(equalsSuggestion);
+  }
+  if (ranges) return ranges.filter(({ count }) => count).map((range) => suggestRange(name, range, values));
+  if (typeof first === 'number' && values.length <= MAX_SUGGESTIONS) {
+    return values.toSorted((a, b) => Number(a.value) - Number(b.value)).map(equalsSuggestion);
   }
   if (typeof first === 'string' || (values.length <= MAX_SUGGESTIONS && !getTimestamp(first))) {
     return values.slice(0, MAX_SUGGESTIONS).map(equalsSuggestion);
@@ -283,6 +358,23 @@ function suggestConditions({ name, values = [] }, filter, word) {
     suggestion(`${belowLabel} ${formatValue(median)}`, '<', median),
     suggestion(`${aboveLabel} ${formatValue(median)}`, '>=', median),
   ];
+}
+
+/**
+ * Suggests the conditions that complete `word`. Values that no result has come last, without a count.
+ * @param {Facet} facet
+ * @param {string} filter
+ * @param {string} word
+ * @returns {Suggestion[]}
+ */
+function suggestCompletions(facet, filter, word) {
+  const suggestions = suggestConditions(facet, filter, word);
+  if (!facet.inResults || facet.inResults.ranges) return suggestions;
+
+  const others = suggestConditions({ ...facet, inResults: undefined }, filter, word)
+    .filter(({ condition }) => !suggestions.some((item) => item.condition === condition))
+    .map(({ text, condition }) => ({ text, condition }));
+  return [...suggestions, ...others];
 }
 
 /**
@@ -311,7 +403,13 @@ function showFacets(container, facets, field, { applyFilter, setCaption, caption
   /** @param {string} [word] */
   const suggest = (word) =>
     facets
-      .map((facet) => /** @type {const} */ ([facet.name, suggestConditions(facet, field.value, word)]))
+      .map((facet) => {
+        // The field's default value is the filter that was last applied.
+        const suggestions = word
+          ? suggestCompletions(facet, field.value, word)
+          : addActiveConditions(suggestConditions(facet, field.value), facet.name, field.defaultValue);
+        return /** @type {const} */ ([facet.name, suggestions]);
+      })
       .filter(([, suggestions]) => suggestions.length)
       .slice(0, MAX_VISIBLE_FACETS);
 

@@ -143,8 +143,7 @@ export function showHeader(collections, { collection, filter, text, filteredCoun
  * @property {(filter: string) => unknown} setFilter
  * @property {() => {
  *   collectionInfo?: Rest.Collection,
- *   filter: string,
- *   captionAttribute?: string,
+ *   state: LoadedState | null,
  *   ids: string[],
  * }} getFacetContext
  * @property {(name: string) => Promise<void>} setCaption
@@ -204,7 +203,7 @@ function initFilter({ setFilter, getFacetContext, setCaption }) {
     if (facets.contains(document.activeElement)) field.focus();
     facetMenu.showFacets(facets, loadedFacets, field, {
       applyFilter,
-      captionAttribute: getFacetContext().captionAttribute,
+      captionAttribute: getFacetContext().state?.captionAttribute,
       setCaption: (name) => setCaption(name).then(loadSuggestions),
     });
     facets.hidden = false;
@@ -217,11 +216,15 @@ function initFilter({ setFilter, getFacetContext, setCaption }) {
 
   const loadSuggestions = async () => {
     const { loadFacets } = await loadFacetMenu();
-    const { collectionInfo, ids, filter } = getFacetContext();
+    const { collectionInfo, ids, state } = getFacetContext();
     // If nothing matches, keep the previous suggestions so that the user can pick another value.
-    const newFacets = collectionInfo && ids.length ? await loadFacets(collectionInfo, ids, filter) : loadedFacets;
-    // Discard the suggestions if the filter has changed while they were loading.
-    if (filter !== getFacetContext().filter) return;
+    const newFacets =
+      collectionInfo && state && ids.length ? await loadFacets(collectionInfo, ids, state) : loadedFacets;
+    // Discard the suggestions if the search or the filter has changed while they were loading.
+    if (state?.key !== getFacetContext().state?.key) {
+      if (form.contains(document.activeElement)) loadSuggestions();
+      return;
+    }
     loadedFacets = newFacets;
     renderSuggestions();
   };

@@ -38,7 +38,9 @@ export const primaryLabel = (value) => (Array.isArray(value) ? value[0] : value)
  */
 function resultingLabel({ label, suggestion }, decision) {
   if (decision !== 'accept') return label;
-  return Array.isArray(label) ? [...new Set([`${suggestion}`, ...label.slice(1)])] : suggestion;
+  if (!Array.isArray(label)) return suggestion;
+  const labels = [suggestion, ...label.slice(1)];
+  return labels.every((item) => typeof item === 'number') ? [...new Set(labels)] : [...new Set(labels.map(String))];
 }
 
 export class LabelQueue {

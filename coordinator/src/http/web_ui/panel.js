@@ -43,6 +43,13 @@ const cornerHandles = () => ['nw', 'ne', 'sw', 'se'].map((name) => el('i', { cla
  */
 const button = (text, onclick, className = 'plain') => el('button', { className, onclick }, text);
 
+/** Opens the filter's menu. The Tab key skips this button, because it already stops at the filter itself. */
+const filterButton = () =>
+  Object.assign(
+    button('Filter results', () => $('#filter').focus()),
+    { id: 'open-filters', tabIndex: -1 },
+  );
+
 const notice = () => el('p', { id: 'notice', role: 'alert', hidden: true });
 
 export function showNotice(message = '') {
@@ -316,6 +323,7 @@ export function showQuery(panel, state, collectionInfo, { onCropChange, refine, 
       el(
         'p',
         { className: 'actions' },
+        filterButton(),
         createModelSelect(collectionInfo, state, (models) => refine({ models })),
         createSortSelect(collectionInfo, state, { isSearch: true }, (order) => refine({ order })),
         (goodMatchesOnly || results.hits[0]?.relevance != null) &&
@@ -354,9 +362,12 @@ export function showQuery(panel, state, collectionInfo, { onCropChange, refine, 
  * @param {number} resultCount The number of good matches, or `hitCount` if that is unknown.
  * @param {number} verifiedCount The number of hits that passed geometric verification.
  */
-function summaryTitle({ goodMatchesOnly }, hitCount, resultCount, verifiedCount) {
+function summaryTitle({ goodMatchesOnly, results }, hitCount, resultCount, verifiedCount) {
   // Hits that passed geometric verification contain the query image, even if they look different overall.
   if (verifiedCount) return `Found in ${pluralize(verifiedCount, 'image')}`;
+  // If even the last hit is a good match, the next page probably has more.
+  if (resultCount && resultCount === hitCount && results.next_page_token)
+    return `${formatNumber(resultCount)}+ results`;
   if (resultCount) return pluralize(resultCount, 'result');
   // Relevance is an estimate, so a low one does not prove that a hit is wrong.
   if (hitCount) return 'Closest results';

@@ -25,6 +25,8 @@ export const MIN_GOOD_MATCH_RELEVANCE = 0.5;
 
 /** The server's limit on the number of targets in a search. */
 const MAX_TARGETS = 16;
+/** The number of hits that a search loads. It equals the size of the result set that the server counts facets in. */
+const HIT_COUNT = 1000;
 
 const HIDDEN_ATTRIBUTE = 'omma.duplicates.hidden';
 const COUNT_TIMEOUT_MS = 2000;
@@ -131,13 +133,7 @@ async function fetchTimelineDates(collection, filter, signal) {
 }
 
 /**
- * Returns a filter that matches if the attribute is a number or a timestamp.
- * @param {string} name
- */
-const isSortableFilter = (name) => `${name} < 0 or ${name} >= 0 or ${name} >= 0001-01-01T00:00:00Z`;
-
-/**
- * Lists all images in the state's sort order. Images without a sortable value come last.
+ * Lists all images in the state's sort order. Images without the attribute come last.
  * @param {State} state
  * @param {AbortSignal} [signal]
  * @returns {Promise<Results>}
@@ -151,7 +147,7 @@ async function browse(state, signal) {
   const listings = name
     ? [
         { filter: visibleFilter, order_by: order },
-        { filter: `(${visibleFilter}) and not (${isSortableFilter(quoteAttribute(name))})` },
+        { filter: `(${visibleFilter}) and not exists(${quoteAttribute(name)})` },
       ]
     : [{ filter: visibleFilter }];
   // On failure, retry with only the user's filter, so that the error quotes it as typed.
@@ -236,8 +232,46 @@ const isGoodMatch = ({ relevance = MIN_GOOD_MATCH_RELEVANCE }) => relevance >= M
  */
 export async function fetchResults(state, signal) {
   if (!hasQuery(state)) return browse(state, signal);
-  const results = await fetchHits(state, signal);
+  const results = await (usesRecommendations(state)
+    ? fetchRecommendations(state, signal)
+    : fetchHits(state, { signal }));
+  // Sorting on the server would drop the less relevant hits, or mix them with the good matches.
   return { ...results, hits: sortHits(results.hits, state, isGoodMatch) };
+}
+
+/**
+ * Counts the facets of a search's good matches. If it has none, counts those of the closest results.
+ * @param {LoadedState} state
+ * @param {Rest.Facet[]} facets
+ */
+export async function fetchFacetCounts(state, facets) {
+  const { hits } = state.results;
+  const hasOnlyPoorMatches = hits.length > 0 && !hits.some(isGoodMatch);
+  const response = await fetchHits(state, { k: 1, facets, ...(hasOnlyPoorMatches && { min_score: -1 }) });
+  return response.facets ?? [];
+}
+
+/**
+ * Returns the IDs of the stored images that are positive and negative examples.
+ * @param {State} state
+ */
+function getExamples({ query, feedback }) {
+  /** @param {Feedback['direction']} kind */
+  const feedbackIds = (kind) => feedback.filter(({ direction }) => direction === kind).map(({ id }) => id);
+  const dislikes = feedbackIds('less');
+  const likes = [query?.imageId, ...feedbackIds('more')].filter((id) => id && !dislikes.includes(id));
+  return { likes, dislikes };
+}
+
+/**
+ * Whether a state's hits come from the recommendation API. A search sums the embeddings of the liked images. If these
+ * images are unrelated, the sum resembles none of them, so recommendations are preferred.
+ * @param {State} state
+ */
+export function usesRecommendations(state) {
+  const { query, text, crop, feedback, models } = state;
+  const needsSearch = text || query?.file || crop || (models.length > 1 && feedback.length < MAX_TARGETS);
+  return !needsSearch && getExamples(state).likes.length > 1;
 }
 
 /**
@@ -245,54 +279,44 @@ export async function fetchResults(state, signal) {
  * @param {AbortSignal} [signal]
  * @returns {Promise<Results>}
  */
-async function fetchHits(state, signal) {
-  const { filter, query, text, feedback, models, goodMatchesOnly, hideDuplicates } = state;
-  const collection = nonNull(state.collection);
-  /** @type {{ filter?: string }} */
-  const filterOption = filter ? { filter } : {};
+async function fetchRecommendations(state, signal) {
+  const { collection, filter, models, goodMatchesOnly, hideDuplicates } = state;
+  const body = {
+    ...getExamples(state),
+    k: RECOMMENDATION_COUNT,
+    field: models[0],
+    collapse_duplicates: hideDuplicates,
+    attribute_names: compact([sortAttribute(state)]),
+    ...(filter && { filter }),
+  };
+  const results = await recommend(nonNull(collection), body, signal);
+
+  const matches = results.hits.filter(isGoodMatch);
+  const others = goodMatchesOnly ? [] : results.hits.filter((hit) => !isGoodMatch(hit));
+  return { ...results, hits: [...matches, ...others] };
+}
+
+/**
+ * @param {State} state
+ * @param {Partial<Parameters<typeof search>[2]>} overrides
+ * @returns {Promise<Results>}
+ */
+async function fetchHits(state, overrides) {
+  const { collection, filter, query, text, feedback, models, goodMatchesOnly, hideDuplicates } = state;
   const sortBy = sortAttribute(state);
-
-  /** @param {Feedback['direction']} kind */
-  const feedbackIds = (kind) => feedback.filter(({ direction }) => direction === kind).map(({ id }) => id);
-  const dislikes = feedbackIds('less');
-  const likes = [query?.imageId, ...feedbackIds('more')].filter((id) => id && !dislikes.includes(id));
-
-  // A search sums the embeddings of the liked images. If these images are unrelated, the sum resembles none of them,
-  // so prefer the recommendation API.
-  const needsSearch = text || query?.file || state.crop || (models.length > 1 && feedback.length < MAX_TARGETS);
-  if (likes.length > 1 && !needsSearch) {
-    const results = await recommend(
-      collection,
-      {
-        likes,
-        dislikes,
-        k: RECOMMENDATION_COUNT,
-        field: models[0],
-        collapse_duplicates: hideDuplicates,
-        attribute_names: sortBy ? [sortBy] : [],
-        ...filterOption,
-      },
-      signal,
-    );
-
-    const matches = results.hits.filter(isGoodMatch);
-    const others = goodMatchesOnly ? [] : results.hits.filter((hit) => !isGoodMatch(hit));
-    return { ...results, hits: [...matches, ...others] };
-  }
-
   const targets = [
     query && (await imageTarget(query, state)),
     text && { text },
     ...feedback.map(({ id, direction }) => ({ image_id: id, weight: FEEDBACK_WEIGHTS[direction] })),
   ];
-  return search(collection, compact(targets), {
-    k: 1000,
+  return search(nonNull(collection), compact(targets), {
+    k: HIT_COUNT,
     models,
-    ...filterOption,
+    ...(filter && { filter }),
     ...(text && { parse_dates: true }),
     ...(sortBy && { attribute_names: sortBy }),
     ...(goodMatchesOnly && { min_relevance: MIN_GOOD_MATCH_RELEVANCE }),
     ...(hideDuplicates && { collapse_duplicates: true }),
-    signal,
+    ...overrides,
   });
 }

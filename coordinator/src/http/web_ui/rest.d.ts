@@ -22,7 +22,7 @@ declare namespace Rest {
   }
 
   /** An attribute value. api.js parses integers outside the safe range as BigInts. */
-  type Value = string | number | bigint | boolean | string[] | { time: string };
+  type Value = string | number | bigint | boolean | string[] | number[] | { time: string };
   type Attributes = Record<string, Value>;
 
   /** A value that is stored for each image, such as an embedding. `source` says what computes it. */
@@ -113,10 +113,36 @@ declare namespace Rest {
   interface Match {
     attribute: string;
     words: string[];
+    kind: 'exact' | 'variant' | 'prefix' | 'typo';
   }
 
-  interface Search {
+  /** Requests the counts of an attribute's values, or of the numeric ranges between `boundaries`. */
+  interface Facet {
+    attribute: string;
+    max_values?: number;
+    boundaries?: number[];
+  }
+
+  interface FacetValue {
+    value: Value;
+    count: number;
+  }
+
+  interface FacetRange {
+    at_least?: number;
+    less_than?: number;
+    count: number;
+  }
+
+  interface FacetCounts {
+    attribute: string;
+    values: FacetValue[];
+    ranges: FacetRange[];
+  }
+
+  interface Search extends Paged {
     hits: Hit[];
+    facets?: FacetCounts[];
     fields: string[];
     unknown_words: string[];
     /** The parts of the query text. `negated` holds the words after "without", "no", "not" or "except". */

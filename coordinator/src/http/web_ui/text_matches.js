@@ -13,7 +13,12 @@ const DISPLAY_NAMES = { id: 'name', ocr: 'text', page_text: 'text' };
  * @param {Partial<Hit>} hit
  */
 export const describeKeywordMatches = ({ matches = [] } = {}) =>
-  matches.map(({ attribute, words }) => `${DISPLAY_NAMES[attribute] ?? attribute}: ${words.join(' ')}`).join(' · ');
+  matches
+    .map(({ attribute, words, kind }) => {
+      const note = kind === 'typo' ? ' (similar spelling)' : '';
+      return `${DISPLAY_NAMES[attribute] ?? attribute}: ${words.join(' ')}${note}`;
+    })
+    .join(' · ');
 
 /**
  * Overlays OCR lines on the image in `container`. Clicking a line copies it. Only whole lines have boxes, so a word's

@@ -56,7 +56,8 @@ proptest! {
             let round_query = merger.next_query();
             let response = |group| {
                 let images = all_images.iter().skip(group).step_by(groups).cloned().collect();
-                GroupHits { hits: top_hits(images, &round_query, Collapser::try_admit_in_shard), extra_hits: Vec::new() }
+                let hits = top_hits(images, &round_query, Collapser::try_admit_in_shard);
+                GroupHits { hits, ..GroupHits::default() }
             };
             merger.add_round((0..groups).map(response).collect());
             rounds += 1;

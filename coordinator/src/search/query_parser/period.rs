@@ -93,15 +93,21 @@ impl Period {
 /// Parses a date at the start of `words`. Returns the number of words in it, and the days that it covers.
 fn parse_date(words: &[String]) -> Option<(usize, DayRange)> {
     let word = |index: usize| words.get(index).map_or("", String::as_str);
-    let full_date = |month_index, day_index| {
+    let full_date = |day_index, month_index, year_index| {
         let month = parse_month(word(month_index))?;
         let day = parse_day(word(day_index))?;
-        day_range(parse_year(word(2))?, Some(month), Some(day))
+        day_range(parse_year(word(year_index))?, Some(month), Some(day))
     };
     let month_and_year = || day_range(parse_year(word(1))?, Some(parse_month(word(0))?), None);
 
+    // "14th of July 2019".
+    if word(1) == "of"
+        && let Some(days) = full_date(0, 2, 3)
+    {
+        return Some((4, days));
+    }
     // "14 July 2019" or "July 14th 2019".
-    if let Some(days) = full_date(1, 0).or_else(|| full_date(0, 1)) {
+    if let Some(days) = full_date(0, 1, 2).or_else(|| full_date(1, 0, 2)) {
         return Some((3, days));
     }
     // "July 2019".
@@ -111,21 +117,43 @@ fn parse_date(words: &[String]) -> Option<(usize, DayRange)> {
     Some((1, parse_numeric_date(word(0))?))
 }
 
-/// Parses "2019", "2019-07", "2019-07-14" or "2019-2021".
+/// Parses a date without spaces, such as "2019", "2019-07", "07/2019", "2019-07-14", "14.07.2019" or "2019-2021".
 fn parse_numeric_date(word: &str) -> Option<DayRange> {
-    let two_digits = |part: &str| part.parse().ok().filter(|_| part.len() == 2);
-    let parts: Vec<_> = word.split(['-', '–']).collect();
+    let separator = word.chars().find(|c| ['-', '–', '/', '.'].contains(c)).unwrap_or('-');
+    let parts: Vec<_> = word.split(separator).collect();
     match parts[..] {
+        // A decimal number, such as the price 1999.05.
+        [_, _] if separator == '.' => None,
         [year] => day_range(parse_year(year)?, None, None),
-        [start_year, end_year] if parse_year(end_year).is_some() => {
+        [start_year, end_year] if start_year.len() == end_year.len() => {
             let [first_day, _] = day_range(parse_year(start_year)?, None, None)?;
             let [_, last_day] = day_range(parse_year(end_year)?, None, None)?;
             (first_day < last_day).then_some([first_day, last_day])
         }
-        [year, month] => day_range(parse_year(year)?, Some(two_digits(month)?), None),
-        [year, month, day] => day_range(parse_year(year)?, Some(two_digits(month)?), Some(two_digits(day)?)),
+        // A fraction such as the exposure time 1/2000 has no leading zero.
+        [year, month] | [month, year] if month.len() == 2 => {
+            day_range(parse_year(year)?, Some(parse_digits(month)?), None)
+        }
+        [year, month, day] if parse_year(year).is_some() => single_day(year, month, day),
+        [day, month, year] if separator == '.' => single_day(year, month, day).or_else(|| single_day(year, day, month)),
+        // With other separators, countries disagree about the order. The date counts only if that makes no difference.
+        [first, second, year] => match (single_day(year, first, second), single_day(year, second, first)) {
+            (Some(month_first), Some(day_first)) if month_first != day_first => None,
+            (month_first, day_first) => month_first.or(day_first),
+        },
         _ => None,
     }
+}
+
+/// Parses the parts of a date. The month is a number or a name.
+fn single_day(year: &str, month: &str, day: &str) -> Option<DayRange> {
+    let month = parse_digits(month).or_else(|| parse_month(month))?;
+    day_range(parse_year(year)?, Some(month), Some(parse_digits(day)?))
+}
+
+/// Parses a number of one or two digits.
+fn parse_digits(part: &str) -> Option<u32> {
+    part.parse().ok().filter(|_| part.len() <= 2)
 }
 
 fn parse_year(word: &str) -> Option<u32> {
@@ -180,8 +208,9 @@ mod tests {
             ("dog 2019", ">= 2019-01-01 <= 2019-12-31"),
             ("feb 2020", ">= 2020-02-01 <= 2020-02-29"),
             ("2021-02", ">= 2021-02-01 <= 2021-02-28"),
-            ("14 july 2019", ">= 2019-07-14 <= 2019-07-14"),
-            ("july 14th 2019", ">= 2019-07-14 <= 2019-07-14"),
+            ("02/2021", ">= 2021-02-01 <= 2021-02-28"),
+            ("3.7.2019", ">= 2019-07-03 <= 2019-07-03"),
+            ("7/7/2019", ">= 2019-07-07 <= 2019-07-07"),
             ("2019-2021", ">= 2019-01-01 <= 2021-12-31"),
             ("from may 2019 to 2020-01-05", ">= 2019-05-01 <= 2020-01-05"),
             ("between 2018 and 2019", ">= 2018-01-01 <= 2019-12-31"),
@@ -193,8 +222,28 @@ mod tests {
     }
 
     #[test]
+    fn a_day_has_many_spellings() {
+        for text in [
+            "14 july 2019",
+            "july 14th 2019",
+            "14th of july 2019",
+            "14-jul-2019",
+            "14.07.2019",
+            "14/07/2019",
+            "7/14/2019",
+            "2019/7/14",
+            "2019.07.14",
+        ] {
+            assert_eq!(filter(text).as_deref(), Some(">= 2019-07-14 <= 2019-07-14"), "{text}");
+        }
+    }
+
+    #[test]
     fn ambiguous_and_invalid_dates_are_ignored() {
         for text in [
+            "3/7/2019",
+            "1/2000",
+            "1999.05",
             "may",
             "1002",
             "img_2019",

@@ -12,7 +12,7 @@ const CANDIDATES_PER_HIT: usize = 4;
 const MIN_CANDIDATES: usize = 40;
 
 /// The post-processing step of a search that selects `k` hits which score high, but differ from each other.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(in crate::search) struct Diversify {
     /// The name of the vector field whose embeddings are used to compare the hits with each other.
     field: String,
@@ -34,6 +34,10 @@ impl Diversify {
 
 #[tonic::async_trait]
 impl Stage for Diversify {
+    fn name(&self) -> &'static str {
+        "diversify"
+    }
+
     fn candidate_count(&self, output_count: usize) -> usize {
         (CANDIDATES_PER_HIT * output_count)
             .clamp(MIN_CANDIDATES, MAX_K as usize)
@@ -57,7 +61,7 @@ impl Stage for Diversify {
         // A hit is verified if a comparison of pixels has found the query image in it. It counts as a perfect match.
         let effective_score = |hit: &GroupHit| {
             if ranking.verified_ids.contains(&hit.id) {
-                1.0
+                1.0 + hit.boost
             } else {
                 hit.score
             }

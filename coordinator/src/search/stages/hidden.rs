@@ -23,7 +23,8 @@ use omma_common::filter::{all_of, any_of, is_in};
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::DUPLICATES;
 use omma_proto::attributes::integer;
-use omma_proto::internal::v1::{ContentKeys, GetKeptCopiesRequest, GetKeptCopiesResponse};
+use omma_proto::internal::v1::{ContentKeys, GetKeptCopiesRequest, GetKeptCopiesResponse, GroupHit, Summaries};
+use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{Decision, Filter};
 
 use crate::search::plan::{Ranking, Retrieval, Stage, StageContext, StageOutcome};
@@ -36,7 +37,7 @@ const EXTRA_HITS_PER_DROPPED: usize = 2;
 const MIN_EXTRA_HITS: usize = 8;
 
 /// The stage that drops hidden duplicates. It must be the first stage of its plan.
-#[derive(Debug)]
+#[derive(Debug, Clone, Copy)]
 pub(in crate::search) struct DropHidden;
 
 impl DropHidden {
@@ -49,12 +50,16 @@ impl DropHidden {
 
 #[tonic::async_trait]
 impl Stage for DropHidden {
+    fn name(&self) -> &'static str {
+        "drop_hidden"
+    }
+
     fn field_ids(&self) -> &[FieldId] {
         &[DUPLICATES]
     }
 
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
-        let mut kept_copy_keys = take_kept_copy_keys(ranking);
+        let mut kept_copy_keys = take_kept_copy_keys(ranking, context.plan.query.summaries.as_ref());
         if kept_copy_keys.is_empty() || context.retrieval_number == FINAL_RETRIEVAL {
             return Ok(StageOutcome::Done);
         }
@@ -98,16 +103,32 @@ impl Stage for DropHidden {
 
 /// Returns a map from the ID of each marked hit to the content key of its kept copy. Also removes the `DUPLICATES`
 /// field, which holds the mark and the key, from all hits.
-fn take_kept_copy_keys(ranking: &mut Ranking) -> HashMap<String, i64> {
+fn take_kept_copy_keys(ranking: &mut Ranking, summaries: Option<&Summaries>) -> HashMap<String, i64> {
     let mut kept_copy_keys = HashMap::new();
     for hit in ranking.hits.iter_mut().chain(&mut ranking.extra_candidates) {
-        let duplicate_state = state::read(&hit.values);
-        if duplicate_state.decision() == Decision::Hidden {
-            kept_copy_keys.insert(hit.id.clone(), duplicate_state.kept_copy_key);
+        if let Some(key) = kept_copy_key(hit, summaries) {
+            kept_copy_keys.insert(hit.id.clone(), key);
         }
         hit.values.remove(&DUPLICATES);
     }
     kept_copy_keys
+}
+
+/// Returns the content key of a hit's kept copy, if the hit is marked as hidden. A summary has no field values, and
+/// carries the key as an attribute instead.
+fn kept_copy_key(hit: &GroupHit, summaries: Option<&Summaries>) -> Option<i64> {
+    let Some(summaries) = summaries else {
+        let duplicate_state = state::read(&hit.values);
+        return (duplicate_state.decision() == Decision::Hidden).then_some(duplicate_state.kept_copy_key);
+    };
+    let column = summaries
+        .attributes
+        .iter()
+        .position(|name| name == KEPT_COPY_ATTRIBUTE)?;
+    match hit.attributes.get(column)?.kind {
+        Some(Kind::IntegerValue(key)) => Some(key),
+        _ => None,
+    }
 }
 
 /// Finds the content keys whose kept copy this search cannot return. Checks only `keys` if they are given, and the

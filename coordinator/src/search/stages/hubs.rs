@@ -19,6 +19,10 @@ impl DemoteHubs {
 
 #[tonic::async_trait]
 impl Stage for DemoteHubs {
+    fn name(&self) -> &'static str {
+        "demote_hubs"
+    }
+
     fn candidate_count(&self, output_count: usize) -> usize {
         output_count.max(Self::NEIGHBORHOOD_SIZE)
     }

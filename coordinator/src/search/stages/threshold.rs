@@ -9,7 +9,7 @@ use omma_proto::internal::v1::ScoreScale;
 use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome};
 use crate::search::relevance::score_for_relevance;
 
-/// The minimum scores that hits must reach.
+/// The minimum scores that hits must reach before boosting.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Threshold {
     min_score: f32,
@@ -23,7 +23,8 @@ impl Threshold {
     pub(crate) fn new(min_score: Option<f32>, min_relevance: Option<f32>, scale: Option<ScoreScale>) -> Option<Self> {
         let min_score = min_score.unwrap_or(f32::MIN);
         let min_unverified_score = match min_relevance {
-            Some(relevance) => min_score.max(score_for_relevance(scale?, relevance)),
+            // No finite score has a relevance of exactly 1, but high scores are rounded to it.
+            Some(relevance) => min_score.max(score_for_relevance(scale?, relevance.min(1.0 - f32::EPSILON))),
             None => min_score,
         };
         Some(Self {
@@ -40,15 +41,21 @@ impl Threshold {
 
 #[tonic::async_trait]
 impl Stage for Threshold {
-    async fn run(&self, _: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
+    fn name(&self) -> &'static str {
+        "threshold"
+    }
+
+    async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
+        // Subtracting the boost has a rounding error, so do not repeat a check that the shard groups have made.
+        let is_checked = context.plan.query.min_unboosted_score.is_some();
         let Ranking { hits, verified_ids, .. } = ranking;
         hits.retain(|hit| {
-            let min_score = if verified_ids.contains(&hit.id) {
-                self.min_score
+            let score = hit.score - hit.boost;
+            if verified_ids.contains(&hit.id) {
+                score >= self.min_score
             } else {
-                self.min_unverified_score
-            };
-            hit.score >= min_score
+                is_checked || score >= self.min_unverified_score
+            }
         });
         Ok(StageOutcome::Done)
     }

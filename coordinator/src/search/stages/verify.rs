@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use omma_common::error::ApiError;
-use omma_common::plan::{by_rank, fusion};
+use omma_common::plan::fusion;
 use omma_common::schema::built_in::THUMBNAIL;
 use omma_common::topk::compare_by_rank;
 use omma_proto::internal::v1::{GroupHit, GroupQuery, LocateImageRequest, Signal, SignalInput};
@@ -37,7 +37,7 @@ const SELF_MATCH_SCORE: f32 = 0.99;
 const WHOLE_IMAGE_AREA: f32 = 0.95;
 
 /// The post-processing step of a search that moves the hits that contain the query image to the top.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(in crate::search) struct Verify {
     /// The thumbnail of the query image.
     thumbnail: Bytes,
@@ -52,8 +52,12 @@ pub(in crate::search) struct Verify {
 }
 
 impl Verify {
+    /// The maximum number of hits that one run of the stage can verify.
+    pub(in crate::search) const MAX_HITS: usize = MAX_CANDIDATES;
+
     /// Creates the stage, and adds the retrievers that it needs to `query`. `with_regions` says whether the search
-    /// also compares the query image with regions. Returns `None` if the query contains no image.
+    /// also compares the query image with regions. Returns `None` if the query contains no image, or if it neither is a
+    /// crop nor searches regions.
     pub(in crate::search) fn new(
         query: &mut GroupQuery,
         encodings: &[EncodedQuery],
@@ -96,6 +100,9 @@ impl Verify {
             })
         });
 
+        if signal.is_none() && !is_crop {
+            return None;
+        }
         Some(Self {
             thumbnail: first_image.thumbnail.clone(),
             signal,
@@ -192,6 +199,10 @@ impl Verify {
 
 #[tonic::async_trait]
 impl Stage for Verify {
+    fn name(&self) -> &'static str {
+        "verify"
+    }
+
     fn candidate_count(&self, output_count: usize) -> usize {
         output_count.max(MAX_CANDIDATES)
     }
@@ -221,15 +232,9 @@ impl Stage for Verify {
                 hit.r#box = is_part_of_image.then_some(*location);
             }
         }
-        // Verified hits come first.
-        hits.sort_by(|a, b| {
-            locations
-                .contains_key(&b.id)
-                .cmp(&locations.contains_key(&a.id))
-                .then_with(|| by_rank(a, b))
-        });
         *verified_ids = locations.into_keys().collect();
         *rerank_time = Some(started.elapsed());
+        ranking.sort_verified_first();
         Ok(StageOutcome::Done)
     }
 }

@@ -65,7 +65,7 @@ fn filters_within_the_limits_are_accepted() {
         nested(MAX_FILTER_DEPTH),
         all_of(vec![exists("a"); MAX_FILTER_CONDITIONS - 1]),
     ] {
-        validate("query.filter", Some(&filter)).unwrap();
+        validate("query.filter", Some(&filter), &[]).unwrap();
     }
 }
 
@@ -97,7 +97,7 @@ fn errors_have_the_path_of_the_invalid_part() {
         (all_of(vec![exists("a"); MAX_FILTER_CONDITIONS]), ""),
         (equals(Some(kind(Kind::StringValue("x".repeat(MAX_FILTER_BYTES))))), ""),
     ] {
-        let error = validate("query.filter", Some(&filter)).unwrap_err();
+        let error = validate("query.filter", Some(&filter), &[]).unwrap_err();
         assert_eq!(error.fields[0].0, format!("query.filter{field}"), "{error}");
     }
 }
@@ -117,7 +117,7 @@ fn expressions_and_parameters_cannot_inject_conditions() {
     );
     let input = all_of(vec![expression.clone(), text("a < 1 or `id` = 'b'", []), text(" ", [])]);
     let expected = format!("(shop = \"{injection}\" and id != 'a' and n in (1, 2)) and (a < 1 or `id` = 'b')");
-    let actual = validate("f", Some(&input)).unwrap().unwrap();
+    let actual = validate("f", Some(&input), &[]).unwrap().unwrap();
     assert_eq!(actual, parse(&expected).unwrap());
     assert_eq!(
         (
@@ -145,7 +145,7 @@ fn expressions_and_parameters_cannot_inject_conditions() {
             "no text",
         ),
     ] {
-        let error = validate("f", Some(&all_of(vec![expression.clone(), part]))).unwrap_err();
+        let error = validate("f", Some(&all_of(vec![expression.clone(), part])), &[]).unwrap_err();
         assert!(
             error.fields[0].0.starts_with("f.all_of.filters[1]") && error.message.contains(problem),
             "{error}"
@@ -159,13 +159,13 @@ fn a_parameter_counts_for_each_use() {
     let long_list = strings(vec!["x"; MAX_FILTER_VALUES / 10]);
     for (condition, value) in [("a = $p", large_string), ("id in $p", long_list)] {
         let repeat_condition = |times: usize| text(vec![condition; times].join(" or "), [("p", value.clone())]);
-        assert!(validate("f", Some(&repeat_condition(9))).is_ok());
+        assert!(validate("f", Some(&repeat_condition(9)), &[]).is_ok());
         for filter in [
             repeat_condition(11),
             repeat_condition(20_000),
             all_of(vec![repeat_condition(6), repeat_condition(6)]),
         ] {
-            assert!(validate("f", Some(&filter)).is_err());
+            assert!(validate("f", Some(&filter), &[]).is_err());
         }
     }
 }
@@ -182,7 +182,7 @@ fn writes_reject_empty_parts_and_large_filters() {
         all_of(vec![exists("a"), text("", [])]),
         oversized_filter,
     ] {
-        assert!(validate("f", Some(&filter)).is_ok() && validate_for_write("f", Some(&filter)).is_err());
+        assert!(validate("f", Some(&filter), &[]).is_ok() && validate_for_write("f", Some(&filter), &[]).is_err());
     }
 }
 
@@ -195,6 +195,7 @@ fn the_number_of_hidden_conditions_is_limited() {
                 omma_common::filter::exists("omma.duplicates.hidden");
                 times
             ])),
+            &[],
         )
     };
     assert!(

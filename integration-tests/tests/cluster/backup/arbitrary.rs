@@ -5,12 +5,14 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
 use omma_client::CollectionOptions;
-use omma_client::attributes::{boolean, float, integer, string, strings, timestamp};
-use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_DIMENSION, MAX_ID_BYTES, MAX_LIST_STRINGS};
+use omma_client::attributes::{boolean, float, integer, numbers, string, strings, timestamp};
+use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_DIMENSION, MAX_ID_BYTES, MAX_LIST_VALUES};
 use omma_integration_tests::client::{image_with_content, vector_image};
 use omma_integration_tests::images::{draw, png};
 use omma_integration_tests::vectors::unit_vector;
-use omma_proto::v1::{AttributeValue, Collection, IndexType, NewImage, Quantization, VectorSpace};
+use omma_proto::v1::{
+    AttributeDeclaration, AttributeType, AttributeValue, Collection, IndexType, NewImage, Quantization, VectorSpace,
+};
 use prost::Message;
 use prost_types::Timestamp;
 use rand::RngExt;
@@ -26,7 +28,7 @@ const ATTRIBUTE_GENERATORS: [AttributeGenerator; 9] = [
     |rng, _| random_attributes(rng, 5),
     |rng, _| random_attributes(rng, MAX_ATTRIBUTES),
     |rng, _| pad_to_limit(random_attributes(rng, MAX_ATTRIBUTES - 2)),
-    |rng, _| pad_to_limit([("tags".to_owned(), strings((0..MAX_LIST_STRINGS).map(|_| text(rng, 9))))].into()),
+    |rng, _| pad_to_limit([("tags".to_owned(), strings((0..MAX_LIST_VALUES).map(|_| text(rng, 9))))].into()),
     // A client attribute may have the same name as a file metadata attribute.
     |rng, _| pad_to_limit([("width".to_owned(), value(rng))].into()),
     |_, expiry_attribute| [(expiry_attribute.to_owned(), timestamp(SystemTime::now().into()))].into(),
@@ -62,6 +64,7 @@ fn value(rng: &mut StdRng) -> AttributeValue {
         integer(one_of(rng, [i64::MIN, 0, i64::MAX])),
         float(one_of(rng, [f64::MIN, -0.0, 5e-324, 0.1, f64::MAX])),
         boolean(rng.random()),
+        numbers([f64::MIN, 0.1, 38.0].into_iter().take(rng.random_range(0..4))),
         timestamp(one_of(rng, times.map(|(seconds, nanos)| Timestamp { seconds, nanos }))),
         strings((0..rng.random_range(0..4)).map(|_| text(rng, 5))),
     ];
@@ -98,6 +101,17 @@ pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
     };
     let quantization = one_of(rng, [Quantization::I8, Quantization::I16]);
     let image_url = format!("https://pictures.example/{{id}}?{}", text(rng, 990));
+    let optional_list = |entries: [&str; 2]| {
+        if has_optional_settings {
+            entries.map(str::to_owned).to_vec()
+        } else {
+            Vec::new()
+        }
+    };
+    let declare_string = |attribute| AttributeDeclaration {
+        attribute,
+        r#type: AttributeType::String.into(),
+    };
     CollectionOptions {
         tenant: ["", "acme"][rng.random_range(0..2)].to_owned(),
         vector_space: (n > 1).then_some(space),
@@ -110,11 +124,13 @@ pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
         index: [IndexType::Hnsw, IndexType::Auto, IndexType::Unspecified][n % 3],
         without_thumbnails: without_thumbnails && n != 1,
         keep_gps: has_optional_settings,
-        text_attributes: if has_optional_settings {
-            vec!["brand".to_owned()]
-        } else {
-            Vec::new()
-        },
+        text_attributes: optional_list(["brand", "title^2.5"]),
+        languages: optional_list(["en", "de"]),
+        synonyms: optional_list(["tv, television set", "sofa, couch"]),
+        attribute_types: optional_list(["tags", "created"])
+            .into_iter()
+            .map(declare_string)
+            .collect(),
         target_recall: has_optional_settings.then_some(0.9),
         image_url: if has_optional_settings {
             image_url

@@ -41,6 +41,8 @@ fn excessive_size(field: &FieldDescriptor, default_size: usize, ancestors: &[&st
             return MAX_FILTER_VALUES + 1;
         }
         "omma.v1.SearchRequest.page_token" | "omma.v1.RecommendRequest.page_token" => return 3 * default_size,
+        // A number is small, so it takes more entries to exceed the size limit of a filter or an attribute map.
+        "omma.v1.NumberList.values" => return MAX_FILTER_BYTES / size_of::<f64>(),
         "omma.v1.UploadModelFileRequest.data" => return MAX_MODEL_CHUNK_BYTES + 1,
         "omma.v1.Weights.data" => return 17 << 20,
         "omma.v1.NewImage.rename_token" => return 3 << 20,

@@ -121,6 +121,19 @@ async fn check_searches(omma: &Omma, model: &Model, query: Query, visible: &BTre
         .collect();
     ensure!(expected.len() == visible.len());
 
+    for max_total in [3, 1000] {
+        let counted = Query {
+            k: 2,
+            include_total: true,
+            max_total,
+            ..query.clone()
+        };
+        let page = search(omma, COLLECTION, counted).await?;
+        let count = page.total.unwrap_or_default().count;
+        ensure!(count == max_total.min(visible.len() as u32), "{page:?}");
+        ensure!(page.hits.iter().all(|hit| visible.contains(&hit.id)), "{page:?}");
+    }
+
     for k in [2, 7, 100] {
         let query = Query { k, ..query.clone() };
         let found = all_pages(omma, query.clone()).await?;

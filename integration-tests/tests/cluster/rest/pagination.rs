@@ -37,6 +37,19 @@ pub(super) async fn check(rest: &RestClient, collection: &str) -> Result<()> {
     );
     get(400, &format!("search?text=dog&page_token={token}")).await?;
 
+    let parameters = "min_relevance=0&k=1&facet=format&order_by=-width&boost=exists(width)&explain=true";
+    let page = get(200, &format!("search?text=cat&{parameters}")).await?;
+    ensure!(page["total"] == json!({ "count": 2, "capped": false }), "{page}");
+    ensure!(page["facets"][0]["values"][0]["value"] == "JPEG", "{page}");
+    ensure!(
+        page["hits"][0]["explanation"]["boosts"][0].as_f64() > Some(0.0),
+        "{page}"
+    );
+    ensure!(
+        first_page["facets"].is_null() && first_page["steps"].is_null(),
+        "{first_page}"
+    );
+
     let filter = json!({ "all_of": [{ "text": "id in $ids", "parameters": { "ids": ["<script>"] } }, "width < 0 or width > 0", ""] });
     ensure!(post("count", json!({ "filter": filter })).await?["image_count"] == 1);
     let listing = post("list", json!({ "filter": { "not": filter }, "order": "newest" })).await?;

@@ -25,6 +25,8 @@ pub(super) const COLLECTIONS: usize = 3;
 pub(super) enum Call {
     CreateCollection,
     SetAlias,
+    /// Sets about 400 bytes of synonyms.
+    SetSynonyms,
     /// Adds a field whose backfill never finishes, because no image has a thumbnail.
     AddField,
     AddBackgroundField,
@@ -77,6 +79,14 @@ impl Tenant {
                     ..Default::default()
                 };
                 client.collections().set_alias(request).await?;
+            }
+            Call::SetSynonyms => {
+                let request = UpdateCollectionRequest {
+                    collection,
+                    synonyms: vec!["sofa, couch".to_owned(); 30],
+                    ..Default::default()
+                };
+                client.collections().update_collection(request).await?;
             }
             Call::AddField => self.add_field(n, sharpness).await?,
             Call::AddBackgroundField => {

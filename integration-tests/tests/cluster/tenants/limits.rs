@@ -37,13 +37,14 @@ const fn row(rejection: &'static str, call: Call, concurrency: usize) -> Resourc
 
 const COORDINATOR_FLAGS: &str = "--max-collections=12 --max-aliases=4 --max-jobs=8 --max-filter-jobs=2 --max-background-fields=4 \
     --max-projection-mib=1 --max-subscriptions=100 --max-subscription-mib=1 --max-requests=128 \
-    --request-memory-mib=128";
+    --max-settings-kib=2 --request-memory-mib=128";
 const SHARD_FLAGS: &str =
     "--max-tenant-memory-mib=1 --max-tenant-disk-mib=4 --max-encoder-queue=8 --max-upsert-events=1000";
 
 const RESOURCES: &[Resource] = &[
     row("--max-collections", Call::CreateCollection, 1),
     row("--max-aliases", Call::SetAlias, 1),
+    row("--max-settings-kib", Call::SetSynonyms, 1),
     row("--max-jobs", Call::AddField, 1),
     row("--max-filter-jobs", Call::DeleteMatching, 8),
     row("--max-background-fields", Call::AddBackgroundField, 1),

@@ -13,7 +13,7 @@ const CREATE_COLLECTION: &str = r#"fetch('v1/collections/timed', { method: 'PUT'
 })"#;
 
 /// JavaScript helpers for the test steps.
-const HELPERS: &str = r#"
+pub(super) const HELPERS: &str = r#"
     window.$ = (selector) => document.querySelector(selector);
     window.texts = (selector) => [...document.querySelectorAll(selector)].map((node) => node.textContent).join();
     window.ids = (selector) => [...document.querySelectorAll(selector)].map(({ hit }) => hit.id).join();
@@ -99,7 +99,7 @@ const LARGE_COLLECTION_STEPS: &[(&str, &str)] = &[
     ),
 ];
 
-async fn run_steps(browser: &mut Browser, steps: &[(&str, &str)]) -> Result<()> {
+pub(super) async fn run_steps(browser: &mut Browser, steps: &[(&str, &str)]) -> Result<()> {
     for (action, condition) in steps {
         browser.evaluate(action).await?;
         browser.wait(condition).await?;

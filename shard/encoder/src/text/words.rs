@@ -53,10 +53,7 @@ pub fn common_words(text: &str) -> Vec<String> {
                 .as_ref()
                 .is_some_and(|dictionary| dictionary.longest_phrase(word).is_some())
     };
-    omma_common::words::tokenize_query(text)
-        .into_iter()
-        .filter(is_common)
-        .collect()
+    split(&without_accents(text)).into_iter().filter(is_common).collect()
 }
 
 /// Embeds text with a word table.

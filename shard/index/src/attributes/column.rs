@@ -9,6 +9,8 @@ use omma_proto::v1::{AttributeValue, RangeCondition};
 use roaring::RoaringBitmap;
 
 use super::bounds::{Bounds, Float, Scalar, Time};
+use super::doc_values::LazyDocValues;
+use super::number_lists::NumberLists;
 use super::posting::PostingList;
 use super::sorted_values::SortedValues;
 use super::texts::TextIndex;
@@ -23,12 +25,15 @@ pub(super) struct Column {
     pub(super) texts: TextIndex,
     pub(super) integers: SortedValues<i64>,
     pub(super) floats: SortedValues<Float>,
+    pub(super) number_lists: NumberLists,
     pub(super) times: SortedValues<Time>,
+    pub(super) doc_values: LazyDocValues,
 }
 
 impl Column {
     pub(super) fn insert(&mut self, row: u32, value: &AttributeValue) {
         self.present.insert(row);
+        self.doc_values.insert(row, value);
         match &value.kind {
             None => {}
             Some(Kind::StringValue(_) | Kind::StringListValue(_)) => self.texts.insert(row, value),
@@ -36,6 +41,7 @@ impl Column {
             Some(Kind::BoolValue(true)) => self.true_rows.insert(row),
             Some(Kind::IntegerValue(n)) => self.integers.insert(*n, row),
             Some(Kind::FloatValue(x)) => self.floats.insert(Float(*x), row),
+            Some(Kind::NumberListValue(list)) => self.number_lists.insert(row, &list.values),
             Some(Kind::TimestampValue(t)) => self.times.insert((t.seconds, t.nanos), row),
         }
     }
@@ -46,6 +52,7 @@ impl Column {
     /// row's entries.
     pub(super) fn remove(&mut self, row: u32, value: &AttributeValue) {
         self.present.remove(row);
+        self.doc_values.remove(row);
         match &value.kind {
             None => {}
             Some(Kind::StringValue(_) | Kind::StringListValue(_)) => self.texts.remove(row, value),
@@ -53,17 +60,22 @@ impl Column {
             Some(Kind::BoolValue(true)) => self.true_rows.remove(row),
             Some(Kind::IntegerValue(n)) => self.integers.remove(*n, row),
             Some(Kind::FloatValue(x)) => self.floats.remove(Float(*x), row),
+            Some(Kind::NumberListValue(list)) => self.number_lists.remove(row, &list.values),
             Some(Kind::TimestampValue(t)) => self.times.remove((t.seconds, t.nanos), row),
         }
     }
 
     /// Removes all values of `rows` by scanning the whole column. Returns whether any row is left.
     pub(super) fn remove_all(&mut self, rows: &RoaringBitmap) -> bool {
+        self.doc_values.invalidate();
         self.false_rows.remove_all(rows);
         self.true_rows.remove_all(rows);
         self.texts.map_rows(|row| (!rows.contains(row)).then_some(row));
         self.integers.remove_all(rows);
         self.floats.remove_all(rows);
+        self.number_lists
+            .members
+            .map_rows(|row| (!rows.contains(row)).then_some(row));
         self.times.remove_all(rows);
         self.present.remove_all(rows)
     }
@@ -98,16 +110,19 @@ impl Column {
         self.integers
             .in_range(row_count, |integer| compare(Scalar::Integer(integer)))
             | self.floats.in_range(row_count, |float| compare(Scalar::Float(float)))
+            | self.number_lists.in_range(|float| compare(Scalar::Float(float)))
             | self.times.in_range(row_count, |time| compare(Scalar::Time(time)))
     }
 
     /// Replaces each row with `row_map[row]`, and drops the rows without a mapping. Returns whether any row is left.
     pub(super) fn renumber(&mut self, row_map: &[Option<u32>]) -> bool {
+        self.doc_values.invalidate();
         self.false_rows.renumber(row_map);
         self.true_rows.renumber(row_map);
         self.texts.map_rows(|row| *row_map.get(row as usize)?);
         self.integers.renumber(row_map);
         self.floats.renumber(row_map);
+        self.number_lists.members.map_rows(|row| *row_map.get(row as usize)?);
         self.times.renumber(row_map);
         self.present.renumber(row_map)
     }
@@ -119,6 +134,8 @@ impl Column {
             + postings.map(PostingList::memory_bytes).sum::<usize>()
             + self.integers.memory_bytes()
             + self.floats.memory_bytes()
+            + self.number_lists.members.memory_bytes()
             + self.times.memory_bytes()
+            + self.doc_values.memory_bytes()
     }
 }

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::hash::Hash;
 
 use omma_common::attribute_keys::{StringDigest, TieBreak, string_digest, tie_break};
+use omma_proto::attributes::exact_integer;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, Period};
 use prost_types::Timestamp;
@@ -43,7 +44,7 @@ impl FacetValue {
         let Self::StringRef { digest, .. } = self else {
             return None;
         };
-        omma_common::words::string_values(value)
+        omma_common::attribute_keys::string_values(value)
             .iter()
             .find(|text| string_digest(text) == *digest)
             .map(String::as_str)
@@ -111,13 +112,6 @@ fn column_counts(
         .map(|(value, posting)| (Kind::BoolValue(value), posting.intersection_len(selected_rows)))
         .into_iter()
         .filter(|(_, count)| *count > 0);
-    let integers = count_by(&column.integers, is_selected, |integer| integer)
-        .into_iter()
-        .map(|(integer, count)| (Kind::IntegerValue(integer), count));
-    // Floats are not hashable, so they are grouped by their bits. Adding 0.0 puts -0.0 in the same group as 0.0.
-    let floats = count_by(&column.floats, is_selected, |float| (float.0 + 0.0).to_bits())
-        .into_iter()
-        .map(|(bits, count)| (Kind::FloatValue(f64::from_bits(bits)), count));
     let times = count_by_period(&column.times, is_selected, period)
         .into_iter()
         .map(|((seconds, nanos), count)| (Kind::TimestampValue(Timestamp { seconds, nanos }), count));
@@ -132,11 +126,37 @@ fn column_counts(
     });
 
     booleans
-        .chain(integers)
-        .chain(floats)
+        .chain(number_counts(column, selection))
         .chain(times)
         .map(|(kind, count)| (FacetValue::Inline(AttributeValue { kind: Some(kind) }), count))
         .chain(strings)
+}
+
+/// Counts the selected records for each number, including the members of lists. Whole members count as integers.
+fn number_counts(column: &Column, selection: &Selection) -> impl Iterator<Item = (Kind, u64)> {
+    let is_selected = |row: u32| selection.rows.contains(row);
+    let mut integers = count_by(&column.integers, is_selected, |integer| integer);
+    // Floats are not hashable, so they are grouped by their bits. Adding 0.0 puts -0.0 in the same group as 0.0.
+    let mut floats = count_by(&column.floats, is_selected, |float| (float.0 + 0.0).to_bits());
+
+    for (member, rows) in column.number_lists.iter() {
+        let (count, _) = rows.intersection_len_and_first(&selection.rows);
+        if count == 0 {
+            continue;
+        }
+        match exact_integer(member) {
+            Some(integer) => *integers.entry(integer).or_default() += count,
+            None => *floats.entry(member.to_bits()).or_default() += count,
+        }
+    }
+
+    let floats = floats
+        .into_iter()
+        .map(|(bits, count)| (Kind::FloatValue(f64::from_bits(bits)), count));
+    integers
+        .into_iter()
+        .map(|(integer, count)| (Kind::IntegerValue(integer), count))
+        .chain(floats)
 }
 
 fn count_by_period(

@@ -41,14 +41,29 @@ impl<'a> Rows<'a> {
         inline_rows.chain(bitmap.into_iter().flatten())
     }
 
+    pub(super) fn len(self) -> u64 {
+        match self {
+            Self::Bitmap(bitmap) => bitmap.len(),
+            Self::Inline(inline) => inline.len() as u64,
+        }
+    }
+
+    /// Counts the rows that are also in `other`.
+    pub(super) fn intersection_len(self, other: &RoaringBitmap) -> u64 {
+        match self {
+            Self::Bitmap(bitmap) => bitmap.intersection_len(other),
+            Self::Inline(_) => self.iter().filter(|row| other.contains(*row)).count() as u64,
+        }
+    }
+
     /// Returns the number of rows that are also in `other`, and the first of these rows.
     pub(super) fn intersection_len_and_first(self, other: &RoaringBitmap) -> (u64, Option<u32>) {
-        let common_rows = || self.iter().filter(|row| other.contains(*row));
-        let count = match self {
-            Self::Bitmap(bitmap) => bitmap.intersection_len(other),
-            Self::Inline(_) => common_rows().count() as u64,
+        let count = self.intersection_len(other);
+        let first = if count > 0 {
+            self.iter().find(|row| other.contains(*row))
+        } else {
+            None
         };
-        let first = if count > 0 { common_rows().next() } else { None };
         (count, first)
     }
 }
@@ -158,6 +173,29 @@ impl Dictionary {
             .iter()
             .zip(offsets)
             .flat_map(|(block, offset)| entries(block, offset))
+            .map(|entry| (entry.key, self.rows(&entry)))
+    }
+
+    /// Iterates in order over the keys, with their rows, and skips the leading keys that satisfy `is_before_start`.
+    pub(super) fn iter_after(
+        &self,
+        is_before_start: impl Fn(&[u8]) -> bool,
+    ) -> impl Iterator<Item = (&[u8], Rows<'_>)> {
+        let starts_before = |block: &Vec<u8>| entries(block, 0).next().is_some_and(|entry| is_before_start(entry.key));
+        let first_block = self.blocks.partition_point(starts_before).saturating_sub(1);
+        self.blocks[first_block..]
+            .iter()
+            .flat_map(|block| entries(block, 0))
+            .skip_while(move |entry| is_before_start(entry.key))
+            .map(|entry| (entry.key, self.rows(&entry)))
+    }
+
+    /// Iterates in descending order over all keys, with their rows.
+    pub(super) fn iter_rev(&self) -> impl Iterator<Item = (&[u8], Rows<'_>)> {
+        self.blocks
+            .iter()
+            .flat_map(|block| entries(block, 0).collect::<Vec<_>>())
+            .rev()
             .map(|entry| (entry.key, self.rows(&entry)))
     }
 

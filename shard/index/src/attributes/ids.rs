@@ -1,13 +1,19 @@
 //! Maps rows to image IDs. A *row* is the dense number that identifies a record within the attribute index.
 
+use std::collections::BinaryHeap;
+use std::sync::Arc;
+
+use super::{AttributeIndex, Selection};
+
 /// The number of rows per chunk.
 const CHUNK_ROWS: usize = 4096;
 
 /// The image ID of each row. The IDs are stored in chunks, so that appending never copies more than one chunk.
-#[derive(Debug, Default)]
-pub(super) struct Ids(Vec<Chunk>);
+/// A clone shares all chunks until they change.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Ids(Vec<Arc<Chunk>>);
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct Chunk {
     /// The concatenated IDs.
     text: Vec<u8>,
@@ -25,12 +31,12 @@ impl Ids {
     /// Appends the ID of the next row.
     pub(super) fn push(&mut self, id: &[u8]) {
         if self.len().is_multiple_of(CHUNK_ROWS) {
-            if let Some(full_chunk) = self.0.last_mut() {
+            if let Some(full_chunk) = self.0.last_mut().map(Arc::make_mut) {
                 full_chunk.text.shrink_to_fit();
             }
-            self.0.push(Chunk::default());
+            self.0.push(Arc::default());
         }
-        if let Some(chunk) = self.0.last_mut() {
+        if let Some(chunk) = self.0.last_mut().map(Arc::make_mut) {
             chunk.text.extend_from_slice(id);
             chunk.ends.push(chunk.text.len() as u32);
         }
@@ -70,6 +76,38 @@ impl Ids {
             .iter()
             .map(|chunk| chunk.text.capacity() + chunk.ends.capacity() * size_of::<u32>())
             .sum()
+    }
+}
+
+impl AttributeIndex {
+    /// Returns the keys of the first `limit` selected records in ID order that satisfy `predicate`. This scans the
+    /// whole selection. The selection may be older than the index; records that have since been compacted away are
+    /// skipped.
+    pub fn first_by_id(&self, selection: &Selection, limit: usize, predicate: impl Fn(u64, &str) -> bool) -> Vec<u64> {
+        // A max-heap of the smallest IDs found so far, with their rows.
+        let mut heap = BinaryHeap::new();
+        for selected_row in &selection.rows {
+            // A different generation means that the rows have been renumbered, so the row must be found by its key.
+            let current_row = if selection.generation == self.generation {
+                Some(selected_row)
+            } else {
+                self.keys.row_of(selection.keys.key(selected_row))
+            };
+            let Some(row) = current_row else { continue };
+
+            let id = self.ids.get(row);
+            let is_among_first = heap.len() < limit || heap.peek().is_some_and(|(last, _)| id < *last);
+            if is_among_first && str::from_utf8(id).is_ok_and(|id| predicate(self.keys.key(row), id)) {
+                heap.push((id, row));
+                if heap.len() > limit {
+                    heap.pop();
+                }
+            }
+        }
+        heap.into_sorted_vec()
+            .into_iter()
+            .map(|(_, row)| self.keys.key(row))
+            .collect()
     }
 }
 

@@ -3,12 +3,13 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use omma_common::words::{self, ID_ATTRIBUTE};
+use omma_common::attribute_keys::{ID_ATTRIBUTE, string_values};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, Filter};
+use omma_text::contains_all_words;
 
-use super::bounds::{Bounds, Scalar};
+use super::bounds::{Bounds, Float, Scalar};
 
 /// Whether an image with this `id` and these `attributes` satisfies `filter`.
 ///
@@ -27,29 +28,26 @@ pub fn matches(filter: &Filter, id: &str, attributes: &BTreeMap<String, Attribut
         Some(Condition::In(condition)) => attributes
             .get(&condition.attribute)
             .is_some_and(|record_value| condition.values.iter().any(|value| values_equal(record_value, value))),
-        // `Bounds::compare` returns `Equal` for any value inside the range.
-        Some(Condition::Range(condition)) => {
-            let value = attributes.get(&condition.attribute).and_then(Scalar::from_value);
-            value
-                .zip(Bounds::from_condition(condition))
-                .is_some_and(|(value, bounds)| bounds.compare(value) == Some(Ordering::Equal))
-        }
+        Some(Condition::Range(condition)) => attributes
+            .get(&condition.attribute)
+            .zip(Bounds::from_condition(condition))
+            .is_some_and(|(value, bounds)| is_in_bounds(value, &bounds)),
         Some(Condition::Ids(condition)) => condition.ids.iter().any(|filter_value| filter_value == id),
         Some(Condition::Exists(condition)) => attributes.contains_key(&condition.attribute),
         Some(Condition::Within(circle)) => super::geo::matches(circle, attributes),
         Some(Condition::HasWords(condition)) if condition.attribute == ID_ATTRIBUTE => {
-            words::contains_all_words([id].into_iter(), &condition.text)
+            contains_all_words(&[id], &condition.text)
         }
-        Some(Condition::HasWords(condition)) => attributes.get(&condition.attribute).is_some_and(|value| {
-            words::contains_all_words(words::string_values(value).iter().map(String::as_str), &condition.text)
-        }),
+        Some(Condition::HasWords(condition)) => attributes
+            .get(&condition.attribute)
+            .is_some_and(|value| contains_all_words(string_values(value), &condition.text)),
         Some(Condition::BeginsWith(condition)) if condition.attribute == ID_ATTRIBUTE => {
             id.starts_with(&condition.text)
         }
         Some(Condition::BeginsWith(condition)) => attributes
             .get(&condition.attribute)
             .into_iter()
-            .flat_map(words::string_values)
+            .flat_map(string_values)
             .any(|text| text.starts_with(&condition.text)),
         Some(Condition::AllOf(list)) => list.filters.iter().all(|clause| matches(clause, id, attributes)),
         Some(Condition::AnyOf(list)) => list.filters.iter().any(|clause| matches(clause, id, attributes)),
@@ -62,8 +60,15 @@ fn values_equal(record_value: &AttributeValue, filter_value: &AttributeValue) ->
         (Some(Kind::StringValue(a)), Some(Kind::StringValue(b))) => a == b,
         (Some(Kind::StringListValue(list)), Some(Kind::StringValue(b))) => list.values.contains(b),
         (Some(Kind::BoolValue(a)), Some(Kind::BoolValue(b))) => a == b,
-        _ => Scalar::from_value(record_value)
-            .zip(Scalar::from_value(filter_value))
-            .is_some_and(|(a, b)| a.compare(b) == Some(Ordering::Equal)),
+        _ => Scalar::from_value(filter_value).is_some_and(|value| is_in_bounds(record_value, &Bounds::equal_to(value))),
+    }
+}
+
+/// Whether a number, a timestamp or any member of a number list is within `bounds`.
+fn is_in_bounds(value: &AttributeValue, bounds: &Bounds) -> bool {
+    let contains = |scalar: Scalar| bounds.compare(scalar) == Some(Ordering::Equal);
+    match &value.kind {
+        Some(Kind::NumberListValue(list)) => list.values.iter().any(|x| contains(Scalar::Float(Float(*x)))),
+        _ => Scalar::from_value(value).is_some_and(contains),
     }
 }

@@ -13,24 +13,27 @@
 //!
 //! [`matches()`] evaluates a filter for a single record, and must agree with the index.
 
+mod boosts;
 mod bounds;
 mod column;
 mod compact;
 mod counts;
 mod dictionary;
+mod doc_values;
 #[doc(hidden)]
 pub mod fuzzing;
 mod geo;
 mod ids;
 mod keys;
+mod keywords;
 mod matches;
+mod number_lists;
 mod order;
 mod posting;
 mod selection;
 mod sorted_values;
 mod stored;
 mod texts;
-mod tiers;
 mod update;
 
 #[cfg(test)]
@@ -40,15 +43,17 @@ mod tests;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+pub use boosts::Boosts;
 use column::Column;
 use compact::Change;
 pub use compact::compact;
 pub use counts::FacetValue;
+pub use doc_values::{DocValue, DocValues};
 use ids::Ids;
 use keys::Keys;
+pub use keywords::KeywordScores;
 pub use matches::matches;
-use omma_common::attribute_keys::value_key;
-use omma_common::words::ID_ATTRIBUTE;
+use omma_common::attribute_keys::{ID_ATTRIBUTE, value_key};
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, Filter};
 pub use order::{INSERTION_TIME_ATTRIBUTE, InsertionPosition, Order, PageOptions, SortKey};
@@ -282,9 +287,9 @@ impl AttributeIndex {
             }
             Some(Condition::Exists(exists)) => self.query_column(&exists.attribute, Column::present_rows),
             Some(Condition::Within(circle)) => geo::rows_within(circle, |name| self.columns.get(name)),
-            Some(Condition::HasWords(words)) => {
-                self.query_column(&words.attribute, |column| column.texts.rows_with_all_words(&words.text))
-            }
+            Some(Condition::HasWords(words)) => self.query_column(&words.attribute, |column| {
+                column.texts.words.rows_with_all_words(&words.text, &self.live_rows)
+            }),
             Some(Condition::BeginsWith(prefix)) if prefix.attribute == ID_ATTRIBUTE => {
                 self.scan_ids(|id| id.starts_with(prefix.text.as_bytes()))
             }

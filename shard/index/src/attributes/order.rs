@@ -3,19 +3,19 @@
 //! The index identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key
 //! order.
 
+use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::ops::ControlFlow;
 
+use omma_common::attribute_order::{Direction, LAST_SORT_VALUE, Sortable};
 use roaring::RoaringBitmap;
 
 use super::AttributeIndex;
-use super::bounds::{Float, Scalar, Time};
+use super::bounds::{Float, Time};
+use super::column::Column;
+use super::dictionary::{Dictionary, union};
+use super::number_lists::number_from_key;
 use super::sorted_values::SortedValues;
-
-/// The length of an encoded attribute value in a [`SortKey`]: a one-byte type tag, a `u64` and a `u32`.
-const SORT_VALUE_BYTES: usize = 13;
-/// The sign bit of an `i64` or an `f64`.
-const SIGN_BIT: u64 = 1 << 63;
 
 /// The position of an image in a sorted list: its encoded sort value, if any, followed by its ID.
 ///
@@ -47,7 +47,8 @@ impl InsertionPosition {
 /// A sort order by attribute.
 #[derive(Debug, Clone, Copy)]
 pub struct Order<'a> {
-    /// The attribute to sort by. Numbers come before timestamps, and records with any other value are omitted.
+    /// The attribute to sort by, as defined in [`omma_common::attribute_order`]. Empty lists come last, and records
+    /// without the attribute are omitted.
     ///
     /// [`INSERTION_TIME_ATTRIBUTE`] sorts by insertion time, which an image keeps when it is replaced or moves to
     /// another shard.
@@ -73,26 +74,43 @@ impl AttributeIndex {
     /// Returns the sort keys and record keys of one page, sorted by an attribute.
     ///
     /// Breaking ties by ID requires visiting all records with an equal value, so a page is slow if many records share a
-    /// value.
+    /// value. For strings and lists, the records of all earlier pages are visited too.
     pub fn page_by_attribute(&self, order: Order<'_>, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
         let Some(column) = self.columns.get(order.attribute) else {
             return Vec::new();
         };
-        let selected_rows = options.selection.map_or(&self.live_rows, |selection| &selection.rows);
+        let direction = Direction::from_descending(order.descending);
+
         let mut page = PageBuilder::new(self, options);
-        page.offer_values(&column.integers, Scalar::Integer, order.descending, selected_rows);
-        page.offer_values(&column.floats, Scalar::Float, order.descending, selected_rows);
-        page.offer_values(&column.times, Scalar::Time, order.descending, selected_rows);
+        page.offer_values(&column.integers, direction, Sortable::Integer);
+        page.offer_values(&column.floats, direction, |Float(x)| Sortable::Float(x));
+        page.offer_values(&column.times, direction, |(seconds, nanos)| {
+            Sortable::Timestamp(seconds, nanos)
+        });
+        page.offer_dictionary(&column.number_lists.members, direction, |key| {
+            Sortable::Float(number_from_key(key))
+        });
+        page.offer_dictionary(&column.texts.strings, direction, Sortable::String);
+        for (flag, posting) in [(false, &column.false_rows), (true, &column.true_rows)] {
+            let value = Sortable::Bool(flag).encode(direction);
+            for row in posting.to_bitmap() & page.selected_rows {
+                page.offer(&value, row);
+            }
+        }
+        if order.attribute != INSERTION_TIME_ATTRIBUTE && !page.ends_before(&LAST_SORT_VALUE) {
+            for row in rows_with_empty_lists(column, self.keys.len()) & page.selected_rows {
+                page.offer(&LAST_SORT_VALUE, row);
+            }
+        }
         page.finish()
     }
 
     /// Returns the sort keys and record keys of one page, sorted by ID. This visits every selected record.
     pub fn page_by_id(&self, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
-        let selected_rows = options.selection.map_or(&self.live_rows, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
-        for row in selected_rows {
+        for row in page.selected_rows {
             // Without a sort value, the ID alone decides the order.
-            page.offer([], row);
+            page.offer(&[], row);
         }
         page.finish()
     }
@@ -100,62 +118,111 @@ impl AttributeIndex {
     /// Returns the sort keys and record keys of one page, sorted by a hash of the ID. This visits every selected
     /// record.
     pub fn page_shuffled(&self, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
-        let selected_rows = options.selection.map_or(&self.live_rows, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
-        for row in selected_rows {
-            page.offer(omma_common::slot::shuffle_key(self.ids.get(row)), row);
+        for row in page.selected_rows {
+            page.offer(&omma_common::slot::shuffle_key(self.ids.get(row)), row);
         }
         page.finish()
     }
 }
 
-/// An image that may belong on a page. The fields are declared in sort order.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Candidate<'a, const N: usize> {
-    value: [u8; N],
-    id: &'a [u8],
-    row: u32,
-}
-
 /// A top-k collector for one page. It receives rows in any order, and keeps the `options.count` images with the
-/// smallest sort keys after the previous page. `N` is the length of the encoded sort value in bytes.
-struct PageBuilder<'a, const N: usize> {
+/// smallest sort keys after the previous page.
+struct PageBuilder<'a> {
     index: &'a AttributeIndex,
     options: PageOptions<'a>,
-    /// The sort value and the ID of the last image on the previous page.
-    after: (&'a [u8], &'a [u8]),
-    /// A max-heap of the best candidates so far, so the top is the last image on the page.
-    heap: BinaryHeap<Candidate<'a, N>>,
+    selected_rows: &'a RoaringBitmap,
+    /// A max-heap of the best sort keys so far, with their rows. The top is the last image on the page.
+    heap: BinaryHeap<(SortKey, u32)>,
+    /// The sort key of the row that is being offered. Reusing it saves an allocation for each row.
+    candidate: SortKey,
 }
 
-impl<'a, const N: usize> PageBuilder<'a, N> {
+impl<'a> PageBuilder<'a> {
     fn new(index: &'a AttributeIndex, options: PageOptions<'a>) -> Self {
-        let after = options.after.split_at(N.min(options.after.len()));
         Self {
             index,
             options,
-            after,
+            selected_rows: options.selection.map_or(&index.live_rows, |selection| &selection.rows),
             heap: BinaryHeap::new(),
+            candidate: SortKey::new(),
         }
     }
 
-    /// Whether the page is full, and its last image sorts before an image with this `value` and `id`.
-    fn ends_before(&self, value: &[u8; N], id: &[u8]) -> bool {
+    /// Whether the page is full, and its last image sorts before all sort keys that begin with `prefix`.
+    fn ends_before(&self, prefix: &[u8]) -> bool {
         let is_full = self.heap.len() >= self.options.count;
-        is_full && self.heap.peek().is_none_or(|last| (&last.value, last.id) < (value, id))
+        is_full && self.heap.peek().is_none_or(|(last, _)| last.as_slice() < prefix)
     }
 
     /// Adds `row` to the page if it belongs there. If the page is then too long, evicts its last image.
-    fn offer(&mut self, value: [u8; N], row: u32) {
+    fn offer(&mut self, sort_value: &[u8], row: u32) {
         let id = self.index.ids.get(row);
-        let is_outside = self.ends_before(&value, id) || (&value[..], id) <= self.after;
+        self.candidate.clear();
+        self.candidate.extend_from_slice(sort_value);
+        self.candidate.extend_from_slice(id);
+        let is_outside = self.ends_before(&self.candidate) || self.candidate.as_slice() <= self.options.after;
         if is_outside || !std::str::from_utf8(id).is_ok_and(self.options.id_filter) {
             return;
         }
 
-        self.heap.push(Candidate { value, id, row });
+        self.heap.push((self.candidate.clone(), row));
         if self.heap.len() > self.options.count {
             self.heap.pop();
+        }
+    }
+
+    /// Offers the selected rows, from the previous page's last value up to this page's last value.
+    ///
+    /// Rows with equal values are not sorted by ID, so all of them have to be offered.
+    fn offer_values<T: Ord + Copy>(
+        &mut self,
+        values: &SortedValues<T>,
+        direction: Direction,
+        to_sortable: impl Fn(T) -> Sortable<'static>,
+    ) {
+        let after = self.options.after;
+        let is_before_start = |value: T| is_on_earlier_pages(&to_sortable(value).encode(direction), after);
+        values.visit(direction == Direction::Descending, is_before_start, |value, row| {
+            if self.selected_rows.contains(row) {
+                let sort_value = to_sortable(value).encode(direction);
+                if self.ends_before(&sort_value) {
+                    return ControlFlow::Break(());
+                }
+                self.offer(&sort_value, row);
+            }
+            ControlFlow::Continue(())
+        });
+    }
+
+    /// Offers each selected row under the first of its keys, up to this page's last value.
+    ///
+    /// A row with a list has several keys. The scan therefore begins with the first key of the dictionary, to find out
+    /// which rows were on earlier pages.
+    fn offer_dictionary<'d>(
+        &mut self,
+        dictionary: &'d Dictionary,
+        direction: Direction,
+        to_sortable: impl Fn(&'d [u8]) -> Sortable<'d>,
+    ) {
+        let entries: Box<dyn Iterator<Item = _> + 'd> = match direction {
+            Direction::Ascending => Box::new(dictionary.iter()),
+            Direction::Descending => Box::new(dictionary.iter_rev()),
+        };
+
+        let mut seen_rows = RoaringBitmap::new();
+        for (key, rows) in entries {
+            let sort_value = to_sortable(key).encode(direction);
+            if self.ends_before(&sort_value) {
+                break;
+            }
+            let is_before_start = is_on_earlier_pages(&sort_value, self.options.after);
+            for row in rows.iter() {
+                let is_first_key = self.selected_rows.contains(row) && seen_rows.insert(row);
+                if is_first_key && !is_before_start {
+                    self.offer(&sort_value, row);
+                }
+            }
         }
     }
 
@@ -163,85 +230,26 @@ impl<'a, const N: usize> PageBuilder<'a, N> {
         self.heap
             .into_sorted_vec()
             .into_iter()
-            .map(|Candidate { value, id, row }| ([&value[..], id].concat(), self.index.keys.key(row)))
+            .map(|(sort_key, row)| (sort_key, self.index.keys.key(row)))
             .collect()
     }
 }
 
-impl PageBuilder<'_, SORT_VALUE_BYTES> {
-    /// Offers the selected rows, from the previous page's last value up to this page's last value.
-    ///
-    /// Rows with equal values are not sorted by ID, so all of them have to be offered.
-    fn offer_values<T: Ord + Copy>(
-        &mut self,
-        values: &SortedValues<T>,
-        to_scalar: impl Fn(T) -> Scalar,
-        descending: bool,
-        selected_rows: &RoaringBitmap,
-    ) {
-        let encode = |value| encode_sort_value(to_scalar(value), descending);
-        let (previous_page_value, _) = self.after;
-        values.visit(
-            descending,
-            |value| encode(value)[..] < *previous_page_value,
-            |value, row| {
-                let value = encode(value);
-                // The empty ID sorts first, so this stops when no image with this value can be on the page.
-                if self.ends_before(&value, b"") {
-                    return ControlFlow::Break(());
-                }
-                if selected_rows.contains(row) {
-                    self.offer(value, row);
-                }
-                ControlFlow::Continue(())
-            },
-        );
-    }
+/// Returns the rows that have the attribute, but no indexed value. `row_count` must be greater than every row.
+fn rows_with_empty_lists(column: &Column, row_count: usize) -> RoaringBitmap {
+    column.present_rows()
+        - column.integers.in_range(row_count, |_| Ordering::Equal)
+        - column.floats.in_range(row_count, |_| Ordering::Equal)
+        - column.times.in_range(row_count, |_| Ordering::Equal)
+        - column.number_lists.in_range(|_| Ordering::Equal)
+        - union(column.texts.strings.iter().map(|(_, rows)| rows))
+        - column.false_rows.to_bitmap()
+        - column.true_rows.to_bitmap()
 }
 
-/// Encodes a value so that the bytes compare in list order.
-fn encode_sort_value(value: Scalar, descending: bool) -> [u8; SORT_VALUE_BYTES] {
-    let mut bytes = [0; SORT_VALUE_BYTES];
-    let (kind, major, minor) = to_sortable_tuple(value);
-    bytes[0] = kind;
-    bytes[1..9].copy_from_slice(&major.to_be_bytes());
-    bytes[9..].copy_from_slice(&minor.to_be_bytes());
-    // Inverting all bits reverses the order.
-    if descending { bytes.map(|byte| !byte) } else { bytes }
-}
-
-/// Maps a value to a type tag and two integers, which compare lexicographically in the same order as the values.
-fn to_sortable_tuple(value: Scalar) -> (u8, u64, u32) {
-    const NUMBER_TAG: u8 = 0;
-    const TIMESTAMP_TAG: u8 = 1;
-
-    match value {
-        // To sort among floats without losing precision, an integer is split into the greatest float that does not
-        // exceed it, and the remainder.
-        Scalar::Integer(n) => {
-            let nearest = n as f64;
-            let floor = if nearest as i128 > i128::from(n) {
-                nearest.next_down()
-            } else {
-                nearest
-            };
-            (
-                NUMBER_TAG,
-                sortable_float(floor),
-                (i128::from(n) - floor as i128) as u32,
-            )
-        }
-        Scalar::Float(Float(x)) => (NUMBER_TAG, sortable_float(x), 0),
-        Scalar::Time((seconds, nanos)) => (TIMESTAMP_TAG, (seconds as u64) ^ SIGN_BIT, nanos as u32),
-    }
-}
-
-/// Maps a float to an integer with the same order.
-fn sortable_float(x: f64) -> u64 {
-    // Adding 0.0 turns -0.0 into 0.0, so that both get the same sort key.
-    let bits = (x + 0.0).to_bits();
-    // Setting the sign bit puts positive floats last. Inverting negative floats puts the largest magnitude first.
-    if bits & SIGN_BIT == 0 { bits | SIGN_BIT } else { !bits }
+/// Whether all images with `sort_value` come before the sort key `after`, regardless of their IDs.
+fn is_on_earlier_pages(sort_value: &[u8], after: &[u8]) -> bool {
+    sort_value < after && !after.starts_with(sort_value)
 }
 
 #[cfg(test)]

@@ -6,8 +6,8 @@ use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::range_condition::{Lower, Upper};
 use omma_proto::v1::{
-    AttributeValue, EqualsCondition, ExistsCondition, Filter, FilterList, InCondition, RangeCondition, StringList,
-    TextCondition,
+    AttributeValue, EqualsCondition, ExistsCondition, Filter, FilterList, InCondition, NumberList, RangeCondition,
+    StringList, TextCondition,
 };
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -15,7 +15,7 @@ use rand::seq::IndexedRandom;
 
 /// Draws from a small set of similar values, so that random filters often match.
 fn value(rng: &mut StdRng) -> AttributeValue {
-    let kind = match rng.random_range(0..8) {
+    let kind = match rng.random_range(0..9) {
         0 | 1 => Kind::StringValue(text(rng)),
         2 => Kind::StringListValue(StringList {
             values: (0..rng.random_range(0..3)).map(|_| text(rng)).collect(),
@@ -28,6 +28,11 @@ fn value(rng: &mut StdRng) -> AttributeValue {
         // The float 2^53 and the integer 2^53 + 1 would be equal if a comparison rounded the integer to a float.
         5 => Kind::FloatValue(*[-0.0, 0.5, 1.0, 9_007_199_254_740_992.0, -1e300].choose(rng).unwrap()),
         6 => Kind::IntegerValue(*[9_007_199_254_740_993, i64::MIN, i64::MAX].choose(rng).unwrap()),
+        7 => Kind::NumberListValue(NumberList {
+            values: (0..rng.random_range(0..4))
+                .map(|_| f64::from(rng.random_range(-3..4_i32)) / 2.0)
+                .collect(),
+        }),
         _ => Kind::IntegerValue(rng.random_range(-1..2)),
     };
     AttributeValue { kind: Some(kind) }

@@ -79,6 +79,11 @@ impl Selection {
         }
     }
 
+    /// Also selects the records in `other`. The index must not have changed between the two selections.
+    pub fn insert_all(&mut self, other: &Self) {
+        self.rows |= &other.rows;
+    }
+
     /// Returns the records that are also in `other`. The index must not have changed between the two selections.
     pub fn intersection(&self, other: &Self) -> Self {
         Self {

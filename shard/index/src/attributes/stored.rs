@@ -10,7 +10,8 @@
 use std::io::{Read, Write};
 
 use bytes::Bytes;
-use omma_proto::internal::v1::{StoredAttributes, StoredColumn, StoredPosting};
+use omma_proto::internal::v1::{StoredAttributes, StoredColumn, StoredPosting, StoredText};
+use omma_text::FieldNorm;
 use parking_lot::RwLock;
 use prost::Message;
 use roaring::RoaringBitmap;
@@ -22,9 +23,11 @@ use super::posting::PostingList;
 use super::{AttributeIndex, dense_row_map};
 
 /// The format version. An index with a different version is rebuilt from the records.
-const FORMAT_VERSION: u32 = 6;
+const FORMAT_VERSION: u32 = 7;
 /// The maximum number of rows, or of values of one type, in a chunk.
 const MAX_CHUNK_ITEMS: usize = if cfg!(test) { 50 } else { 1 << 16 };
+/// The maximum number of forward index entries in a chunk. Each can have several kilobytes.
+const MAX_CHUNK_TEXTS: usize = MAX_CHUNK_ITEMS / 16;
 
 /// The error for bytes that are not a valid serialized index.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -121,7 +124,13 @@ fn write_column(out: &mut dyn Write, name: &str, column: &Column) -> std::io::Re
     })?;
 
     let mut strings = column.texts.strings.iter().map(serialize_posting);
-    let mut words = column.texts.words.iter().map(serialize_posting);
+    let mut words = column.texts.words.dictionary.iter().map(serialize_posting);
+    let mut texts = column.texts.words.forward.iter().map(|entry| StoredText {
+        row: entry.row,
+        norm: entry.norm.0.into(),
+        sequence: entry.sequence.to_vec().into(),
+    });
+    let mut list_numbers = column.number_lists.members.iter().map(serialize_posting);
     let mut integers = column.integers.iter();
     let mut floats = column.floats.iter().map(|(value, row)| (value.0, row));
     let mut times = column
@@ -130,8 +139,10 @@ fn write_column(out: &mut dyn Write, name: &str, column: &Column) -> std::io::Re
         .map(|((seconds, nanos), row)| (seconds, nanos as u32, row));
     loop {
         let mut stored_column = StoredColumn {
+            list_numbers: list_numbers.by_ref().take(MAX_CHUNK_ITEMS).collect(),
             strings: strings.by_ref().take(MAX_CHUNK_ITEMS).collect(),
             words: words.by_ref().take(MAX_CHUNK_ITEMS).collect(),
+            texts: texts.by_ref().take(MAX_CHUNK_TEXTS).collect(),
             ..StoredColumn::default()
         };
         (stored_column.integers, stored_column.integer_rows) = integers.by_ref().take(MAX_CHUNK_ITEMS).unzip();
@@ -278,8 +289,21 @@ fn read_column(column: &mut Column, stored_column: StoredColumn, row_count: u32)
     column.floats.append(floats.zip(stored_column.float_rows));
     column.times.append(times.zip(stored_column.time_rows));
 
+    read_postings(&mut column.number_lists.members, stored_column.list_numbers, row_count)?;
     read_postings(&mut column.texts.strings, stored_column.strings, row_count)?;
-    read_postings(&mut column.texts.words, stored_column.words, row_count)
+    read_postings(&mut column.texts.words.dictionary, stored_column.words, row_count)?;
+    read_texts(column, stored_column.texts, row_count)
+}
+
+fn read_texts(column: &mut Column, texts: Vec<StoredText>, row_count: u32) -> Result<(), RestoreError> {
+    for StoredText { row, norm, sequence } in texts {
+        if row >= row_count {
+            return Err(corruption_error("a row does not exist"));
+        }
+        let norm = FieldNorm(u8::try_from(norm).map_err(corruption_error)?);
+        column.texts.words.forward.insert(row, norm, &sequence);
+    }
+    Ok(())
 }
 
 fn read_bitmap(bytes: &[u8], row_count: u32) -> Result<PostingList, RestoreError> {

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use omma_common::words::ID_ATTRIBUTE;
+use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_proto::v1::AttributeValue;
 use roaring::RoaringBitmap;
 

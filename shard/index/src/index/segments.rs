@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::SearchResult;
 use crate::hnsw::HnswSegment;
 use crate::hnsw::search::{HnswQuery, HnswSearch};
 use crate::ivf::IvfSegment;
 use crate::ivf::search::IvfSearch;
-use crate::search::{self, Request, Rescore, SegmentSearch};
+use crate::search::{self, Collector, Request, Rescore, Rescorer, SearchResult, SearchWork, SegmentSearch};
 use crate::segment::Segment;
 
 /// Bounds the disk reads of a search at the default accuracy when RaBitQ codes cannot tell its candidates apart.
@@ -54,9 +53,9 @@ impl Segments {
             .is_some_and(|segment| segment.find(key).any(|row| segment.is_removed(row)))
     }
 
-    /// Searches all segments. Returns `None` if `rescore` aborts the search.
-    pub(super) fn search(&self, request: &Request, rescore: Rescore) -> Option<SearchResult> {
-        let options = &request.options;
+    /// Passes the candidates of all segments to `collector`. Returns the number of compared vectors, or `None` if
+    /// `collector` aborts the search.
+    pub(super) fn collect(&self, request: &Request, collector: &mut dyn Collector) -> Option<usize> {
         let hnsw_query = HnswQuery::new(&self.growing, request);
         let mut searches: Vec<Box<dyn SegmentSearch>> = vec![Box::new(HnswSearch::new(&hnsw_query))];
         for segment in &self.sealed {
@@ -64,6 +63,14 @@ impl Segments {
                 searches.push(Box::new(search));
             }
         }
+        search::run(searches, collector)
+    }
+
+    /// Searches all segments. Returns `None` if `rescore` aborts the search.
+    pub(super) fn search(&self, request: &Request, rescore: Rescore) -> Option<SearchResult> {
+        let options = &request.options;
+        let mut rescorer = Rescorer::new(options, rescore);
+        let compared_vectors = self.collect(request, &mut rescorer)?;
 
         let max_near_ties = if self.sealed.is_empty() {
             options.max_ties
@@ -71,6 +78,15 @@ impl Segments {
             let limit = MAX_RABITQ_NEAR_TIES.max(options.k.saturating_mul(4));
             (limit as f32 * options.accuracy) as usize
         };
-        search::run(searches, options, max_near_ties, rescore)
+        rescorer.rescore_remaining(max_near_ties)?;
+
+        let work = SearchWork {
+            compared_vectors,
+            rescored_keys: rescorer.rescored_key_count(),
+        };
+        Some(SearchResult {
+            hits: rescorer.into_hits(),
+            work,
+        })
     }
 }

@@ -5,15 +5,12 @@ use std::cmp::Ordering;
 use std::collections::{BinaryHeap, HashSet};
 
 use super::options::SearchOptions;
-use super::{Candidate, Hit, Rescore, Threshold};
-
-/// The threshold of a search that has fewer than k hits. It is lower than any score, but finite.
-const NO_THRESHOLD: f32 = -2.0;
+use super::{Candidate, Collector, Hit, NO_THRESHOLD, Rescore, Threshold};
 /// The minimum batch size of the final rescoring. The caller can read the vectors of a batch in parallel.
 const MIN_BATCH_SIZE: usize = 8;
 
 /// The candidates and the hits of one search. Methods return `None` if the `rescore` callback aborts the search.
-pub(super) struct Rescorer<'a> {
+pub(crate) struct Rescorer<'a> {
     k: usize,
     min_score: f32,
     max_ties: usize,
@@ -26,7 +23,7 @@ pub(super) struct Rescorer<'a> {
 }
 
 impl<'a> Rescorer<'a> {
-    pub(super) fn new(options: &SearchOptions, rescore: Rescore<'a>) -> Self {
+    pub(crate) fn new(options: &SearchOptions, rescore: Rescore<'a>) -> Self {
         Self {
             k: options.k,
             min_score: options.min_score.max(NO_THRESHOLD),
@@ -38,25 +35,9 @@ impl<'a> Rescorer<'a> {
         }
     }
 
-    pub(super) fn threshold(&self) -> Threshold {
-        let score_at = |rank: usize| {
-            self.hits
-                .get(rank)
-                .map_or(self.min_score, |hit| hit.score.max(self.min_score))
-        };
-        Threshold {
-            score: score_at(self.k - 1),
-            median_score: score_at(self.k / 2),
-        }
-    }
-
-    pub(super) fn add(&mut self, candidates: Vec<Candidate>) {
-        self.candidates.extend(candidates.into_iter().map(ByEstimate));
-    }
-
     /// Raises the threshold with few reads: rescores candidates until there are k hits, and then up to about k more
     /// whose estimates exceed the threshold.
-    pub(super) fn rescore_best(&mut self) -> Option<()> {
+    fn rescore_best(&mut self) -> Option<()> {
         while self.hits.len() < self.k && !self.candidates.is_empty() {
             self.rescore_batch(self.k - self.hits.len(), f32::MIN)?;
         }
@@ -71,7 +52,7 @@ impl<'a> Rescorer<'a> {
 
     /// Rescores all candidates that may reach the threshold. Stops early after `max_ties` ties, or after
     /// `max_near_ties` other candidates beyond the first k.
-    pub(super) fn rescore_remaining(&mut self, max_near_ties: usize) -> Option<()> {
+    pub(crate) fn rescore_remaining(&mut self, max_near_ties: usize) -> Option<()> {
         let mut scored_count = 0;
         while !self.candidates.is_empty() {
             scored_count += self.rescore_batch(MIN_BATCH_SIZE.max(scored_count / 2), f32::MIN)?;
@@ -123,12 +104,31 @@ impl<'a> Rescorer<'a> {
         Some(scored_count)
     }
 
-    pub(super) fn rescored_key_count(&self) -> usize {
+    pub(crate) fn rescored_key_count(&self) -> usize {
         self.rescored_keys.len()
     }
 
-    pub(super) fn into_hits(self) -> Vec<Hit> {
+    pub(crate) fn into_hits(self) -> Vec<Hit> {
         self.hits
+    }
+}
+
+impl Collector for Rescorer<'_> {
+    fn threshold(&self) -> Threshold {
+        let score_at = |rank: usize| {
+            self.hits
+                .get(rank)
+                .map_or(self.min_score, |hit| hit.score.max(self.min_score))
+        };
+        Threshold {
+            score: score_at(self.k - 1),
+            median_score: score_at(self.k / 2),
+        }
+    }
+
+    fn collect(&mut self, candidates: Vec<Candidate>) -> Option<()> {
+        self.candidates.extend(candidates.into_iter().map(ByEstimate));
+        self.rescore_best()
     }
 }
 

@@ -1,4 +1,4 @@
-//! The names of the colors in the center of an image. A text query that names a color boosts the images that have it.
+//! The names of the colors in the center of an image. A text query that names a color favors the images that have it.
 
 use omma_common::filter::{all_of, any_of, exists, is_in, not};
 use omma_common::schema::built_in::COLORS_NAME;

@@ -13,16 +13,17 @@ use omma_common::ids::FieldId;
 use omma_common::schema::built_in::DUPLICATES;
 use omma_index::attributes::{AttributeIndex, Selection};
 use omma_proto::attributes::boolean;
-use omma_proto::internal::v1::{ContentKeys, GetKeptCopiesRequest, GetKeptCopiesResponse, GroupRequestHeader, Words};
+use omma_proto::internal::v1::{
+    ContentKeys, GetKeptCopiesRequest, GetKeptCopiesResponse, GroupRequestHeader, KeywordQuery,
+};
 
 use crate::group::state_machine::StateError;
 use crate::images::slots::slot_set;
 use crate::images::{Expiry, FilterEvaluator, ImageState, ReadSnapshot, count_images_with_field};
 
-/// The lowest keyword score that counts as a match. Weaker matches, such as "backup" for "back", happen by chance.
-/// A hidden image is shown if it matches a query word that its kept copy lacks, and a chance match should not be
-/// enough for that.
-const MIN_KEYWORD_SCORE: f32 = 0.3;
+/// The lowest keyword score that counts as a match: a little less than half of the query. A hidden image is shown if it
+/// matches a query word that its kept copy lacks, and one word of a long sentence should not be enough for that.
+const MIN_KEYWORD_SCORE: f32 = 0.15;
 
 /// The members of duplicate groups that satisfy a request.
 struct MatchingDuplicates {
@@ -35,7 +36,7 @@ struct MatchingDuplicates {
 /// Returns the content keys that this shard group's hidden images refer to, and the content keys of its kept copies.
 ///
 /// The first entry of the response's `selections` covers all images that satisfy the request's filter. For a keyword
-/// search, one more entry follows for each query word, and covers only the images that match that word.
+/// search, one more entry follows for each query term, and covers only the images that match that term.
 ///
 /// # Errors
 /// Fails if the group does not serve all requested slots (hash partitions of the image IDs), if the collection is
@@ -51,8 +52,8 @@ pub(crate) fn find(
         state.snapshot_and_select(header.collection_uid, Some(&slots), |evaluator| {
             let members = MatchingDuplicates::select(evaluator, request, expiry.as_ref());
             let mut selections = vec![members.content_keys(evaluator.index)];
-            if let Some(words) = &request.words {
-                selections.extend(members.content_keys_by_word(evaluator.index, words));
+            if let Some(keywords) = &request.keywords {
+                selections.extend(members.content_keys_by_term(evaluator.index, keywords));
             }
             (members, selections)
         })?;
@@ -67,7 +68,10 @@ pub(crate) fn find(
 impl MatchingDuplicates {
     fn select(evaluator: FilterEvaluator, request: &GetKeptCopiesRequest, expiry: Option<&Expiry>) -> Self {
         let filter = all_of(request.filter.iter().cloned().chain([exists(GROUP_ATTRIBUTE)]));
-        let members = evaluator.select(&filter, expiry);
+        let mut members = evaluator.select(&filter, expiry);
+        if let Some(excluded_keywords) = &request.excluded_keywords {
+            members.remove_all(&evaluator.index.select_any_term(excluded_keywords));
+        }
         let hidden = members.intersection(&evaluator.index.select(&exists(KEPT_COPY_ATTRIBUTE)));
 
         let mut kept = members;
@@ -93,23 +97,23 @@ impl MatchingDuplicates {
         }
     }
 
-    /// For each word of a query, returns the content keys of the members that match the word. A hidden image counts
+    /// For each term of a query, returns the content keys of the members that match the term. A hidden image counts
     /// only if it also matches the query as a whole.
-    fn content_keys_by_word(&self, index: &AttributeIndex, query: &Words) -> Vec<ContentKeys> {
-        let hidden = self
-            .hidden
-            .intersection(&index.select_by_keywords(query, MIN_KEYWORD_SCORE));
+    fn content_keys_by_term(&self, index: &AttributeIndex, query: &KeywordQuery) -> Vec<ContentKeys> {
+        let hidden = index
+            .keyword_scores(query, Some(&self.hidden))
+            .select(MIN_KEYWORD_SCORE..);
 
         let mut selections = Vec::new();
-        for word in &query.words {
-            let single_word = Words {
-                words: vec![word.clone()],
-                attributes: query.attributes.clone(),
-            };
-            let images_with_word = index.select_by_keywords(&single_word, MIN_KEYWORD_SCORE);
+        for (term, images_with_term) in query.terms.iter().zip(index.select_each_term(query)) {
+            // An optional term only rewards word order, which is no reason to show a hidden image.
+            if term.is_optional {
+                selections.push(ContentKeys::default());
+                continue;
+            }
             let members = Self {
-                hidden: hidden.intersection(&images_with_word),
-                kept: self.kept.intersection(&images_with_word),
+                hidden: hidden.intersection(&images_with_term),
+                kept: self.kept.intersection(&images_with_term),
             };
             selections.push(members.content_keys(index));
         }

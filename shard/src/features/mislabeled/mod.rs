@@ -68,6 +68,7 @@ impl Deriver for NeighborVote {
 fn normalize_label(value: AttributeValue) -> Option<AttributeValue> {
     match value.kind? {
         Kind::StringListValue(list) => normalize_label(string(list.values.first()?)),
+        Kind::NumberListValue(list) => normalize_label(float(*list.values.first()?)),
         Kind::StringValue(text) => (1..=MAX_ID_BYTES).contains(&text.len()).then(|| string(text)),
         // Treat 3.0 and 3 as the same label, because libraries such as pandas convert an integer column to floats if it
         // has missing values.

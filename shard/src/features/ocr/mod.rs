@@ -2,12 +2,12 @@
 //!
 //! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
+use omma_common::attribute_keys::string_values;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::{Attributes, HAS_RASTER_CONTENT, PAGE_TEXT, WARNINGS};
 use omma_common::schema::built_in::FILE_ATTRIBUTES;
 use omma_common::schema::values::RecognizedText;
 use omma_common::schema::{FieldView, values};
-use omma_common::words;
 use omma_proto::v1::FieldKind;
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
@@ -22,13 +22,10 @@ const MIN_EMBEDDED_TEXT_BYTES: usize = 100;
 
 /// Whether an image is a document page whose embedded text makes OCR unnecessary.
 fn has_complete_text_layer(file_attributes: &Attributes) -> bool {
-    let texts = file_attributes
-        .get(PAGE_TEXT)
-        .map(words::string_values)
-        .unwrap_or_default();
+    let texts = file_attributes.get(PAGE_TEXT).map(string_values).unwrap_or_default();
     let has_outlines = file_attributes
         .get("traits")
-        .is_some_and(|traits| words::string_values(traits).iter().any(|name| name == "outlines"));
+        .is_some_and(|traits| string_values(traits).iter().any(|name| name == "outlines"));
     texts.iter().any(|text| text.len() >= MIN_EMBEDDED_TEXT_BYTES)
         && !has_outlines
         && !file_attributes.contains_key(HAS_RASTER_CONTENT)

@@ -173,7 +173,7 @@ fn an_update_of_attributes_touches_no_vector_index() {
         let limits = Some(AttributeLimits {
             max_attributes: 1,
             max_bytes: 100,
-            max_list_strings: 0,
+            max_list_values: 0,
         });
         let upsert = UpsertRecords {
             schema: one_vector(2),

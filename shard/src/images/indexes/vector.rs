@@ -16,14 +16,13 @@ use std::sync::OnceLock;
 use omma_common::embeddings::Embeddings;
 use omma_common::ids::FieldId;
 use omma_index::attributes::Selection;
-use omma_index::{AllowList, Hit, LiveIndex, SearchOptions};
+use omma_index::{AllowList, LiveIndex};
 use parking_lot::RwLock;
 
 use crate::group::state_machine::StateError;
 use crate::images::DocId;
 use crate::images::store::documents::{decode_embeddings, read_field_value};
 use crate::images::store::keys::{self, Version};
-use crate::metrics::{COMPARED_VECTORS, RESCORED_IMAGES};
 use crate::store::TableView;
 
 /// A two-way map between documents and versions. It covers only values that were written after their document was
@@ -127,16 +126,12 @@ impl VectorIndex {
         versions.for_each(visit);
     }
 
-    /// Searches the embeddings of the `selection` documents, or of all documents if `selection` is `None`.
-    ///
-    /// `rescore` computes the exact scores of candidates, as described for [`LiveIndex::search`].
-    pub(in crate::images) fn search(
+    /// Calls `search` with the versions of the `selection` documents, or with `None` if `selection` is `None`.
+    pub(in crate::images) fn with_allow_list<T>(
         &self,
-        query: &[f32],
-        options: SearchOptions,
         selection: Option<&Selection>,
-        rescore: impl FnMut(&[Version]) -> Result<Vec<Option<f32>>, StateError>,
-    ) -> Result<Vec<Hit>, StateError> {
+        search: impl FnOnce(Option<&dyn AllowList>) -> T,
+    ) -> T {
         // If every version equals its document ID, the selection can be used without translation.
         let needs_translation = !self.later_versions.read().docs.is_empty();
         let translated = selection.filter(|_| needs_translation).map(|docs| AllowedVersions {
@@ -148,15 +143,7 @@ impl VectorIndex {
             Some(versions) => Some(versions as &dyn AllowList),
             None => selection.map(|docs| docs as &dyn AllowList),
         };
-        let options = SearchOptions { allowed, ..options };
-        let result = self.index.search(query, &options, rescore)?;
-
-        // The exact searches that measure recall would dominate the counts.
-        if options.accuracy < SearchOptions::EXACT {
-            COMPARED_VECTORS.add(result.work.compared_vectors as u64);
-            RESCORED_IMAGES.add(result.work.rescored_keys as u64);
-        }
-        Ok(result.hits)
+        search(allowed)
     }
 
     /// Reads the exact vectors of `version` from `table`. Returns none if that version has been replaced or removed.

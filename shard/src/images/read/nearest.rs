@@ -12,7 +12,7 @@ use std::sync::Arc;
 use omma_common::ids::FieldId;
 use omma_common::plan::fusion::Score;
 use omma_common::topk::TopK;
-use omma_index::SearchOptions;
+use omma_index::{AllowList, Candidate, Collector, SearchOptions, SearchWork, Threshold};
 
 use super::batch::read_all;
 use super::neighbors::{EmbeddingReader, KnnQuery, Neighbor, SearchScope, best_embedding_score};
@@ -36,6 +36,19 @@ struct Rescorer<'a> {
 }
 
 impl Rescorer<'_> {
+    fn search_options<'a>(&self, query: KnnQuery, allowed: Option<&'a dyn AllowList>) -> SearchOptions<'a> {
+        let unseen_doc = self.scope.unseen_doc;
+        SearchOptions {
+            k: query.k,
+            accuracy: query.accuracy,
+            allowed,
+            min_score: query.min_score,
+            max_ties: self.scope.tie_limit(),
+            // For leave-one-out recall measurements, the search acts as if this document were not indexed.
+            held_out_key: unseen_doc.and_then(|doc| self.snapshot.visible_version(self.vector_index, doc)),
+        }
+    }
+
     /// The exact score of each of `versions`, or `None` for a version that the search must not return.
     fn rescore(&self, versions: &[Version]) -> Result<Vec<Option<f32>>, StateError> {
         let eligible: Vec<Version> = versions
@@ -64,6 +77,7 @@ impl Rescorer<'_> {
     /// Reads and scores the embeddings of `versions`. The score is `None` if the value is gone or outside the requested
     /// slots.
     fn read_scores(&self, versions: &[Version]) -> Result<Vec<Option<Score>>, StateError> {
+        self.snapshot.search_work.lock().rescored_keys += versions.len();
         if self.should_read_ids {
             let score = |record: Option<Arc<CachedRecord>>| {
                 let record = record.filter(|record| self.snapshot.is_in_requested_slots(&record.id))?;
@@ -95,6 +109,26 @@ impl Rescorer<'_> {
     }
 }
 
+/// Passes the candidates that a search may return to another collector, with document IDs instead of versions as keys.
+struct DocumentCollector<'a> {
+    rescorer: Rescorer<'a>,
+    inner: &'a mut dyn Collector,
+}
+
+impl Collector for DocumentCollector<'_> {
+    fn threshold(&self) -> Threshold {
+        self.inner.threshold()
+    }
+
+    fn collect(&mut self, mut candidates: Vec<Candidate>) -> Option<()> {
+        candidates.retain(|candidate| self.rescorer.is_eligible(candidate.key));
+        for candidate in &mut candidates {
+            candidate.key = self.rescorer.vector_index.doc_for_version(candidate.key);
+        }
+        self.inner.collect(candidates)
+    }
+}
+
 impl ReadSnapshot {
     /// Finds the nearest images within `scope`, in descending order of score.
     ///
@@ -106,41 +140,22 @@ impl ReadSnapshot {
             embedding,
             k,
             min_score,
-            accuracy,
+            ..
         } = query;
-        self.ensure_field_not_dropped(field)?;
-        let Some(vector_index) = self.view.vectors.get(&field) else {
+        let Some(rescorer) = self.rescorer(field, embedding, scope)? else {
             return Ok(Vec::new());
         };
-        let rescorer = Rescorer {
-            snapshot: self,
-            scope,
-            vector_index,
-            reader: self.embedding_reader(field),
-            query: Arc::from(embedding),
-            // A slot filter needs the image IDs. They are also read if the index has no IVF segments: nearly all of its
-            // candidates then become hits, whose IDs are needed anyway.
-            should_read_ids: self.slot_filter.is_some() || !vector_index.index.has_sealed_segments(),
-        };
-
-        let defaults = SearchOptions::new(k);
-        // Limits the extra candidates that are rescored because they tie with the k-th hit.
-        let max_ties = scope
-            .max_ties
-            .map_or(defaults.max_ties, |limit| defaults.max_ties.min(limit as usize));
-        let options = SearchOptions {
-            accuracy,
-            min_score,
-            max_ties,
-            // For leave-one-out recall measurements, the search acts as if this document were not indexed.
-            held_out_key: scope.unseen_doc.and_then(|doc| self.visible_version(vector_index, doc)),
-            ..defaults
-        };
-        let hits = vector_index.search(embedding, options, scope.allowed.as_ref(), |versions| {
-            rescorer.rescore(versions)
+        let vector_index = rescorer.vector_index;
+        let result = vector_index.with_allow_list(scope.allowed.as_ref(), |allowed| {
+            let options = rescorer.search_options(query, allowed);
+            vector_index
+                .index
+                .search(embedding, &options, |versions| rescorer.rescore(versions))
         })?;
+        self.search_work.lock().compared_vectors += result.work.compared_vectors;
 
-        let versions: Vec<Version> = hits
+        let versions: Vec<Version> = result
+            .hits
             .iter()
             .filter(|hit| hit.score >= min_score)
             .map(|hit| hit.key)
@@ -160,24 +175,85 @@ impl ReadSnapshot {
         Ok(top.into_sorted())
     }
 
-    /// The similarity between `embedding` and a document's value for `field`, or `None` if the document has no such
-    /// value.
-    pub(crate) fn score_document(
+    /// Passes estimated scores of the images in `scope` to `collector`, without reading stored embeddings. The keys of
+    /// the candidates are document IDs. They may include images that have just been deleted or are outside the
+    /// requested slots. See [`omma_index::LiveIndex::collect`].
+    pub(crate) fn collect_nearest(
+        &self,
+        query: KnnQuery,
+        scope: &SearchScope,
+        collector: &mut dyn Collector,
+    ) -> Result<(), StateError> {
+        let Some(rescorer) = self.rescorer(query.field, query.embedding, scope)? else {
+            return Ok(());
+        };
+        let vector_index = rescorer.vector_index;
+        let mut collector = DocumentCollector {
+            rescorer,
+            inner: collector,
+        };
+        let compared_vectors = vector_index.with_allow_list(scope.allowed.as_ref(), |allowed| {
+            let options = collector.rescorer.search_options(query, allowed);
+            vector_index.index.collect(query.embedding, &options, &mut collector)
+        })?;
+        self.search_work.lock().compared_vectors += compared_vectors;
+        Ok(())
+    }
+
+    /// The similarity between `embedding` and each document's value for `field`, or `None` if it has no such value.
+    pub(crate) fn score_documents(
         &self,
         field: FieldId,
         embedding: &[f32],
-        doc: DocId,
-    ) -> Result<Option<Score>, StateError> {
-        let Some(vector_index) = self.view.vectors.get(&field) else {
-            return Ok(None);
+        docs: &[DocId],
+    ) -> Result<Vec<Option<Score>>, StateError> {
+        let scope = SearchScope::default();
+        let Some(rescorer) = self.rescorer(field, embedding, &scope)? else {
+            return Ok(vec![None; docs.len()]);
         };
-        let Some(version) = self.visible_version(vector_index, doc) else {
-            return Ok(None);
-        };
-        Ok(self
-            .embedding_reader(field)
-            .read_record(doc, version)?
-            .and_then(|record| best_embedding_score(embedding, &record.embeddings)))
+        let versions: Vec<Option<Version>> = docs
+            .iter()
+            .map(|doc| self.visible_version(rescorer.vector_index, *doc))
+            .collect();
+        let visible_versions: Vec<Version> = versions.iter().flatten().copied().collect();
+        let mut scores = rescorer.read_scores(&visible_versions)?.into_iter();
+        Ok(versions
+            .iter()
+            .map(|version| version.and_then(|_| scores.next().flatten()))
+            .collect())
+    }
+
+    /// Whether a document has a value for the vector field `field`. This reads nothing from storage.
+    pub(crate) fn has_embedding(&self, field: FieldId, doc: DocId) -> bool {
+        self.view.vectors.get(&field).is_some_and(|vector_index| {
+            self.visible_version(vector_index, doc)
+                .is_some_and(|version| vector_index.index.contains(version))
+        })
+    }
+
+    /// The total cost of the vector searches on this snapshot so far.
+    pub(crate) fn search_work(&self) -> SearchWork {
+        *self.search_work.lock()
+    }
+
+    /// Creates the rescorer for one search. Returns `None` if no value has been written to `field` yet.
+    fn rescorer<'a>(
+        &'a self,
+        field: FieldId,
+        embedding: &[f32],
+        scope: &'a SearchScope,
+    ) -> Result<Option<Rescorer<'a>>, StateError> {
+        self.ensure_field_not_dropped(field)?;
+        Ok(self.view.vectors.get(&field).map(|vector_index| Rescorer {
+            snapshot: self,
+            scope,
+            vector_index,
+            reader: self.embedding_reader(field),
+            query: Arc::from(embedding),
+            // A slot filter needs the image IDs. They are also read if the index has no IVF segments: nearly all of its
+            // candidates then become hits, whose IDs are needed anyway.
+            should_read_ids: self.slot_filter.is_some() || !vector_index.index.has_sealed_segments(),
+        }))
     }
 
     /// The newest version of a document's embeddings that is visible in this snapshot.

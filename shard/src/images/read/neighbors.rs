@@ -14,7 +14,7 @@ use omma_common::ids::FieldId;
 use omma_common::plan::fusion::Score;
 use omma_common::topk::Ranked;
 use omma_index::attributes::Selection;
-use omma_index::dot;
+use omma_index::{SearchOptions, dot};
 use omma_proto::internal::v1::StoredCollection;
 
 use super::snapshot::ReadSnapshot;
@@ -52,6 +52,27 @@ pub(crate) struct SearchScope {
     /// Limits the number of extra candidates that are considered because they tie with the last hit. See
     /// `GroupQuery.max_ties`.
     pub(crate) max_ties: Option<u32>,
+}
+
+impl SearchScope {
+    /// Returns the part of the scope that is in `selection`.
+    pub(crate) fn intersection(&self, selection: &Selection) -> Self {
+        let allowed = match &self.allowed {
+            Some(allowed) => allowed.intersection(selection),
+            None => selection.clone(),
+        };
+        Self {
+            allowed: Some(allowed),
+            excluded_docs: self.excluded_docs.clone(),
+            ..*self
+        }
+    }
+
+    /// The maximum number of extra candidates that are rescored because they tie with the last hit.
+    pub(crate) fn tie_limit(&self) -> usize {
+        let default = SearchOptions::new(0).max_ties;
+        self.max_ties.map_or(default, |limit| default.min(limit as usize))
+    }
 }
 
 /// An image with its exact score.

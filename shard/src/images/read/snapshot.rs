@@ -14,9 +14,11 @@ use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
 use omma_common::schema::values::Values;
 use omma_common::slot::{SlotSet, slot_of};
-use omma_index::attributes::{AttributeIndex, KeyLookup, Selection};
+use omma_index::SearchWork;
+use omma_index::attributes::{AttributeIndex, Boosts, KeyLookup, Selection};
 use omma_proto::internal::v1::{StoredCollection, StoredRecord};
-use omma_proto::v1::Filter;
+use omma_proto::v1::{Boost, Filter};
+use parking_lot::Mutex;
 
 use crate::group::state_machine::StateError;
 use crate::images::replica::data::ReplicaData;
@@ -36,6 +38,8 @@ pub(crate) struct ReadSnapshot {
     pub(super) view: CollectionView,
     /// The slots whose images may be returned. `None` if every image in the group may be returned.
     pub(super) slot_filter: Option<SlotSet>,
+    /// The total cost of the vector searches on this snapshot.
+    pub(super) search_work: Mutex<SearchWork>,
 }
 
 impl ImageState {
@@ -83,6 +87,7 @@ impl ImageState {
             data,
             view,
             slot_filter,
+            search_work: Mutex::default(),
         };
         Ok((snapshot, selected))
     }
@@ -95,6 +100,7 @@ impl ImageState {
             view: data.view(uid)?,
             data,
             slot_filter: None,
+            search_work: Mutex::default(),
         })
     }
 }
@@ -126,6 +132,17 @@ impl FilterEvaluator<'_> {
         self.index.select_with_key_lookup(filter, self.find_doc_id)
     }
 
+    /// The images that have not expired and are in the requested slots, or `None` if that is true of all images.
+    pub(crate) fn select_readable(self, expiry: Option<&Expiry>) -> Option<Selection> {
+        let has_unreadable_images = self.slot_filter.is_some() || self.select_expired(expiry).is_some();
+        has_unreadable_images.then(|| self.select(&Filter::default(), expiry))
+    }
+
+    /// Prepares the evaluation of `boosts` for a search among the `eligible` images, or among all.
+    pub(crate) fn boosts(self, boosts: &[Boost], eligible: Option<&Selection>) -> Boosts {
+        self.index.boosts(boosts, eligible, self.find_doc_id)
+    }
+
     /// The images that match `filter`, have not expired, and are in the requested slots.
     pub(crate) fn select(self, filter: &Filter, expiry: Option<&Expiry>) -> Selection {
         let mut selection = self.select_ignoring_expiry_and_slots(filter);
@@ -154,10 +171,15 @@ impl ReadSnapshot {
     }
 
     /// Whether the read may return the image with this ID.
-    pub(super) fn is_in_requested_slots(&self, id: &str) -> bool {
+    pub(crate) fn is_in_requested_slots(&self, id: &str) -> bool {
         self.slot_filter
             .as_ref()
             .is_none_or(|slots| slots.contains(slot_of(id)))
+    }
+
+    /// Whether the group holds images outside the requested slots.
+    pub(crate) fn has_slot_filter(&self) -> bool {
+        self.slot_filter.is_some()
     }
 
     /// Fails unless all `slots` are writable in this group. Only then can a background job be sure to see all images in
@@ -185,12 +207,6 @@ impl ReadSnapshot {
     /// Looks up the document ID of an image ID.
     pub(crate) fn find_doc_id(&self, id: &str) -> Result<Option<DocId>, StateError> {
         self.images().find_doc_id(id)
-    }
-
-    /// The image ID of a document found in an index, or `None` if the image is outside the requested slots.
-    pub(crate) fn image_id(&self, doc: DocId) -> Result<Option<String>, StateError> {
-        let id = self.images().existing_record(doc)?.id;
-        Ok(self.is_in_requested_slots(&id).then_some(id))
     }
 
     /// Reads a document's values for `fields`.

@@ -7,6 +7,8 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use omma_common::attribute_keys::members;
+use omma_common::attribute_order::{Direction, LAST_SORT_VALUE, sort_value};
 use omma_common::plan::Collapser;
 use omma_common::schema::built_in::ATTRIBUTES;
 use omma_common::slot::{SLOT_COUNT, SlotSet};
@@ -15,8 +17,7 @@ use omma_index::attributes::matches;
 use omma_index::dot;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{Collapse, GroupQuery};
-use omma_proto::v1::attribute_value::Kind;
-use omma_proto::v1::{AttributeValue, Filter, ImageOrder};
+use omma_proto::v1::{Filter, ImageOrder};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -53,16 +54,6 @@ fn list_all_ids(state: &ImageState, options: &ListOptions<'_>) -> Vec<String> {
         let last = page.images.last().unwrap().sort_key.to_vec();
         assert!(last > after, "a page without progress");
         after = last;
-    }
-}
-
-/// A sort key for a number or a timestamp.
-fn sortable(value: Option<&AttributeValue>) -> Option<(u8, f64)> {
-    match value?.kind.as_ref()? {
-        Kind::IntegerValue(n) => Some((0, *n as f64)),
-        Kind::FloatValue(x) => Some((0, *x)),
-        Kind::TimestampValue(t) => Some((1, t.seconds as f64 + f64::from(t.nanos) / 1e9)),
-        _ => None,
     }
 }
 
@@ -119,12 +110,13 @@ fn check_order_by_attribute(
         id_prefix: "",
         ..options
     };
-    let sort_key = |id: &String| sortable(history.model[id].1.get(attribute));
+    let direction = Direction::from_descending(descending);
+    let sort_key = |id: &String| {
+        let value = history.model[id].1.get(attribute)?;
+        Some(sort_value(value, direction).unwrap_or_else(|| LAST_SORT_VALUE.to_vec()))
+    };
     let mut expected: Vec<_> = matching.iter().filter_map(sort_key).collect();
-    expected.sort_by(|a, b| a.partial_cmp(b).unwrap());
-    if descending {
-        expected.reverse();
-    }
+    expected.sort();
 
     let ids = list_all_ids(state, &options);
     let actual: Vec<_> = ids.iter().filter_map(sort_key).collect();
@@ -171,15 +163,8 @@ fn check_counts(history: &History, state: &ImageState, filter: &Filter, attribut
     for counted in &counts.attributes[0].values {
         let wanted = counted.value.as_ref().unwrap();
         let has_value = |id: &&String| {
-            let stored = history.model[*id]
-                .1
-                .get(attribute)
-                .and_then(|value| value.kind.as_ref());
-            match (stored, &wanted.kind) {
-                (Some(Kind::StringListValue(list)), Some(Kind::StringValue(text))) => list.values.contains(text),
-                (Some(Kind::FloatValue(a)), Some(Kind::FloatValue(b))) => a == b,
-                (stored, wanted) => stored == wanted.as_ref(),
-            }
+            let stored = history.model[*id].1.get(attribute);
+            stored.is_some_and(|value| members(value).contains(wanted))
         };
         assert_eq!(
             counted.image_count,

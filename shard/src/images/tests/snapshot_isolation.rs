@@ -88,10 +88,7 @@ fn a_search_of_a_snapshot_is_unaffected_by_later_writes() {
     for (id, score) in &expected {
         let doc = snapshot.find_doc_id(id).unwrap().unwrap();
         assert_eq!(
-            snapshot
-                .score_document(SUPPLIED, &query, doc)
-                .unwrap()
-                .map(|score| score.value),
+            snapshot.score_documents(SUPPLIED, &query, &[doc]).unwrap()[0].map(|score| score.value),
             Some(*score),
             "{id}"
         );

@@ -172,14 +172,9 @@ fn an_update_is_idempotent_and_affects_only_its_collection() {
     };
     let update = || {
         Command::UpdateCollection(UpdateCollection {
-            tenant: None,
             name: "a".into(),
             expiry_attribute: Some("end".into()),
-            image_url: None,
-            text_attributes: None,
-            target_recall: None,
-            keep_gps: false,
-            default_field: None,
+            ..UpdateCollection::default()
         })
     };
     run(&mut metadata, 2, expiring("a"));

@@ -11,7 +11,7 @@ fn attributes(pairs: &[(&str, AttributeValue)]) -> Attributes {
 }
 
 fn parse(text: &str) -> Result<AttributeTable, String> {
-    super::parse(text, &StringColumns::new())
+    super::parse(text, &ColumnTypes::new())
 }
 
 /// Returns the attributes of one image, and the summary of how the table was parsed.
@@ -154,7 +154,7 @@ fn row_without_id_is_skipped() {
 fn column_can_be_forced_to_strings() {
     let table = super::parse(
         "id,sku\na,417\nb,n/a\n",
-        &[("sku".to_owned(), "as it was".to_owned())].into(),
+        &[("sku".to_owned(), (AttributeType::String, "as it was".to_owned()))].into(),
     )
     .unwrap();
     assert_eq!(table.rows[0].1, attributes(&[("sku", string("417"))]));

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use omma_common::words;
+use omma_text::tokenize;
 
 // All words are in the form that keyword search uses: lowercase and without accents.
 
@@ -54,7 +54,7 @@ impl FileName {
         let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
 
         let mut file_name = stem(name).map(Self::from_stem).unwrap_or_default();
-        file_name.is_in_temporary_folder = words::tokenize_query(folder)
+        file_name.is_in_temporary_folder = tokenize(folder)
             .iter()
             .any(|word| contains(TEMPORARY_FOLDER_WORDS, word));
         file_name
@@ -70,7 +70,7 @@ impl FileName {
         let mut terms: BTreeSet<String> = text.chars().filter(|c| is_emoji(*c)).map(String::from).collect();
         let mut numbers = Vec::new();
         let mut variant_labels = BTreeSet::new();
-        for word in words::tokenize_query(&without_machine_tokens(&text)) {
+        for word in tokenize(&without_machine_tokens(&text)) {
             if contains(COPY_WORDS, &word) {
                 is_marked_as_copy = true;
             } else if word.len() == 1 || contains(SIZE_WORDS, &word) {

@@ -129,6 +129,7 @@ fn entry_count(image: &pb::NewImage) -> usize {
         .chain(image.file_attributes.values())
         .map(|value| match &value.kind {
             Some(pb::attribute_value::Kind::StringListValue(list)) => list.values.len().max(1),
+            Some(pb::attribute_value::Kind::NumberListValue(list)) => list.values.len().max(1),
             _ => 1,
         });
     values.sum::<usize>() + image.embeddings.len() + image.boxes.len() + image.update_mask.len()

@@ -1,4 +1,4 @@
-//! Handles an upsert that fails validation but may be a retry.
+//! Handles an upsert or an attribute update that fails validation but may be a retry.
 //!
 //! A request can become invalid after its first attempt has succeeded, for example if a field is dropped. The retry
 //! must then get the results of the first attempt, which the shard groups have saved, instead of a validation error.
@@ -9,11 +9,10 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use omma_common::error::ApiError;
-use omma_common::schema::image::replay_record;
 use omma_proto::internal::v1 as node;
-use omma_proto::v1::{self as pb, NewImage, WriteResult};
+use omma_proto::v1::{self as pb, WriteResult};
 
-use super::{GroupBatch, merge_batch_results, request_id_for_part, split_into_batches};
+use super::{GroupBatch, ImageWrite, merge_batch_results, request_id_for_part, split_into_batches};
 use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
@@ -29,14 +28,14 @@ const REPLAY_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) async fn replay_or_reject(
     context: &Context,
     collection: &Collection,
-    images: &[NewImage],
+    images: &[impl ImageWrite],
     write_id: &WriteId,
     rejection: ApiError,
 ) -> Result<pb::UpsertImagesResponse, ApiError> {
     // There can be no saved results if the request has no request ID, or if an image ID is invalid. Image digests are
     // only computed for requests with a request ID, so their absence shows that the client sent none.
     let has_digests = write_id.image_digests.len() == images.len();
-    if !has_digests || images.iter().any(|image| validate::image_id("id", &image.id).is_err()) {
+    if !has_digests || images.iter().any(|image| validate::image_id("id", image.id()).is_err()) {
         return Err(rejection);
     }
 
@@ -51,7 +50,7 @@ pub(crate) async fn replay_or_reject(
             records: batch
                 .positions
                 .iter()
-                .map(|position| replay_record(&images[*position], &write_id.image_digests[*position]))
+                .map(|position| images[*position].replay_record(&write_id.image_digests[*position]))
                 .collect(),
             request_id: request_id_for_part(&write_id.request_id, batch.part),
             client: context.client.0,

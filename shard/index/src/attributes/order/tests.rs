@@ -1,18 +1,25 @@
 use std::collections::BTreeMap;
 
-use omma_proto::v1::AttributeValue;
+use omma_common::attribute_order::sort_value;
 use omma_proto::v1::attribute_value::Kind;
+use omma_proto::v1::{AttributeValue, NumberList, StringList};
 use proptest::prelude::*;
 
 use super::*;
 
 fn values() -> impl Strategy<Value = Kind> {
+    // Some strings are truncated in the index, possibly in the middle of a character.
+    let text = "(a{126})?[abé]{0,3}";
     let near = (1i64 << 53) - 3..(1 << 53) + 3;
     prop_oneof![
         prop_oneof![-3i64..3, near.clone(), Just(i64::MIN), Just(i64::MAX)].prop_map(Kind::IntegerValue),
         prop_oneof![Just(-0.0), Just(0.5), -3f64..3.0, near.prop_map(|n| n as f64)].prop_map(Kind::FloatValue),
         (-2i64..2, 0..2).prop_map(|(seconds, nanos)| Kind::TimestampValue(prost_types::Timestamp { seconds, nanos })),
-        Just(Kind::BoolValue(true)),
+        any::<bool>().prop_map(Kind::BoolValue),
+        text.prop_map(Kind::StringValue),
+        prop::collection::vec(text, 0..4).prop_map(|values| Kind::StringListValue(StringList { values })),
+        prop::collection::vec((-3i32..3).prop_map(f64::from), 0..4)
+            .prop_map(|values| Kind::NumberListValue(NumberList { values })),
     ]
 }
 
@@ -46,8 +53,10 @@ proptest! {
         };
         let indexes = [index(&mut (0..kinds.len())), index(&mut (0..kinds.len()).rev())];
         let live = (0..kinds.len()).filter(|i| !removed.contains(i));
-        let mut all: Vec<_> = live.filter_map(|i| Some((to_sortable_tuple(Scalar::from_value(&value(i))?), i.to_string()))).collect();
-        all.sort_by(|a, b| if descending { b.0.cmp(&a.0) } else { a.0.cmp(&b.0) }.then(a.1.cmp(&b.1)));
+        let direction = Direction::from_descending(descending);
+        let encode = |i: usize| sort_value(&value(i), direction).unwrap_or_else(|| LAST_SORT_VALUE.to_vec());
+        let mut all: Vec<_> = live.map(|i| [encode(i), i.to_string().into_bytes()]).collect();
+        all.sort();
         let mut listed = Vec::new();
         let mut after = Vec::new();
         for index in indexes.iter().cycle() {
@@ -55,9 +64,9 @@ proptest! {
             prop_assert!(page.len() <= count);
             let Some((last, _)) = page.last() else { break };
             after.clone_from(last);
-            listed.extend(page.into_iter().map(|(sort_key, _)| sort_key[SORT_VALUE_BYTES..].to_vec()));
+            listed.extend(page.into_iter().map(|(sort_key, _)| sort_key));
         }
-        prop_assert_eq!(listed, all.into_iter().map(|(_, id)| id.into_bytes()).collect::<Vec<_>>());
+        prop_assert_eq!(listed, all.into_iter().map(|value_and_id| value_and_id.concat()).collect::<Vec<_>>());
     }
 }
 
@@ -123,20 +132,4 @@ proptest! {
         let expected = ids.iter().filter(|id| id.starts_with('a') && !id.ends_with("bb")).cloned();
         prop_assert_eq!(listed, expected.collect::<Vec<_>>());
     }
-}
-
-#[test]
-fn integers_and_floats_sort_together() {
-    let all = [
-        Scalar::Integer(3),
-        Scalar::Float(Float(3.5)),
-        Scalar::Integer(4),
-        Scalar::Integer((1 << 53) + 1),
-    ];
-    let sorted = all.map(to_sortable_tuple);
-    assert!(sorted.is_sorted(), "{sorted:?}");
-    assert_eq!(
-        to_sortable_tuple(Scalar::Integer(3)),
-        to_sortable_tuple(Scalar::Float(Float(3.0)))
-    );
 }

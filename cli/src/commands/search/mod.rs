@@ -6,38 +6,46 @@
 //! A collection stores each model's embeddings in a named field, so `--model` and `--field` mean the same. Hidden
 //! duplicates are images that searches normally omit, because a better copy is shown in their place.
 
-use std::path::{Path, PathBuf};
+mod boosts;
+mod explanation;
+mod keywords;
+mod output;
+mod result_set;
+mod targets;
 
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use omma_client::proto::weighted_target::Target;
-use omma_client::proto::{
-    BoundingBox, Consistency, Embedding, Filter, GroupBy, Query, SearchResponse, SearchTimings, WeightedField,
-};
+use omma_client::proto::{BoundingBox, Consistency, Filter, GroupBy, Query, WeightedField};
 use omma_client::{SearchOptions, filter, query};
 use omma_common::boxes;
 use omma_common::error::Reason;
 use omma_common::ids::check_collection_name;
 use omma_common::limits::{DEFAULT_K, MAX_K};
-use omma_sync::{ImageSizeLimits, scale_to_fit};
+use omma_sync::ImageSizeLimits;
 use serde_json::json;
 
+use self::boosts::BoostArgs;
+use self::keywords::KeywordArgs;
+pub(crate) use self::keywords::expand_exclusions;
+use self::output::render_text;
+use self::result_set::ResultSetArgs;
+pub(super) use self::result_set::parse_order_by;
+pub(super) use self::targets::parse_embedding;
+use self::targets::{TargetArgs, build_query, read_targets, shrink_images};
 use super::hit_table::hit_table;
-use super::query_args::{self, PathKind};
 use super::{Context, duplicates, model_advice, nothing_found};
 use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::originals::print_paths;
-use crate::text::{duration_from_proto, format_duration};
-
-/// The weight of every target that is not negative.
-const POSITIVE_WEIGHT: f32 = 1.0;
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("target").required(true).multiple(true), after_long_help = filter_help())]
 pub(crate) struct SearchArgs {
     #[command(flatten)]
     target: TargetArgs,
+    #[command(flatten)]
+    keyword_args: KeywordArgs,
     #[command(flatten)]
     collection_arg: CollectionArg,
     /// Model or field to search. Defaults to the collection's default field.
@@ -115,7 +123,7 @@ pub(crate) struct SearchArgs {
     #[arg(long, conflicts_with_all = [
         "fields", "k", "min_score", "min_relevance", "only_matches", "accuracy", "group_by", "distinct", "diverse",
         "filter", "consistency", "allow_partial", "crop", "without_regions", "page_token", "attribute_names",
-        "thumbnails",
+        "thumbnails", "KeywordArgs", "BoostArgs", "ResultSetArgs", "explain",
     ])]
     copies: bool,
     /// Only return images that match this filter, such as "color = 'red' and price < 10". See below for the syntax.
@@ -128,10 +136,19 @@ pub(crate) struct SearchArgs {
     #[arg(long)]
     allow_partial: bool,
     /// Print only file paths, one per line. The folder must have been indexed from this machine.
-    #[arg(long, conflicts_with_all = ["copies", "json"])]
+    #[arg(long, conflicts_with_all = ["copies", "json", "facets", "total", "explain"])]
     paths: bool,
+    /// Show the parts of each hit's score, and the work of each step of the search.
+    ///
+    /// Boosts are listed in this order: --boost, --boost-value, --boost-recent, --boost-near.
+    #[arg(long)]
+    explain: bool,
     #[command(flatten)]
     page: PageArgs,
+    #[command(flatten)]
+    boosts: BoostArgs,
+    #[command(flatten)]
+    result_set: ResultSetArgs,
 }
 
 /// Options for pagination, and for the data that is returned with each hit.
@@ -146,39 +163,6 @@ pub(super) struct PageArgs {
     /// Include base64-encoded thumbnails in the --json output.
     #[arg(long)]
     pub(super) thumbnails: bool,
-}
-
-/// The targets of a search: image files, text, stored images or embeddings. Several targets form a weighted sum.
-#[derive(Debug, Args)]
-struct TargetArgs {
-    /// Words to search for, or image files to search with.
-    ///
-    /// Words match image content, recognized text and file names. An argument that looks like a path, such as dog.jpg
-    /// or ./dog, must be an existing file.
-    #[arg(group = "target", value_name = "TEXT|IMAGE")]
-    query: Vec<PathBuf>,
-    /// Search for this text, even if it looks like a path. May be repeated.
-    #[arg(long, short, group = "target", value_name = "TEXT")]
-    text: Vec<String>,
-    /// Find images similar to this stored image.
-    #[arg(long, group = "target", value_name = "ID")]
-    id: Vec<String>,
-    /// Find images similar to this embedding: a file of numbers, as a JSON array or separated by spaces, commas or line
-    /// breaks.
-    #[arg(long, group = "target", value_name = "FILE")]
-    embedding: Vec<PathBuf>,
-    /// Avoid images similar to this image file.
-    #[arg(long, value_name = "IMAGE")]
-    negative: Vec<PathBuf>,
-    /// Avoid images that match this text.
-    #[arg(long, value_name = "TEXT")]
-    negative_text: Vec<String>,
-    /// Avoid images similar to this stored image.
-    #[arg(long, value_name = "ID")]
-    negative_id: Vec<String>,
-    /// Weight of each --negative, --negative-text and --negative-id. All other targets have weight 1.
-    #[arg(long, value_name = "WEIGHT", default_value_t = 0.5, value_parser = float_in_range(0.1, 100.0))]
-    negative_weight: f32,
 }
 
 /// Returns the parser for `--consistency`.
@@ -204,7 +188,7 @@ pub(super) fn consistency_parser() -> impl TypedValueParser<Value = Consistency>
 fn filter_help() -> String {
     format!(
         "Filters (--where):\n{}\n\n\
-         Numbers are compared by value, so 3 equals 3.0. A list of strings matches each of its elements.\n\
+         Numbers are compared by value, so 3 equals 3.0. A list matches each of its elements.\n\
          Comparisons with a missing attribute or a different type are false, except that \"a != 1\" also\n\
          matches images without a.",
         filter::GRAMMAR
@@ -216,11 +200,13 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     let has_text = targets
         .iter()
         .any(|(target, weight)| *weight > 0.0 && matches!(target, Target::Text(_)));
-    if !has_text && (args.text_weight.is_some() || args.no_parse_dates) {
-        return Err(CliError::Usage(
-            "--text-weight and --no-parse-dates need a text query".into(),
-        ));
+    if !has_text && args.no_parse_dates {
+        return Err(CliError::Usage("--no-parse-dates needs a text query".into()));
     }
+    if !has_text && args.keyword_args.keywords.is_none() && args.text_weight.is_some() {
+        return Err(CliError::Usage("--text-weight needs a text query or --keywords".into()));
+    }
+    let keywords = args.keyword_args.resolve(&mut targets);
 
     shrink_images(&mut targets, ImageSizeLimits::default()).await;
     if args.copies {
@@ -245,8 +231,12 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
             attribute,
             max_hits: args.group_size,
         }),
+        keywords,
+        boosts: args.boosts.into_boosts(),
+        explain: args.explain,
         ..build_query(targets.clone(), args.crop, args.k)?
     };
+    args.result_set.apply_to(&mut query);
 
     let omma = context.connect().await?;
     let options = SearchOptions {
@@ -299,15 +289,21 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
             .print_result(render_json, || render_text(&response, format!("{reason}\n"), advice));
     }
 
-    // If no hit has the --group-by attribute, its name may be misspelled.
+    // The server reports the attributes of boosts, facets and sorting that no image has, but not that of --group-by.
+    let mut suspect_attributes: Vec<_> = response
+        .unknown_attributes
+        .iter()
+        .map(|name| (name.as_str(), None))
+        .collect();
     if let Some(GroupBy { attribute, .. }) = &query.group_by
         && !response
             .hits
             .iter()
             .any(|hit| hit.attributes.contains_key(attribute) || hit.file_attributes.contains_key(attribute))
     {
-        nothing_found::print_attribute_hint(&omma, collection, vec![(attribute.as_str(), None)]).await?;
+        suspect_attributes.push((attribute.as_str(), None));
     }
+    nothing_found::print_attribute_hint(&omma, collection, suspect_attributes).await?;
 
     context.output.print_result(
         || json!(response),
@@ -315,102 +311,8 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     )
 }
 
-/// Builds the query for `targets`. `crop` applies to the query image, so it requires exactly one image with a positive
-/// weight among the targets.
-fn build_query(targets: Vec<(Target, f32)>, crop: Option<BoundingBox>, k: u32) -> Result<Query, CliError> {
-    let is_positive_image =
-        |(target, weight): &(Target, f32)| *weight > 0.0 && matches!(target, Target::Image(_) | Target::ImageId(_));
-    let image_indexes: Vec<_> = (0..targets.len())
-        .filter(|index| is_positive_image(&targets[*index]))
-        .collect();
-    let mut query = query::targets(targets, k);
-    if crop.is_none() {
-        return Ok(query);
-    }
-
-    let [image_index] = image_indexes[..] else {
-        return Err(CliError::Usage("--box needs exactly one image or --id".into()));
-    };
-    // A query with a single target stores that target and its box directly, and leaves the `targets` list empty.
-    if query.targets.is_empty() {
-        query.r#box = crop;
-    } else {
-        query.targets[image_index].r#box = crop;
-    }
-    Ok(query)
-}
-
 pub(super) fn parse_box(text: &str) -> Result<BoundingBox, String> {
     boxes::parse(text).map_err(|problem| format!("it {problem}"))
-}
-
-/// Reads the files that `args` names, and returns each target with its weight.
-async fn read_targets(args: TargetArgs) -> Result<Vec<(Target, f32)>, CliError> {
-    let positional = query_args::classify(args.query, PathKind::from_path).map_err(CliError::Usage)?;
-    let negative_weight = -args.negative_weight;
-    let mut targets = Vec::new();
-    let positive_files = positional.files.iter().map(|path| (path, POSITIVE_WEIGHT));
-    let negative_files = args.negative.iter().map(|path| (path, negative_weight));
-    for (path, weight) in positive_files.chain(negative_files) {
-        let bytes = tokio::fs::read(path).await.map_err(CliError::read_error(path))?;
-        targets.push((Target::Image(bytes.into()), weight));
-    }
-    for path in &args.embedding {
-        let text = tokio::fs::read_to_string(path)
-            .await
-            .map_err(CliError::read_error(path))?;
-        targets.push((
-            Target::Embedding(Embedding {
-                values: parse_embedding(&text, path)?,
-            }),
-            POSITIVE_WEIGHT,
-        ));
-    }
-
-    let texts = positional.text.into_iter().chain(args.text);
-    targets.extend(texts.map(|text| (Target::Text(text), POSITIVE_WEIGHT)));
-    targets.extend(args.id.into_iter().map(|id| (Target::ImageId(id), POSITIVE_WEIGHT)));
-    targets.extend(
-        args.negative_text
-            .into_iter()
-            .map(|text| (Target::Text(text), negative_weight)),
-    );
-    targets.extend(
-        args.negative_id
-            .into_iter()
-            .map(|id| (Target::ImageId(id), negative_weight)),
-    );
-    Ok(targets)
-}
-
-/// Scales down the image files that exceed `limits`.
-async fn shrink_images(targets: &mut [(Target, f32)], limits: ImageSizeLimits) {
-    for (target, _) in targets {
-        let Target::Image(image) = target else { continue };
-        let original = image.clone();
-        // If decoding fails, the file is sent unchanged, and the server reports the error.
-        if let Ok(scaled_image) = tokio::task::spawn_blocking(move || scale_to_fit(original, &limits)).await {
-            *image = scaled_image;
-        }
-    }
-}
-
-/// Parses numbers in a JSON array, or separated by spaces, commas and line breaks.
-pub(super) fn parse_embedding(text: &str, path: &Path) -> Result<Vec<f32>, CliError> {
-    let parse_number = |word: &str| {
-        word.parse::<f32>()
-            .map_err(|_| CliError::Usage(format!("{}: {word:?} is not a number", path.display())))
-    };
-    let inner = text.trim().trim_start_matches('[').trim_end_matches(']');
-    let words = inner
-        .split(|c: char| c.is_whitespace() || c == ',')
-        .filter(|word| !word.is_empty());
-    let values = words.map(parse_number).collect::<Result<Vec<f32>, _>>()?;
-    if values.is_empty() {
-        Err(CliError::Usage(format!("{} holds no numbers", path.display())))
-    } else {
-        Ok(values)
-    }
 }
 
 /// Parses `NAME` or `NAME:WEIGHT`.
@@ -429,120 +331,17 @@ pub(crate) fn parse_weighted_field(text: &str) -> Result<WeightedField, String> 
     })
 }
 
+fn parse_number(text: &str) -> Result<f64, String> {
+    match text.trim().parse::<f64>() {
+        Ok(number) if number.is_finite() => Ok(number),
+        _ => Err(format!("{text:?} is not a number")),
+    }
+}
+
 /// Returns a parser for a number from `min` to `max`, inclusive.
 pub(crate) fn float_in_range(min: f32, max: f32) -> impl Fn(&str) -> Result<f32, String> + Clone {
     move |text| match text.parse::<f32>() {
         Ok(number) if (min..=max).contains(&number) => Ok(number),
         _ => Err(format!("must be a number from {min} to {max}")),
-    }
-}
-
-/// Appends the response's warnings, `advice`, timings and shard group failures to `body`, which shows the hits.
-fn render_text(response: &SearchResponse, body: String, advice: Option<String>) -> String {
-    let mut out = body;
-    if !response.unknown_words.is_empty() {
-        let words = response.unknown_words.join(", ");
-        out.push_str(&format!("\nUnknown words, ignored: {words}.\n"));
-    }
-    if let Some(advice) = advice {
-        out.push_str(&format!("\n{advice}\n"));
-    }
-
-    if let Some(parsed_query) = &response.parsed_query {
-        out.push_str(&super::parsed_query::explain(parsed_query));
-    }
-    for warning in super::missing_counts::warnings(&response.missing_counts) {
-        out.push_str(&format!("\n{warning}\n"));
-    }
-    if let Some(timings) = &response.timings {
-        out.push_str(&format!("\n{}\n", format_timings(timings)));
-    }
-    if let Some(coverage) = &response.coverage
-        && coverage.successful_groups < coverage.total_groups
-    {
-        let successful_groups = coverage.successful_groups;
-        let total = coverage.total_groups;
-        out.push_str(&format!(
-            "Partial: {successful_groups} of {total} shard groups responded.\n"
-        ));
-        for failure in &coverage.failures {
-            out.push_str(&format!("  group {}: {}\n", failure.group_id, failure.message));
-        }
-    }
-    out
-}
-
-/// Formats the total latency and its breakdown on one line. Steps with zero duration are omitted.
-fn format_timings(timings: &SearchTimings) -> String {
-    let format_step = |name: &str, value: &Option<prost_types::Duration>| {
-        let elapsed = duration_from_proto(value.as_ref());
-        (!elapsed.is_zero()).then(|| format!("{name} {}", format_duration(elapsed)))
-    };
-    let join_steps = |steps: &[Option<String>], prefix: &str, suffix: &str| {
-        let steps = steps.iter().flatten().cloned().collect::<Vec<_>>().join(", ");
-        if steps.is_empty() {
-            steps
-        } else {
-            format!("{prefix}{steps}{suffix}")
-        }
-    };
-
-    let encode_steps = [
-        format_step("decode", &timings.decode),
-        format_step("wait", &timings.encode_queue),
-        format_step("model", &timings.inference),
-    ];
-    let encode = format_step("encode", &timings.encode).map(|text| text + &join_steps(&encode_steps, " (", ")"));
-    let steps = join_steps(
-        &[
-            encode,
-            format_step("shard groups", &timings.fan_out),
-            format_step("merge", &timings.merge),
-            format_step("verification", &timings.rerank),
-        ],
-        ": ",
-        "",
-    );
-    format!(
-        "Took {}{steps}.",
-        format_duration(duration_from_proto(timings.total.as_ref()))
-    )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn embeddings_are_parsed_from_json_arrays_and_plain_numbers() {
-        let path = Path::new("e.json");
-        for text in ["[1, -2.5,3e-1]", "1 -2.5 0.3", "1\n-2.5\n0.3\n", " [ 1,-2.5 , 0.3 ] "] {
-            assert_eq!(parse_embedding(text, path).unwrap(), [1.0, -2.5, 0.3], "{text:?}");
-        }
-        for bad in ["", "[]", "1 two 3"] {
-            assert!(parse_embedding(bad, path).is_err(), "{bad:?}");
-        }
-    }
-
-    #[test]
-    fn steps_with_zero_duration_are_omitted() {
-        let ms = |n: i32| {
-            Some(prost_types::Duration {
-                seconds: 0,
-                nanos: n * 1_000_000,
-            })
-        };
-        let timings = SearchTimings {
-            total: ms(12),
-            encode: ms(10),
-            inference: ms(9),
-            fan_out: ms(2),
-            ..SearchTimings::default()
-        };
-        let text = format_timings(&timings);
-        assert_eq!(
-            text,
-            "Took 12.0 ms: encode 10.0 ms (model 9.00 ms), shard groups 2.00 ms."
-        );
     }
 }

@@ -1,0 +1,46 @@
+//! Text analysis and BM25 scoring for keyword search. docs/internals/keyword-search.md explains the design.
+//!
+//! | Step | Entry point |
+//! |---|---|
+//! | Analyze an attribute for indexing, in any language | [`Document`] |
+//! | Turn a query string into terms | [`QueryAnalyzer`] |
+//! | Find the indexed words that a term matches | [`TermExpander`] |
+//! | Add the collection's statistics to a query | [`merge_statistics`], [`apply_statistics`] |
+//! | Score matches | [`Bm25`]; [`Scorer`] for one image without an index |
+//! | Evaluate a `has words` filter | [`required_words`], [`contains_all_words`] |
+
+#![forbid(unsafe_code)]
+
+mod analyzer;
+mod bm25;
+mod document;
+mod expansion;
+mod filter;
+mod languages;
+mod normalize;
+mod scorer;
+mod settings;
+mod spellings;
+mod statistics;
+mod synonyms;
+mod syntax;
+mod tokenizer;
+mod typos;
+mod vocabulary;
+
+#[cfg(test)]
+mod tests;
+
+pub use analyzer::QueryAnalyzer;
+pub use bm25::{Bm25, FieldNorm, HYBRID_MIN_SCORE, TermMatch};
+pub use document::Document;
+pub use expansion::{MatchKind, TermExpander};
+pub use filter::{contains_all_words, required_words};
+pub use languages::validate_languages;
+pub use scorer::{ImageScore, Scorer};
+pub use settings::{parse_text_attribute, searched_attributes};
+pub use statistics::{apply_statistics, fallback_term, merge_statistics};
+pub use synonyms::validate_synonyms;
+pub use syntax::{Clause, parse_clauses, without_exclusions};
+pub use tokenizer::{MAX_TOKEN_BYTES, tokenize};
+pub use vocabulary::{Phrase, Vocabulary};

@@ -1,0 +1,192 @@
+//! Builds the retrievers of a plan: embeds the query's targets, and combines the result with its keywords.
+
+use futures::future::{join, join_all};
+use omma_common::error::{ApiError, Reason};
+use omma_common::plan;
+use omma_common::schema::FieldView;
+use omma_proto::internal::v1::ScoreScale;
+use omma_proto::v1 as pb;
+use omma_proto::v1::weighted_target::Target;
+
+use super::encode::{EncodedQuery, QueryEncoder};
+use super::field_selection::select_fields;
+use super::inputs::positive_text;
+use super::keywords::Keywords;
+use super::{Plan, QueryInputs, StatisticsSource, retrievers};
+use crate::router::GroupReader;
+use crate::validate::QueryTarget;
+
+/// Converts scores to relevance for a query that has only a date or exclusions. All of its hits score 1. That is so far
+/// above this match threshold that their relevance is 1 too.
+const MATCH_ALL_SCALE: ScoreScale = ScoreScale {
+    unrelated_score: 0.0,
+    match_threshold: 0.1,
+};
+/// The errors with which a field reports that it cannot embed a text.
+const TEXT_UNSUPPORTED_REASONS: [Reason; 3] = [Reason::NoEncoder, Reason::VectorSpaceMismatch, Reason::InvalidArgument];
+
+/// A plan that has its retrievers, and what the planner needs in order to add the stages.
+pub(super) struct HybridPlan<'a> {
+    /// The plan has no retrievers if nothing can be searched. Its filter covers only the date in the query text.
+    pub(super) plan: Plan,
+    /// The query as embedded for each searched field. Empty if the plan has no semantic part.
+    pub(super) encodings: Vec<EncodedQuery<'a>>,
+    /// The field in which hits are compared with each other.
+    pub(super) primary_field: Option<FieldView<'a>>,
+    /// Whether the plan also searches regions: parts of the stored images that have their own embeddings.
+    pub(super) with_regions: bool,
+}
+
+/// Embeds the targets while it collects the keyword statistics, and builds the retrievers from both. `path` is the
+/// query's location in the request.
+///
+/// # Errors
+/// Fails if the statistics are unavailable, or if a target cannot be embedded and keyword search cannot replace it.
+pub(super) async fn build<'a>(
+    reader: GroupReader<'a>,
+    path: &str,
+    query: &pb::Query,
+    inputs: &QueryInputs,
+    statistics: &StatisticsSource<'_>,
+) -> Result<HybridPlan<'a>, ApiError> {
+    let targets = &inputs.targets;
+    // Regions do not improve the results of a text query, and text scores are calibrated on whole images.
+    let with_regions = !query.without_regions && targets.iter().any(is_positive_example);
+    let supports_text = |field: FieldView| {
+        let traits = reader.context.cluster().model_traits(field);
+        traits.is_none_or(|traits| traits.supports_text)
+    };
+    let fields = select_fields(path, reader.collection, &query.fields, targets, supports_text)?;
+
+    let pending_encodings = encode(reader, path, &fields, targets, with_regions);
+    let (encodings, totals) = Box::pin(join(pending_encodings, statistics.get(reader, inputs))).await;
+    let common_words = common_words(encodings.as_deref().unwrap_or_default());
+    let keywords = inputs.keywords.clone().zip(totals?);
+    let keywords = keywords.map(|(keywords, totals)| keywords.with_statistics(totals, &common_words));
+
+    let (mut plan, encodings) = match encodings {
+        Ok(_) if targets.is_empty() => (plan_without_targets(inputs, keywords), Vec::new()),
+        Ok(encodings) => combine(encodings, keywords, with_regions),
+        Err(error) => (fall_back_to_keywords(error, targets, keywords)?, Vec::new()),
+    };
+    plan.query.filter.clone_from(&inputs.date_filter);
+    plan.query.excluded_keywords.clone_from(&inputs.excluded_keywords);
+    plan.parsed_query.clone_from(&inputs.parsed_query);
+    plan.keyword_statistics = statistics.for_page_token(inputs);
+    if query.explain && inputs.keywords.is_some() {
+        plan.steps.extend(statistics.step());
+    }
+
+    let encoded_field = encodings.first().map(|encoding| encoding.field);
+    Ok(HybridPlan {
+        plan,
+        encodings,
+        primary_field: encoded_field.or(fields.first().map(|(field, _)| *field)),
+        with_regions,
+    })
+}
+
+fn is_positive_example(target: &QueryTarget) -> bool {
+    target.weight > 0.0 && !matches!(target.input, Target::Text(_))
+}
+
+/// Returns the query words that a text encoder considers everyday vocabulary.
+fn common_words(encodings: &[EncodedQuery]) -> Vec<String> {
+    let words = encodings.iter().flat_map(|encoding| &encoding.details.common_words);
+    words.cloned().collect()
+}
+
+/// Plans a query that has nothing to embed. Without keywords, it returns all images that its date and exclusions allow.
+fn plan_without_targets(inputs: &QueryInputs, keywords: Option<Keywords>) -> Plan {
+    if let Some(keywords) = keywords {
+        return keywords.into_plan();
+    }
+    if inputs.date_filter.is_none() && inputs.excluded_keywords.is_none() {
+        return Plan::default();
+    }
+
+    let all_images = plan::filter_retriever(pb::Filter::default());
+    Plan {
+        query: plan::single_retriever_query(all_images, Plan::UNSET_LIMIT),
+        scale: Some(MATCH_ALL_SCALE),
+        ..Plan::default()
+    }
+}
+
+/// Combines the semantic and keyword retrievers. Uses only the keywords if no model knows any word of the text. Also
+/// returns the encodings that the plan uses.
+fn combine(
+    encodings: Vec<EncodedQuery<'_>>,
+    keywords: Option<Keywords>,
+    with_regions: bool,
+) -> (Plan, Vec<EncodedQuery<'_>>) {
+    let mut plan = retrievers::semantic_plan(&encodings, with_regions);
+    if encodings.iter().all(EncodedQuery::has_only_unknown_words) {
+        let keyword_plan = Plan {
+            unknown_words: plan.unknown_words,
+            timings: plan.timings,
+            ..keywords.map(Keywords::into_plan).unwrap_or_default()
+        };
+        return (keyword_plan, Vec::new());
+    }
+
+    if let Some(keywords) = keywords {
+        keywords.add_to(&mut plan);
+    }
+    (plan, encodings)
+}
+
+/// Plans a keyword search for a text query that no model can embed. Returns `error` for any other query.
+fn fall_back_to_keywords(
+    error: ApiError,
+    targets: &[QueryTarget],
+    keywords: Option<Keywords>,
+) -> Result<Plan, ApiError> {
+    let is_text_only = targets.iter().all(|target| positive_text(target).is_some());
+    match keywords {
+        Some(keywords) if is_text_only && TEXT_UNSUPPORTED_REASONS.contains(&error.reason) => Ok(Plan {
+            encoding_error: Some(error),
+            ..keywords.into_plan()
+        }),
+        _ => Err(error),
+    }
+}
+
+/// Encodes the query for each of `fields`. Returns at least one encoding, unless `targets` is empty.
+async fn encode<'a>(
+    reader: GroupReader<'a>,
+    path: &str,
+    fields: &[(FieldView<'a>, f32)],
+    targets: &[QueryTarget],
+    with_regions: bool,
+) -> Result<Vec<EncodedQuery<'a>>, ApiError> {
+    if targets.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let encoders: Vec<_> = fields
+        .iter()
+        .map(|&(field, weight)| QueryEncoder {
+            reader,
+            field,
+            weight,
+            with_regions,
+        })
+        .collect();
+    let pending_encodings: Vec<_> = encoders.iter().map(|encoder| encoder.encode(path, targets)).collect();
+    let mut encodings = join_all(pending_encodings).await;
+
+    // If any model understands the query, skip the models that know none of its words or have no text encoder. A model
+    // without a text encoder fails with `InvalidArgument`.
+    if encodings
+        .iter()
+        .flatten()
+        .any(|encoding| !encoding.has_only_unknown_words())
+    {
+        encodings.retain(|result| match result {
+            Ok(encoding) => !encoding.has_only_unknown_words(),
+            Err(error) => error.reason != Reason::InvalidArgument,
+        });
+    }
+    encodings.into_iter().collect()
+}

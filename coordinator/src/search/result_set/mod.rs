@@ -1,0 +1,214 @@
+//! Computes a query's total, facets and sort order from its *result set*: its best hits, up to `Query.max_total`.
+//!
+//! The search has two phases, like Elasticsearch's query-then-fetch. The first retrieves a *summary* of each hit in the
+//! result set, which has only the ID, the score and the attributes to count or sort by. The second fetches the complete
+//! hits of one page by ID. Both phases run ordinary plans, which are derived from the query's plan.
+
+mod facets;
+mod summaries;
+
+use std::collections::HashMap;
+use std::time::Instant;
+
+use omma_common::duplicates::state::KEPT_COPY_ATTRIBUTE;
+use omma_common::error::ApiError;
+use omma_common::filter::{all_of, ids};
+use omma_common::limits::EXACT_ACCURACY;
+use omma_proto::internal::v1::{GroupHit, GroupQuery, Summaries};
+
+use self::summaries::{Overview, PageRequest, ResultSet};
+use super::plan::{Ranking, ResultSetPlan, Stage};
+use super::ranker::Ranker;
+use super::stages::{QueryStages, Verify, boxed};
+use super::{Plan, Threshold};
+use crate::router::GroupReader;
+
+/// Counting and sorting more attribute bytes than this takes milliseconds, and therefore runs on a blocking thread.
+const MAX_INLINE_BYTES: usize = 128 << 10;
+
+/// Returns the hits of the requested page, and the total and facets of the result set.
+pub(super) async fn execute(
+    ranker: &mut Ranker<'_>,
+    plan: &Plan,
+    set_plan: &ResultSetPlan,
+) -> Result<(Ranking, Overview), ApiError> {
+    let (page, overview) = select_page(ranker, plan, set_plan).await?;
+    let ranking = fetch_page(ranker, plan, set_plan, page).await?;
+    Ok((ranking, overview))
+}
+
+/// Retrieves and evaluates the result set. Returns the summaries of the page's candidates.
+async fn select_page(
+    ranker: &mut Ranker<'_>,
+    plan: &Plan,
+    set_plan: &ResultSetPlan,
+) -> Result<(Ranking, Overview), ApiError> {
+    // Release the memory of the summaries after this phase, so that it does not accumulate in a batch.
+    let context = ranker.reader.context.with_own_memory_scope();
+    let mut ranker = Ranker {
+        reader: GroupReader {
+            context: &context,
+            ..ranker.reader
+        },
+        options: ranker.options.without_attributes(),
+        report: ranker.report,
+        steps: ranker.steps,
+    };
+
+    let diversify = set_plan.stages.diversify.as_ref();
+    let request = PageRequest {
+        k: plan.k,
+        candidate_count: diversify.map_or(plan.k, |stage| stage.candidate_count(plan.k)),
+        previous_pages: plan.query.previous_pages.clone(),
+        collapse: plan.query.collapse.clone(),
+    };
+    let summary_plan = build_summary_plan(plan, set_plan, request.candidate_count);
+    let mut ranking = ranker.rank(&summary_plan).await?;
+    if set_plan.stages.verify.is_some() {
+        let verified = ranker.rank(&build_verification_plan(plan, &set_plan.stages)).await?;
+        ranking = prepend_verified_hits(&mut ranker, &summary_plan.query, verified, ranking.hits).await?;
+    }
+
+    let started = Instant::now();
+    let hit_count = ranking.hits.len();
+    let result_set = ResultSet {
+        hits: std::mem::take(&mut ranking.hits),
+        attributes: summary_plan.query.summaries.unwrap_or_default().attributes,
+        options: set_plan.options.clone(),
+    };
+    let (hits, overview) = if result_set.bytes_to_process() <= MAX_INLINE_BYTES {
+        result_set.evaluate(&request)
+    } else {
+        context.run_blocking(move || result_set.evaluate(&request)).await?
+    };
+    ranker.steps.record("facets", started, hit_count);
+    Ok((Ranking { hits, ..ranking }, overview))
+}
+
+/// Builds the plan that retrieves the whole result set, including the hits of earlier pages. With `group_by`, each page
+/// of a sorted search thus sees the same representative of a group.
+fn build_summary_plan(plan: &Plan, set_plan: &ResultSetPlan, candidate_count: usize) -> Plan {
+    let ResultSetPlan { options, stages } = set_plan;
+    let mut attributes: Vec<String> = options.attributes().cloned().collect();
+    if stages.drop_hidden.is_some() {
+        attributes.push(KEPT_COPY_ATTRIBUTE.to_owned());
+    }
+    attributes.sort();
+    attributes.dedup();
+
+    // A sorted result set must not depend on the page size, which may change between pages.
+    let exact_hits = if options.order_by.is_some() { 0 } else { candidate_count };
+    // One more hit reveals whether the set is capped, and whether another page follows.
+    let hit_count = options.max_total.max(exact_hits) + 1;
+    Plan {
+        query: GroupQuery {
+            summaries: Some(Summaries {
+                attributes,
+                exact_hits: exact_hits as u32,
+            }),
+            min_unboosted_score: stages.threshold.map(Threshold::min_unverified_score),
+            ..base_query(&plan.query)
+        },
+        k: if plan.k == 0 { 0 } else { hit_count },
+        stages: stages.drop_hidden.into_iter().map(boxed).collect(),
+        ..Plan::default()
+    }
+}
+
+/// Builds the plan that finds the geometrically verified hits. They belong to the result set even if they score low,
+/// because their relevance is 1.
+fn build_verification_plan(plan: &Plan, stages: &QueryStages) -> Plan {
+    let stages = QueryStages {
+        diversify: None,
+        ..stages.clone()
+    };
+    Plan {
+        query: GroupQuery {
+            previous_pages: None,
+            ..plan.query.clone()
+        },
+        k: Verify::MAX_HITS,
+        stages: stages.to_list(),
+        ..Plan::default()
+    }
+}
+
+/// Returns the summaries of the verified hits in `ranking`, followed by the other `summaries`.
+async fn prepend_verified_hits(
+    ranker: &mut Ranker<'_>,
+    summary_query: &GroupQuery,
+    mut ranking: Ranking,
+    mut summaries: Vec<GroupHit>,
+) -> Result<Ranking, ApiError> {
+    ranking.hits.retain(|hit| ranking.verified_ids.contains(&hit.id));
+    summaries.retain(|hit| !ranking.verified_ids.contains(&hit.id));
+
+    fetch_by_id(ranker, summary_query, &mut ranking).await?;
+    ranking.hits.append(&mut summaries);
+    Ok(ranking)
+}
+
+/// Turns the summaries of a page's candidates into its final hits.
+async fn fetch_page(
+    ranker: &mut Ranker<'_>,
+    plan: &Plan,
+    set_plan: &ResultSetPlan,
+    mut page: Ranking,
+) -> Result<Ranking, ApiError> {
+    fetch_by_id(ranker, &plan.query, &mut page).await?;
+    if set_plan.options.order_by.is_none() {
+        // An image may have been updated since its summary was retrieved.
+        page.sort_verified_first();
+    }
+
+    let page_plan = Plan {
+        k: plan.k,
+        stages: set_plan.stages.diversify.clone().into_iter().map(boxed).collect(),
+        ..Plan::default()
+    };
+    ranker.finish(&page_plan, page).await
+}
+
+/// Replaces each hit of `ranking` with the hit that `query` returns for the same image. Drops the images that have been
+/// deleted, or no longer match the filter.
+async fn fetch_by_id(ranker: &mut Ranker<'_>, query: &GroupQuery, ranking: &mut Ranking) -> Result<(), ApiError> {
+    let started = Instant::now();
+    let mut conditions = vec![ids(ranking.top_ids(usize::MAX))];
+    conditions.extend(query.filter.clone());
+    let plan = Plan {
+        query: GroupQuery {
+            filter: Some(all_of(conditions)),
+            accuracy: Some(EXACT_ACCURACY),
+            collapse: None,
+            min_unboosted_score: None,
+            ..base_query(query)
+        },
+        k: ranking.hits.len(),
+        ..Plan::default()
+    };
+    let fetched = ranker.retrieve(&plan, plan.first_retrieval()).await?;
+
+    let mut hits_by_id: HashMap<_, _> = fetched.hits.into_iter().map(|hit| (hit.id.clone(), hit)).collect();
+    for original in std::mem::take(&mut ranking.hits) {
+        let Some(mut hit) = hits_by_id.remove(&original.id) else {
+            continue;
+        };
+        hit.collapse_fingerprints = original.collapse_fingerprints;
+        if ranking.verified_ids.contains(&hit.id) {
+            hit.r#box = original.r#box;
+        }
+        ranking.hits.push(hit);
+    }
+    ranker.steps.record("fetch_by_id", started, plan.k);
+    Ok(())
+}
+
+/// Returns `query` without pagination, and without the extra candidates for verification.
+fn base_query(query: &GroupQuery) -> GroupQuery {
+    let mut query = query.clone();
+    query.previous_pages = None;
+    for retriever in &mut query.retrievers {
+        retriever.extra_hits = 0;
+    }
+    query
+}

@@ -1,0 +1,221 @@
+//! Counts, sorts and paginates the hits of a result set, without any I/O.
+
+use omma_common::attribute_order::{Direction, sort_value};
+use omma_common::plan::Collapser;
+use omma_common::plan::previous_pages::PreviousPageIds;
+use omma_proto::internal::v1::{Collapse, GroupHit, PreviousPages};
+use omma_proto::v1::{AttributeValue, Facet, FacetCounts, OrderBy, Total};
+use prost::Message;
+
+use super::facets;
+use crate::search::page::PlanResult;
+use crate::validate::ResultSetOptions;
+
+/// The maximum size of the facet values in one response. Each facet gets an equal share.
+const MAX_FACET_BYTES: usize = 1 << 20;
+
+/// The summaries of a query's best hits.
+pub(super) struct ResultSet {
+    /// The hits, best first. Only the first `options.max_total` are counted and sorted.
+    pub(super) hits: Vec<GroupHit>,
+    /// The names of the values in each hit's `attributes`.
+    pub(super) attributes: Vec<String>,
+    pub(super) options: ResultSetOptions,
+}
+
+/// Selects one page of a result set.
+#[derive(Default)]
+pub(super) struct PageRequest {
+    /// The page size.
+    pub(super) k: usize,
+    /// The number of hits to select. It exceeds `k` if they are diversified afterwards.
+    pub(super) candidate_count: usize,
+    pub(super) previous_pages: Option<PreviousPages>,
+    pub(super) collapse: Option<Collapse>,
+}
+
+/// What a response reports about the result set as a whole. Later pages only report `has_more`.
+#[derive(Default)]
+pub(in crate::search) struct Overview {
+    total: Option<Total>,
+    facets: Vec<FacetCounts>,
+    /// The attributes to count or sort by that no hit has.
+    absent_attributes: Vec<String>,
+    /// Whether another page follows.
+    has_more: bool,
+}
+
+impl Overview {
+    pub(in crate::search) fn add_to(self, result: &mut PlanResult) {
+        result.response.total = self.total;
+        result.response.facets = self.facets;
+        result.unconfirmed_attributes.extend(self.absent_attributes);
+        result.has_more = self.has_more;
+    }
+}
+
+impl ResultSet {
+    /// Returns the encoded size of the values that [`Self::evaluate`] reads, as an estimate of its cost.
+    pub(super) fn bytes_to_process(&self) -> usize {
+        let values = self.options.attributes().flat_map(|name| self.values(name));
+        values.map(Message::encoded_len).sum()
+    }
+
+    /// Returns the candidates for the requested page in order, and the total and facets.
+    pub(super) fn evaluate(mut self, request: &PageRequest) -> (Vec<GroupHit>, Overview) {
+        let mut overview = match request.previous_pages {
+            None => self.count(),
+            Some(_) => Overview::default(),
+        };
+        let order = match &self.options.order_by {
+            Some(order_by) => self.sorted_positions(order_by),
+            None => (0..self.hits.len()).collect(),
+        };
+
+        // The hits are already collapsed. But after a write, a group of an earlier page may have a new representative.
+        let previous_pages = request.previous_pages.as_ref();
+        let max_hits_per_value = request.collapse.as_ref().map_or(u32::MAX, |collapse| collapse.max_hits);
+        let mut collapser = Collapser::new(max_hits_per_value as usize).with_previous_pages(previous_pages);
+        let previous_ids = PreviousPageIds::new(previous_pages);
+        let mut page: Vec<GroupHit> = order
+            .into_iter()
+            .map(|position| std::mem::take(&mut self.hits[position]))
+            .filter(|hit| !previous_ids.contains(&hit.id) && collapser.try_admit(&hit.collapse_fingerprints))
+            .take(request.candidate_count + 1)
+            .collect();
+
+        overview.has_more = page.len() > request.k;
+        page.truncate(request.candidate_count);
+        (page, overview)
+    }
+
+    fn count(&self) -> Overview {
+        let options = &self.options;
+        let max_bytes = MAX_FACET_BYTES / options.facets.len().max(1);
+        let count_facet = |facet: &Facet| facets::count(facet, &self.values(&facet.attribute), max_bytes);
+        let is_absent = |name: &&String| !self.hits.is_empty() && self.values(name).is_empty();
+        Overview {
+            total: Some(Total {
+                count: self.capped_hits().len() as u32,
+                capped: self.hits.len() > options.max_total,
+            }),
+            facets: options.facets.iter().map(count_facet).collect(),
+            absent_attributes: options.attributes().filter(is_absent).cloned().collect(),
+            has_more: false,
+        }
+    }
+
+    /// Returns the positions of the hits in sort order. Hits without a value come last, and ties are ordered by ID.
+    fn sorted_positions(&self, order_by: &OrderBy) -> Vec<usize> {
+        let column = self.column(&order_by.attribute);
+        let direction = Direction::from_descending(order_by.descending);
+        let hits = self.capped_hits();
+
+        let mut positions: Vec<usize> = (0..hits.len()).collect();
+        positions.sort_by_cached_key(|position| {
+            let hit = &hits[*position];
+            let value = column.and_then(|column| sort_value(hit.attributes.get(column)?, direction));
+            (value.is_none(), value, &hit.id)
+        });
+        positions
+    }
+
+    fn capped_hits(&self) -> &[GroupHit] {
+        &self.hits[..self.hits.len().min(self.options.max_total)]
+    }
+
+    fn column(&self, attribute: &str) -> Option<usize> {
+        self.attributes.iter().position(|name| name == attribute)
+    }
+
+    /// Returns the value of each hit that has `attribute`.
+    fn values(&self, attribute: &str) -> Vec<&AttributeValue> {
+        let column = self.column(attribute);
+        let values = self.capped_hits().iter().filter_map(|hit| hit.attributes.get(column?));
+        values.filter(|value| value.kind.is_some()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_common::plan::previous_pages::fingerprint;
+    use omma_proto::attributes::{float, integer, numbers};
+
+    use super::*;
+
+    /// Returns five hits that are sorted by price. Each is in a group that is named like the hit.
+    fn result_set(max_total: usize, descending: bool) -> ResultSet {
+        let prices = [
+            ("none", AttributeValue::default()),
+            ("integer", integer(9)),
+            ("float", float(9.0)),
+            ("list", numbers([5.0, 20.0])),
+            ("worst", integer(1)),
+        ];
+        let hits = prices.map(|(id, price)| GroupHit {
+            id: id.into(),
+            attributes: vec![price],
+            collapse_fingerprints: fingerprint(id).to_vec().into(),
+            ..GroupHit::default()
+        });
+        ResultSet {
+            hits: hits.into(),
+            attributes: vec!["price".into()],
+            options: ResultSetOptions {
+                max_total,
+                facets: Vec::new(),
+                order_by: Some(OrderBy {
+                    attribute: "price".into(),
+                    descending,
+                }),
+            },
+        }
+    }
+
+    fn first_page(k: usize) -> PageRequest {
+        PageRequest {
+            k,
+            candidate_count: k,
+            ..PageRequest::default()
+        }
+    }
+
+    fn ids(hits: &[GroupHit]) -> Vec<&str> {
+        hits.iter().map(|hit| hit.id.as_str()).collect()
+    }
+
+    #[test]
+    fn a_sorted_search_ends_at_the_cap() {
+        for descending in [false, true] {
+            let (hits, overview) = result_set(4, descending).evaluate(&first_page(4));
+            assert_eq!(ids(&hits), ["list", "float", "integer", "none"]);
+            assert_eq!(overview.total, Some(Total { count: 4, capped: true }));
+            assert!(!overview.has_more);
+        }
+    }
+
+    #[test]
+    fn a_set_that_just_fits_is_not_capped() {
+        let (hits, overview) = result_set(5, false).evaluate(&first_page(1));
+        assert_eq!(ids(&hits), ["worst"]);
+        assert!(overview.has_more && !overview.total.unwrap().capped);
+    }
+
+    #[test]
+    fn later_pages_repeat_neither_images_nor_groups() {
+        let request = PageRequest {
+            previous_pages: Some(PreviousPages {
+                ids: fingerprint("worst").to_vec().into(),
+                values: fingerprint("float").to_vec().into(),
+            }),
+            collapse: Some(Collapse {
+                attribute: "product".into(),
+                max_hits: 1,
+            }),
+            ..first_page(2)
+        };
+        let (hits, overview) = result_set(5, false).evaluate(&request);
+        assert_eq!(ids(&hits), ["list", "integer"]);
+        assert!(overview.has_more && overview.total.is_none());
+    }
+}

@@ -1,0 +1,165 @@
+//! Tests `Query.keywords`, exclusions, and the BM25 statistics that the coordinator collects from the shard groups.
+
+use anyhow::{Context, Result, ensure};
+use omma_client::attributes::string;
+use omma_client::{Omma, SearchOptions, image_from_embedding, query};
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_proto::v1::{Hit, NewImage, Query};
+
+const TITLES: [&str; 8] = [
+    "Acme kettle",
+    "Red kettle",
+    "Steel kettle with a red handle",
+    "Kettle descaler, pack of six",
+    "Red teapot",
+    "Acme steel teapot",
+    "Red mug",
+    "Toaster",
+];
+
+/// A collection of images whose IDs are numbers, and which differ only in their titles.
+struct Catalog {
+    omma: Omma,
+    name: &'static str,
+}
+
+impl Catalog {
+    async fn new(cluster: &Cluster, name: &'static str) -> Result<Self> {
+        cluster.client()?.create(name, Some(2)).await?;
+        let omma = Omma::connect(cluster.address()?).await?;
+        let catalog = Self { omma, name };
+        catalog.add(0, &TITLES).await?;
+        Ok(catalog)
+    }
+
+    /// Stores one image for each title, and returns their IDs.
+    async fn add(&self, first_id: usize, titles: &[&str]) -> Result<Vec<String>> {
+        let ids: Vec<_> = (first_id..first_id + titles.len()).map(|id| id.to_string()).collect();
+        let images = ids.iter().zip(titles).map(|(id, title)| NewImage {
+            attributes: [("title".to_owned(), string(*title))].into(),
+            ..image_from_embedding(id.clone(), vec![1.0, 0.0])
+        });
+        for outcome in self.omma.upsert_images(self.name, images.collect()).await? {
+            outcome.result?;
+        }
+        Ok(ids)
+    }
+
+    async fn hits(&self, query: Query) -> Result<Vec<Hit>> {
+        Ok(self
+            .omma
+            .search(self.name, query, &SearchOptions::default())
+            .await?
+            .hits)
+    }
+}
+
+fn keywords(text: &str, k: u32) -> Query {
+    Query {
+        keywords: text.to_owned(),
+        k,
+        ..Query::default()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scores_depend_neither_on_shard_groups_nor_on_deleted_images() -> Result<()> {
+    let (three_groups, one_group) = tokio::try_join!(
+        Cluster::start(ClusterOptions {
+            groups: 3,
+            ..ClusterOptions::single("bm25_three_groups")
+        }),
+        Cluster::start(ClusterOptions::single("bm25_one_group"))
+    )?;
+    let sharded = Catalog::new(&three_groups, "products").await?;
+    let reference = Catalog::new(&one_group, "products").await?;
+    let deleted_ids = sharded.add(100, &["Red ketle made of red steel"; 20]).await?;
+    sharded.omma.delete_images(sharded.name, deleted_ids).await?;
+
+    let queries = ["red kettle", "acme steel teapots", "ketle"].map(|text| keywords(text, 9));
+    let batch = sharded
+        .omma
+        .batch_search(sharded.name, queries.to_vec(), &SearchOptions::default())
+        .await?;
+    for (query, batch_result) in queries.into_iter().zip(batch) {
+        let expected = reference.hits(query.clone()).await?;
+        ensure!(expected.len() >= 4, "{query:?}: {expected:?}");
+        assert_eq!(sharded.hits(query).await?, expected);
+        assert_eq!(batch_result?.hits, expected);
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn later_pages_keep_the_statistics_of_the_first_page() -> Result<()> {
+    let cluster = Cluster::shared().await?;
+    let catalog = Catalog::new(&cluster, "bm25-pages").await?;
+    let (omma, options) = (&catalog.omma, SearchOptions::default());
+    let query = |k| keywords("red kettle", k);
+    let original_hits = catalog.hits(query(9)).await?;
+    let first_page = omma.search(catalog.name, query(2), &options).await?;
+    let mut batch = omma.batch_search(catalog.name, vec![query(2)], &options).await?;
+    let first_page_of_batch = batch.pop().context("the batch has no result")??;
+
+    catalog
+        .add(100, &["A long title that has none of the two words"; 30])
+        .await?;
+    assert_ne!(catalog.hits(query(9)).await?, original_hits);
+
+    for token in [first_page.next_page_token, first_page_of_batch.next_page_token] {
+        let second = omma.search_page(catalog.name, query(2), &options, &token).await?;
+        let third = omma
+            .search_page(catalog.name, query(9), &options, &second.next_page_token)
+            .await?;
+        assert_eq!([second.hits, third.hits].concat(), original_hits[2..]);
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keywords_and_exclusions_work_alone_and_with_an_embedding() -> Result<()> {
+    let cluster = Cluster::shared().await?;
+    let catalog = Catalog::new(&cluster, "bm25-syntax").await?;
+    let with_embedding = |text: &str| Query {
+        keywords: text.to_owned(),
+        ..query::embedding(vec![1.0, 0.0], 2)
+    };
+
+    for (query, expected_ids) in [
+        (keywords("\"red kettle\"", 9), "1"),
+        (keywords("kettle -acme -\"red handle\"", 9), "13"),
+        (keywords("-kettles -red", 9), "57"),
+        (keywords("?", 9), ""),
+        (query::text("-kettles -red", 9), "57"),
+        (query::text("teapot without red", 9), "54"),
+        (with_embedding("toaster"), "70"),
+        (with_embedding("-kettle"), "45"),
+    ] {
+        let ids: String = catalog
+            .hits(query.clone())
+            .await?
+            .into_iter()
+            .map(|hit| hit.id)
+            .collect();
+        assert_eq!(ids, expected_ids, "{query:?}");
+    }
+
+    let explained = Query {
+        explain: true,
+        ..query::text("teapot without red", 9)
+    };
+    let response = catalog
+        .omma
+        .search(catalog.name, explained, &SearchOptions::default())
+        .await?;
+    ensure!(response.steps.iter().any(|step| step.name == "keyword_statistics"));
+    for hit in response.hits {
+        let explanation = hit.explanation.context("the hit has no explanation")?;
+        assert_eq!(explanation.terms[0].document_frequency, 2);
+        ensure!(
+            explanation.boosts.is_empty() && (explanation.keywords - hit.score).abs() < 1e-5,
+            "{explanation:?}"
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,230 @@
+//! Doc values: the ID and the attribute values of a given record, for boosts, facets, sorting and collapsing.
+//!
+//! A [`Column`] maps values to rows. Its doc values are the inverse mapping. Like fielddata in Elasticsearch, they are
+//! built from the column when a search first needs them, so other attributes cost no memory. Writes then keep them up
+//! to date. They are dropped when the rows are renumbered, and are not part of checkpoints.
+
+mod table;
+
+use std::sync::{Arc, OnceLock};
+
+use omma_common::limits::MAX_PREFIX_BYTES;
+use omma_proto::attributes::{boolean, float, integer, numbers, string, strings, timestamp};
+use omma_proto::v1::AttributeValue;
+use omma_proto::v1::attribute_value::Kind;
+use prost::Message;
+use prost_types::Timestamp;
+
+use self::table::Table;
+use super::AttributeIndex;
+use super::column::Column;
+use super::ids::Ids;
+use super::keys::Keys;
+
+/// The maximum total length of the strings in one doc value. A column does not store longer strings in full.
+const MAX_STRING_BYTES: usize = MAX_PREFIX_BYTES;
+
+/// The value of an attribute in one record.
+#[derive(Debug, Clone, PartialEq)]
+pub enum DocValue {
+    /// The value in canonical form. Lists are sorted and have no duplicates, and a list of one string is replaced by
+    /// that string. An absent attribute or an empty list has no kind.
+    Known(AttributeValue),
+    /// The caller must read the value from the stored record.
+    Unknown,
+}
+
+/// A snapshot of the IDs and some attributes of all records. It holds no lock, and later changes of the index do not
+/// affect it.
+pub struct DocValues {
+    keys: Keys,
+    ids: Ids,
+    columns: Vec<(String, ColumnValues)>,
+}
+
+impl DocValues {
+    /// Returns the image ID of a record, or `None` if the key is unknown.
+    pub fn id(&self, key: u64) -> Option<&str> {
+        str::from_utf8(self.ids.get(self.keys.row_of(key)?)).ok()
+    }
+
+    /// Returns a record's value of `attribute`. The value is unknown if its strings are too long, or if the snapshot
+    /// does not cover the key or the attribute.
+    pub fn value(&self, key: u64, attribute: &str) -> DocValue {
+        let column = self.columns.iter().find(|(name, _)| name == attribute);
+        match (column, self.keys.row_of(key)) {
+            (Some((_, values)), Some(row)) => values.get(row),
+            _ => DocValue::Unknown,
+        }
+    }
+}
+
+impl AttributeIndex {
+    /// Returns a snapshot of the IDs and of `attributes`. The first use of an attribute scans its column, and later
+    /// uses take microseconds.
+    pub fn doc_values<'a>(&self, attributes: impl IntoIterator<Item = &'a str>) -> DocValues {
+        DocValues {
+            keys: self.keys.clone(),
+            ids: self.ids.clone(),
+            columns: attributes
+                .into_iter()
+                .map(|name| (name.to_owned(), self.column_values(name)))
+                .collect(),
+        }
+    }
+
+    /// Returns a snapshot of the doc values of one attribute, and builds them if necessary.
+    pub(super) fn column_values(&self, attribute: &str) -> ColumnValues {
+        let Some(column) = self.columns.get(attribute) else {
+            return ColumnValues::default();
+        };
+        let build = || ColumnValues::from_column(column, self.keys.len());
+        column.doc_values.0.get_or_init(build).clone()
+    }
+}
+
+/// The doc values of a column, which ignore all writes until they have been built.
+#[derive(Clone, Default)]
+pub(super) struct LazyDocValues(OnceLock<ColumnValues>);
+
+impl LazyDocValues {
+    pub(super) fn insert(&mut self, row: u32, value: &AttributeValue) {
+        if let Some(values) = self.0.get_mut() {
+            values.insert(row, value.clone());
+        }
+    }
+
+    pub(super) fn remove(&mut self, row: u32) {
+        if let Some(ColumnValues(table)) = self.0.get_mut() {
+            Arc::make_mut(table).remove(row);
+        }
+    }
+
+    /// Drops the doc values. The next search that needs them builds them again.
+    pub(super) fn invalidate(&mut self) {
+        self.0.take();
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.0.get().map_or(0, |ColumnValues(table)| table.memory_bytes())
+    }
+}
+
+/// The canonical value of each row, as a Protobuf message. A row without a value has no entry, and a value whose
+/// strings are too long has an empty entry. Clones share their memory.
+#[derive(Clone, Default)]
+pub(super) struct ColumnValues(Arc<Table>);
+
+impl ColumnValues {
+    fn from_column(column: &Column, row_count: usize) -> Self {
+        let mut values = Self::default();
+        for (row, encoded) in (0..).zip(uninvert(column, row_count)) {
+            if let Ok(value) = AttributeValue::decode(encoded.as_slice()) {
+                values.insert(row, value);
+            }
+        }
+        values
+    }
+
+    fn insert(&mut self, row: u32, value: AttributeValue) {
+        let value = canonicalize(value);
+        let string_bytes = match &value.kind {
+            None => return,
+            Some(Kind::StringValue(text)) => text.len(),
+            Some(Kind::StringListValue(list)) => list.values.iter().map(String::len).sum(),
+            Some(_) => 0,
+        };
+
+        let entry = if string_bytes > MAX_STRING_BYTES {
+            Vec::new()
+        } else {
+            value.encode_to_vec()
+        };
+        Arc::make_mut(&mut self.0).insert(row, &entry);
+    }
+
+    pub(super) fn get(&self, row: u32) -> DocValue {
+        match self.0.get(row) {
+            None => DocValue::Known(AttributeValue::default()),
+            Some([]) => DocValue::Unknown,
+            Some(entry) => AttributeValue::decode(entry).map_or(DocValue::Unknown, DocValue::Known),
+        }
+    }
+}
+
+/// Returns the encoded value of each row. Values with more than [`MAX_STRING_BYTES`] are incomplete, but still exceed
+/// that limit.
+fn uninvert(column: &Column, row_count: usize) -> Vec<Vec<u8>> {
+    let mut encoded: Vec<Vec<u8>> = vec![Vec::new(); row_count];
+    // Protobuf decodes concatenated lists as one list, so members can be appended one at a time.
+    let mut append = |row: u32, value: &AttributeValue| {
+        if let Some(kind) = &value.kind {
+            kind.encode(&mut encoded[row as usize]);
+        }
+    };
+
+    for (value, rows) in [(false, &column.false_rows), (true, &column.true_rows)] {
+        for row in rows.to_bitmap() {
+            append(row, &boolean(value));
+        }
+    }
+    for (value, row) in column.integers.iter() {
+        append(row, &integer(value));
+    }
+    for (value, row) in column.floats.iter() {
+        append(row, &float(value.0));
+    }
+    for (value, rows) in column.number_lists.iter() {
+        let member = numbers([value]);
+        for row in rows.iter() {
+            append(row, &member);
+        }
+    }
+    for ((seconds, nanos), row) in column.times.iter() {
+        append(row, &timestamp(Timestamp { seconds, nanos }));
+    }
+
+    let mut string_bytes = vec![0; row_count];
+    for (key, rows) in column.texts.strings.iter() {
+        // Only the key of a string that is too long differs from the string.
+        let member = strings([String::from_utf8_lossy(key)]);
+        for row in rows.iter() {
+            if string_bytes[row as usize] <= MAX_STRING_BYTES {
+                string_bytes[row as usize] += key.len();
+                append(row, &member);
+            }
+        }
+    }
+    encoded
+}
+
+/// Removes the distinctions that a column does not preserve, so that a doc value is the same whether it was built from
+/// the column or written later. See [`DocValue::Known`].
+fn canonicalize(value: AttributeValue) -> AttributeValue {
+    match value.kind {
+        // Adding 0.0 turns -0.0 into 0.0.
+        Some(Kind::FloatValue(x)) => float(x + 0.0),
+        Some(Kind::NumberListValue(list)) => {
+            let mut members: Vec<f64> = list.values.into_iter().map(|x| x + 0.0).collect();
+            members.sort_unstable_by(f64::total_cmp);
+            members.dedup();
+            if members.is_empty() {
+                return AttributeValue::default();
+            }
+            numbers(members)
+        }
+        Some(Kind::StringListValue(list)) => {
+            let mut members = list.values;
+            members.sort_unstable();
+            members.dedup();
+            match members.len() {
+                0 | 1 => members.pop().map(string).unwrap_or_default(),
+                _ => strings(members),
+            }
+        }
+        kind => AttributeValue { kind },
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,133 @@
+//! Keyword search in the attribute index. docs/internals/keyword-search.md explains the design.
+//!
+//! The scores must equal those of [`omma_text::Scorer`], which scores a single record without an index.
+
+mod accumulator;
+mod forward;
+mod scores;
+mod sequence;
+mod word_index;
+
+#[cfg(test)]
+mod tests;
+
+use omma_proto::internal::v1::{KeywordQuery, KeywordStatistics, KeywordTerm};
+use omma_text::{Bm25, MatchKind, TermExpander, TermMatch, fallback_term};
+use roaring::{MultiOps, RoaringBitmap};
+
+use self::forward::ForwardIndex;
+pub use self::scores::KeywordScores;
+pub(super) use self::word_index::WordIndex;
+use super::{AttributeIndex, Selection};
+
+/// The rows in which a term matches in the same way. Their scores differ only by the lengths of their texts.
+struct Postings<'a> {
+    term_match: TermMatch<'a>,
+    rows: RoaringBitmap,
+    /// The forward index of the matching attribute.
+    forward: &'a ForwardIndex,
+}
+
+impl AttributeIndex {
+    /// Returns the BM25 statistics of `query` for the `eligible` records, or else for all live records. The index must
+    /// not have changed since `eligible` was computed.
+    pub fn keyword_statistics(&self, query: &KeywordQuery, eligible: Option<&Selection>) -> KeywordStatistics {
+        let scope = eligible.map_or(&self.live_rows, |selection| &selection.rows);
+        let mut statistics = KeywordStatistics {
+            image_count: scope.len(),
+            ..KeywordStatistics::default()
+        };
+
+        for term in &query.terms {
+            let frequency = self.rows_with_term(query, term, scope).len();
+            // One match in any shard group rules out the fallback, so it need not be counted then.
+            let fallback_frequency = match fallback_term(term) {
+                Some(fallback) if frequency == 0 => self.rows_with_term(query, &fallback, scope).len(),
+                _ => 0,
+            };
+            statistics.document_frequencies.push(frequency);
+            statistics.fallback_frequencies.push(fallback_frequency);
+        }
+
+        for attribute in &query.attributes {
+            let words = self.columns.get(&attribute.name).map(|column| &column.texts.words);
+            let (texts, tokens) = words.map_or((0, 0), |words| words.count_texts_and_tokens(scope));
+            statistics.text_counts.push(texts);
+            statistics.token_counts.push(tokens);
+        }
+        statistics
+    }
+
+    /// Scores the `eligible` records, or else all live records, and returns those that match. The index must not have
+    /// changed since `eligible` was computed.
+    pub fn keyword_scores(&self, query: &KeywordQuery, eligible: Option<&Selection>) -> KeywordScores {
+        let scope = eligible.map_or(&self.live_rows, |selection| &selection.rows);
+        let terms = query.terms.iter().map(|term| self.postings(query, term, scope));
+        KeywordScores {
+            scores: accumulator::score_rows(&Bm25::new(query), terms.collect()),
+            keys: self.keys.clone(),
+            generation: self.generation,
+        }
+    }
+
+    /// Returns the records that match at least one term, regardless of their scores.
+    pub fn select_any_term(&self, query: &KeywordQuery) -> Selection {
+        let rows = query
+            .terms
+            .iter()
+            .map(|term| self.rows_with_term(query, term, &self.live_rows));
+        self.to_selection(rows.union())
+    }
+
+    /// Returns the matching records for each term, regardless of their scores.
+    pub fn select_each_term(&self, query: &KeywordQuery) -> Vec<Selection> {
+        let rows = query
+            .terms
+            .iter()
+            .map(|term| self.rows_with_term(query, term, &self.live_rows));
+        rows.map(|rows| self.to_selection(rows)).collect()
+    }
+
+    fn rows_with_term(&self, query: &KeywordQuery, term: &KeywordTerm, scope: &RoaringBitmap) -> RoaringBitmap {
+        // Rows with higher frequencies are also listed under the frequency 1.
+        self.postings(query, term, scope)
+            .into_iter()
+            .filter(|postings| postings.term_match.frequency == 1)
+            .map(|postings| postings.rows)
+            .union()
+    }
+
+    /// Returns the matches of a term among the rows in `scope`. If a row is listed more than once, its best match counts.
+    fn postings<'a>(
+        &'a self,
+        query: &'a KeywordQuery,
+        term: &'a KeywordTerm,
+        scope: &RoaringBitmap,
+    ) -> Vec<Postings<'a>> {
+        let expander = TermExpander::new(term, &query.languages);
+        let mut postings = Vec::new();
+        for attribute in &query.attributes {
+            let Some(column) = self.columns.get(&attribute.name) else {
+                continue;
+            };
+            let mut matches = column.texts.words.find_matches(&expander, scope);
+            if let Some(integer) = expander.integer() {
+                let rows = column.integers.in_range(self.keys.len(), |value| value.cmp(&integer));
+                *matches.entry((MatchKind::Exact, 1)).or_default() |= rows & scope;
+            }
+
+            matches.retain(|_, rows| !rows.is_empty());
+            postings.extend(matches.into_iter().map(|((kind, frequency), rows)| Postings {
+                term_match: TermMatch {
+                    term,
+                    attribute,
+                    kind,
+                    frequency,
+                },
+                rows,
+                forward: &column.texts.words.forward,
+            }));
+        }
+        postings
+    }
+}

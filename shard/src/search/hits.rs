@@ -1,0 +1,140 @@
+//! Converts candidates to the hits of a response.
+
+use omma_common::ids::FieldId;
+use omma_common::limits::MAX_MESSAGE_BYTES;
+use omma_common::plan::{self, fusion};
+use omma_index::attributes::DocValue;
+use omma_proto::internal::v1::GroupHit;
+use omma_proto::v1::{AttributeValue, Explanation, TermScore};
+use omma_text::{ImageScore, Scorer};
+use prost::Message;
+
+use super::retrieve::{Candidate, Search};
+use crate::group::state_machine::StateError;
+use crate::images::DocId;
+
+/// Builds the hits of one response, and fails as soon as they exceed the maximum message size.
+pub(super) struct HitBuilder<'a> {
+    search: &'a Search<'a>,
+    /// The fields whose values are returned with each full hit.
+    fields: &'a [FieldId],
+    /// `None` if no image matches a keyword.
+    keyword_scorer: Option<Scorer<'a>>,
+    response_bytes: usize,
+}
+
+impl<'a> HitBuilder<'a> {
+    pub(super) fn new(search: &'a Search<'a>, fields: &'a [FieldId]) -> Self {
+        let keywords = plan::find_keyword_retriever(search.query).filter(|_| search.filters.keywords.is_some());
+        Self {
+            search,
+            fields,
+            keyword_scorer: keywords.map(|(_, keywords)| Scorer::new(keywords)),
+            response_bytes: 0,
+        }
+    }
+
+    /// Builds hits that have only an ID, a score and the values of `attributes`.
+    pub(super) fn build_summaries(
+        &mut self,
+        candidates: Vec<Candidate>,
+        attributes: &[String],
+    ) -> Result<Vec<GroupHit>, StateError> {
+        let build = |candidate: Candidate| {
+            let attributes = self.search.attribute_values(candidate.doc, attributes)?;
+            self.count_bytes(GroupHit {
+                attributes,
+                ..minimal_hit(candidate)
+            })
+        };
+        candidates.into_iter().map(build).collect()
+    }
+
+    /// Builds full hits.
+    pub(super) fn build_hits(&mut self, candidates: Vec<Candidate>) -> Result<Vec<GroupHit>, StateError> {
+        let candidates = candidates.into_iter();
+        candidates.map(|candidate| self.build_hit(candidate)).collect()
+    }
+
+    fn build_hit(&mut self, candidate: Candidate) -> Result<GroupHit, StateError> {
+        let query = self.search.query;
+        let keywords = self.match_keywords(&candidate)?;
+        let (matches, terms) = keywords.map(|score| (score.matches, score.terms)).unwrap_or_default();
+        // The individual scores, keyed by the retriever's position, are reported only if there are several retrievers.
+        let scores = (0..)
+            .zip(&candidate.scores)
+            .filter(|_| query.retrievers.len() > 1)
+            .filter_map(|(position, score)| Some((position, score.as_ref()?.value)))
+            .collect();
+        let hit = GroupHit {
+            r#box: candidate.unboosted.region,
+            scores,
+            values: self.search.snapshot.values(candidate.doc, self.fields)?,
+            matches,
+            explanation: query.explain.then(|| self.explain(&candidate, terms)),
+            ..minimal_hit(candidate)
+        };
+        self.count_bytes(hit)
+    }
+
+    /// Scores the stored text of a keyword match again, to find out which words matched.
+    fn match_keywords(&self, candidate: &Candidate) -> Result<Option<ImageScore>, StateError> {
+        match &self.keyword_scorer {
+            Some(scorer) if self.search.filters.keyword_score(candidate.doc).is_some() => {
+                Ok(scorer.score_image(&candidate.id, &self.search.snapshot.attributes(candidate.doc)?))
+            }
+            _ => Ok(None),
+        }
+    }
+
+    fn explain(&self, candidate: &Candidate, terms: Vec<TermScore>) -> Explanation {
+        let filters = self.search.filters;
+        let mut scores_without_keywords = candidate.scores.clone();
+        if let Some((retriever, _)) = &filters.keywords {
+            scores_without_keywords[*retriever] = None;
+        }
+        let semantic = fusion::fuse(&self.search.fusion, &scores_without_keywords).value;
+        let boosts = filters.boosts.iter();
+        Explanation {
+            semantic,
+            keywords: candidate.unboosted.value - semantic,
+            boosts: boosts.flat_map(|boosts| boosts.contributions(candidate.doc)).collect(),
+            terms,
+        }
+    }
+
+    fn count_bytes(&mut self, hit: GroupHit) -> Result<GroupHit, StateError> {
+        self.response_bytes += hit.encoded_len();
+        if self.response_bytes > MAX_MESSAGE_BYTES {
+            return Err(StateError::ResponseTooLarge);
+        }
+        Ok(hit)
+    }
+}
+
+fn minimal_hit(candidate: Candidate) -> GroupHit {
+    GroupHit {
+        score: candidate.score(),
+        boost: candidate.boost,
+        id: candidate.id,
+        collapse_fingerprints: candidate.collapse_fingerprints,
+        ..GroupHit::default()
+    }
+}
+
+impl Search<'_> {
+    /// Returns a document's value for each of `names`, from memory if possible. A missing value has no kind.
+    pub(super) fn attribute_values(&self, doc: DocId, names: &[String]) -> Result<Vec<AttributeValue>, StateError> {
+        let from_memory = |name: &String| match self.filters.doc_values.as_ref()?.value(doc, name) {
+            DocValue::Known(value) => Some(value),
+            DocValue::Unknown => None,
+        };
+        if let Some(values) = names.iter().map(from_memory).collect::<Option<Vec<_>>>() {
+            return Ok(values);
+        }
+
+        let stored = self.snapshot.attributes(doc)?;
+        let values = names.iter().map(|name| stored.get(name).cloned().unwrap_or_default());
+        Ok(values.collect())
+    }
+}

@@ -1,0 +1,124 @@
+//! Ranks images by vector similarity plus keyword bonus and boosts, with a variant of the threshold algorithm (Fagin,
+//! Lotem and Naor, 2001). docs/internals/ranking.md explains it.
+//!
+//! An image's *prior* is the part of its score that is known without its vectors. A *pass* searches the vector indexes
+//! down to some similarity, its *cutoff*. An image that it has not found needs a high prior to become a hit, so the
+//! next pass searches only the images with such priors.
+
+mod bounds;
+mod pass;
+mod ranking;
+
+use std::ops::Bound;
+
+use omma_index::attributes::Selection;
+
+use self::bounds::{Prior, highest_insufficient};
+use self::pass::{Depth, Pass};
+use self::ranking::Ranking;
+use super::retrieve::{Candidate, Goal, SCORE_EPSILON, Search};
+use crate::group::state_machine::StateError;
+use crate::images::{SearchScope, count_images_with_field};
+
+/// The first pass searches this many of the best keyword matches, plus [`SEEDS_PER_HIT`] for each requested hit.
+const MIN_SEEDS: usize = if cfg!(test) { 40 } else { 1_500 };
+const SEEDS_PER_HIT: usize = 4;
+
+impl Search<'_> {
+    /// Returns at least the top images in `scope`, in any order.
+    pub(super) fn search_hybrid(&self, scope: &SearchScope, goal: Goal) -> Result<Vec<Candidate>, StateError> {
+        let mut ranking = Ranking::new(self, scope, goal);
+        let max_prior = self.search_best_keyword_matches(&mut ranking, scope)?;
+
+        let mut narrowed_scope = None;
+        for depth in Depth::schedule(goal) {
+            let scope: &SearchScope = narrowed_scope.as_ref().unwrap_or(scope);
+            let cutoff = Pass { max_prior, depth }.run(&mut ranking, scope)?;
+            let Some(contenders) = cutoff.and_then(|cutoff| self.select_contenders(&ranking, max_prior, cutoff)) else {
+                break;
+            };
+            narrowed_scope = Some(scope.intersection(&contenders));
+        }
+
+        self.add_matches_without_embeddings(&mut ranking, scope);
+        ranking.finish()
+    }
+
+    /// Searches the best keyword matches, which raises the threshold early. Returns a bound on all other priors.
+    fn search_best_keyword_matches(&self, ranking: &mut Ranking, scope: &SearchScope) -> Result<Prior, StateError> {
+        let prior = |keyword_score| Prior {
+            keyword_score,
+            boost: self.filters.max_boost(),
+            has_color: true,
+        };
+        let Some((_, keywords)) = &self.filters.keywords else {
+            return Ok(prior(None));
+        };
+
+        let best_remaining_score = keywords.nth_best(MIN_SEEDS + SEEDS_PER_HIT * ranking.goal.limit);
+        let lower_bound = best_remaining_score.map_or(Bound::Unbounded, Bound::Excluded);
+        let seeds = keywords.select((lower_bound, Bound::Unbounded));
+        let pass = Pass {
+            max_prior: prior(keywords.max_in(..)),
+            depth: Depth::UNLIMITED,
+        };
+        pass.run(ranking, &scope.intersection(&seeds))?;
+        Ok(prior(best_remaining_score))
+    }
+
+    /// Selects at least those images with a prior up to `max_prior` that could become hits with the similarity
+    /// `cutoff`. Returns `None` if there are certainly none.
+    fn select_contenders(&self, ranking: &Ranking, max_prior: Prior, cutoff: f32) -> Option<Selection> {
+        let with_keyword_score = |keyword_score| Prior {
+            keyword_score,
+            ..max_prior
+        };
+        // Each class of images is paired with a bound on its priors.
+        let mut classes = Vec::new();
+        let keywords_with_max = self.filters.keywords.as_ref().zip(max_prior.keyword_score);
+        let keyword_matches = keywords_with_max.map(|((_, keywords), max)| {
+            let min = highest_insufficient(|score| ranking.is_competitive(with_keyword_score(Some(score)), cutoff));
+            keywords.select(min..=max)
+        });
+        classes.extend(keyword_matches.as_ref().map(|matches| (matches, max_prior)));
+        classes.extend(self.color_matches().map(|matches| (matches, with_keyword_score(None))));
+        let other_prior = Prior {
+            has_color: self.color_matches().is_none(),
+            ..with_keyword_score(None)
+        };
+        classes.push((self.filters.allow_list(&self.filters.scope)?, other_prior));
+
+        classes.retain(|(_, prior)| ranking.is_competitive(*prior, cutoff));
+        let contenders = classes.into_iter().map(|(images, prior)| {
+            let min_boost = ranking.threshold() - prior.unboosted_score(&self.fusion, cutoff) - SCORE_EPSILON;
+            match &self.filters.boosts {
+                Some(boosts) if min_boost >= *boosts.bounds().start() => images.intersection(&boosts.above(min_boost)),
+                _ => images.clone(),
+            }
+        });
+        contenders.reduce(|mut union, images| {
+            union.insert_all(&images);
+            union
+        })
+    }
+
+    /// Adds the keyword matches that no vector index can find.
+    fn add_matches_without_embeddings(&self, ranking: &mut Ranking, scope: &SearchScope) {
+        let collection = self.snapshot.collection();
+        let is_complete = |field| count_images_with_field(collection, field) >= collection.image_count;
+        if self.vector_fields().any(is_complete) {
+            return;
+        }
+
+        let goal = Goal {
+            min_score: Some(ranking.threshold()),
+            ..ranking.goal
+        };
+        let lacks_embeddings = |doc| {
+            !self
+                .vector_fields()
+                .any(|field| self.snapshot.has_embedding(field, doc))
+        };
+        ranking.add_exact(self.top_keyword_matches(scope, goal, lacks_embeddings));
+    }
+}

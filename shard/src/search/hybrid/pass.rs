@@ -1,0 +1,153 @@
+//! One pass of the threshold algorithm: searches each vector index for the images that could enter the ranking.
+
+use omma_index::{Candidate, Collector, Threshold};
+
+use super::bounds::{Prior, SimilarityBound, score_at_rank};
+use super::ranking::{Ranking, Similarity};
+use crate::group::state_machine::StateError;
+use crate::images::SearchScope;
+use crate::search::retrieve::{Goal, SCORE_EPSILON};
+
+/// Reading this many stored embeddings costs about as much as starting a search of a large index.
+const MAX_DIRECTLY_SCORED: usize = 24;
+/// The unit of a pass's depth. It is small in tests, so that they need all passes with few images.
+const BASE_DEPTH: usize = if cfg!(test) { 2 } else { 128 };
+
+/// Limits a pass to a number of nearest vectors. Beyond them, a pass over fewer images is cheaper.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Depth {
+    /// The limit while any image may still become a hit.
+    any_image: usize,
+    /// The limit once only keyword matches may.
+    keyword_matches: usize,
+}
+
+impl Depth {
+    pub(super) const UNLIMITED: Self = Self::uniform(usize::MAX);
+
+    const fn uniform(depth: usize) -> Self {
+        Self {
+            any_image: depth,
+            keyword_matches: depth,
+        }
+    }
+
+    /// Returns the depths of successive passes.
+    pub(super) fn schedule(goal: Goal) -> [Self; 3] {
+        let first = Self {
+            any_image: 8 * BASE_DEPTH + 4 * goal.limit,
+            keyword_matches: BASE_DEPTH + goal.exact_count,
+        };
+        [first, Self::uniform(4 * first.any_image), Self::UNLIMITED]
+    }
+}
+
+/// The parameters of one pass.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Pass {
+    /// A bound on the priors of the images that the pass must find.
+    pub(super) max_prior: Prior,
+    pub(super) depth: Depth,
+}
+
+impl Pass {
+    /// Adds the competitive images in `scope` to `ranking`. If its depth ends the pass early, returns the similarity
+    /// above which it has found all images.
+    pub(super) fn run(self, ranking: &mut Ranking, scope: &SearchScope) -> Result<Option<f32>, StateError> {
+        let search = ranking.search;
+        let exact_count = ranking.goal.exact_count;
+        if let Some(allowed) = &scope.allowed
+            && allowed.len() <= MAX_DIRECTLY_SCORED.max(exact_count)
+        {
+            ranking.rescore(allowed.keys().collect())?;
+            return Ok(None);
+        }
+
+        let fusion = &*search.fusion;
+        let mut cutoff = f32::MIN;
+        for signal in &fusion.signals {
+            for input in &signal.inputs {
+                let Some(query) = search.knn_query(input.retriever as usize, exact_count) else {
+                    continue;
+                };
+                let mut collector = PassCollector::new(self, ranking, SimilarityBound { fusion, signal, input });
+                search.snapshot.collect_nearest(query, scope, &mut collector)?;
+                collector.outcome?;
+                cutoff = cutoff.max(collector.cutoff);
+            }
+        }
+        let is_incomplete = cutoff > ranking.required_similarity(self.max_prior, ranking.threshold());
+        Ok(is_incomplete.then_some(cutoff))
+    }
+}
+
+/// Feeds the candidates of one vector index to the ranking.
+struct PassCollector<'a, 'search> {
+    pass: Pass,
+    ranking: &'a mut Ranking<'search>,
+    bound: SimilarityBound<'a>,
+    /// The estimated similarities of all candidates so far.
+    similarities: Vec<f32>,
+    /// The similarity below which the index skips vectors. It never falls.
+    cutoff: f32,
+    outcome: Result<(), StateError>,
+}
+
+impl<'a, 'search> PassCollector<'a, 'search> {
+    fn new(pass: Pass, ranking: &'a mut Ranking<'search>, bound: SimilarityBound<'a>) -> Self {
+        Self {
+            cutoff: ranking.required_similarity(pass.max_prior, ranking.threshold()),
+            pass,
+            ranking,
+            bound,
+            similarities: Vec::new(),
+            outcome: Ok(()),
+        }
+    }
+
+    fn raise_cutoff(&mut self) {
+        let Pass { max_prior, depth } = self.pass;
+        let mut cutoff_for = |prior, depth| {
+            let required = self.ranking.required_similarity(prior, self.ranking.threshold());
+            required.max(score_at_rank(&mut self.similarities, depth))
+        };
+        let without_keywords = Prior {
+            keyword_score: None,
+            ..max_prior
+        };
+        let for_any_image = cutoff_for(without_keywords, depth.any_image);
+        let for_keyword_matches = cutoff_for(max_prior, depth.keyword_matches);
+        self.cutoff = for_any_image.min(for_keyword_matches);
+    }
+}
+
+impl Collector for PassCollector<'_, '_> {
+    fn threshold(&self) -> Threshold {
+        let median_score = self.ranking.exact_threshold().median_score;
+        let median = self.ranking.required_similarity(self.pass.max_prior, median_score);
+        Threshold {
+            score: self.bound.to_retriever_score(self.cutoff - SCORE_EPSILON),
+            median_score: self.bound.to_retriever_score(median.max(self.cutoff)),
+        }
+    }
+
+    fn collect(&mut self, candidates: Vec<Candidate>) -> Option<()> {
+        if candidates.is_empty() {
+            return Some(());
+        }
+        for candidate in candidates {
+            let estimate = self.bound.to_similarity(candidate.estimate);
+            let similarity = Similarity {
+                estimate,
+                upper_bound: self.bound.to_similarity(candidate.upper_bound) + SCORE_EPSILON,
+                standard_error: candidate.standard_error,
+            };
+            self.similarities.push(estimate);
+            self.ranking.add_estimate(candidate.key, similarity);
+        }
+
+        self.outcome = self.ranking.rescore_best();
+        self.raise_cutoff();
+        self.outcome.is_ok().then_some(())
+    }
+}
