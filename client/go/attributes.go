@@ -2,8 +2,10 @@ package omma
 
 import (
 	"encoding/json"
+	"maps"
 	"math"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,9 +16,31 @@ import (
 
 // Attributes are an image's key-value pairs, which filters can test.
 //
-// Requests accept any string, bool, integer or float type, [time.Time], [json.Number], and slices of strings. Responses
-// contain string, bool, int64, float64, time.Time or []string.
+// Requests accept any string, bool, integer or float type, [time.Time], [json.Number], and slices of strings or of
+// numbers. Responses contain string, bool, int64, float64, time.Time, []string or []float64.
 type Attributes = map[string]any
+
+// Lists store numbers as float64, which represents every integer up to this magnitude.
+const maxExactInteger = 1 << 53
+
+// An AttributeType is the declared type of an attribute. A write converts each value to that type, or fails.
+type AttributeType = ommav1.AttributeType
+
+// The types that an attribute can be declared with. String, integer and float attributes may also hold lists.
+const (
+	TypeString    = ommav1.AttributeType_ATTRIBUTE_TYPE_STRING
+	TypeInteger   = ommav1.AttributeType_ATTRIBUTE_TYPE_INTEGER
+	TypeFloat     = ommav1.AttributeType_ATTRIBUTE_TYPE_FLOAT
+	TypeBoolean   = ommav1.AttributeType_ATTRIBUTE_TYPE_BOOLEAN
+	TypeTimestamp = ommav1.AttributeType_ATTRIBUTE_TYPE_TIMESTAMP
+)
+
+// DeclareTypes returns the AttributeTypes setting for [Collection.Create] and [Collection.UpdateSettings].
+func DeclareTypes(types map[string]AttributeType) []*ommav1.AttributeDeclaration {
+	return mapSlice(slices.Sorted(maps.Keys(types)), func(name string) *ommav1.AttributeDeclaration {
+		return &ommav1.AttributeDeclaration{Attribute: name, Type: types[name]}
+	})
+}
 
 func encodeAttributes(attributes Attributes) (map[string]*ommav1.AttributeValue, error) {
 	encoded := make(map[string]*ommav1.AttributeValue, len(attributes))
@@ -57,20 +81,47 @@ func encodeValue(name string, value any) (*ommav1.AttributeValue, error) {
 		encoded.Kind = &ommav1.AttributeValue_IntegerValue{IntegerValue: int64(v.Uint())}
 	case v.CanFloat():
 		encoded.Kind = &ommav1.AttributeValue_FloatValue{FloatValue: v.Float()}
-	case v.Kind() == reflect.Slice:
-		list := &ommav1.StringList{}
-		for _, element := range v.Seq2() {
-			text := reflect.ValueOf(element.Interface())
-			if text.Kind() != reflect.String || text.Type() == reflect.TypeFor[json.Number]() {
-				return nil, invalidArgument("%q has a %T, but a list can only have strings", name, element.Interface())
-			}
-			list.Values = append(list.Values, text.String())
-		}
-		encoded.Kind = &ommav1.AttributeValue_StringListValue{StringListValue: list}
+	case v.Kind() == reflect.Slice && v.Type().Elem() != reflect.TypeFor[byte]():
+		return encodeListAttribute(name, v)
 	default:
-		return nil, invalidArgument("%q is a %T, but must fit a string, bool, int64, float64, time.Time or []string", name, value)
+		return nil, invalidArgument("%q is a %T, but must fit a string, bool, int64, float64, time.Time, []string or []float64", name, value)
 	}
 	return encoded, nil
+}
+
+// encodeListAttribute encodes a slice of strings or of numbers. The kind of an empty list follows the slice's type.
+func encodeListAttribute(name string, slice reflect.Value) (*ommav1.AttributeValue, error) {
+	members, err := encodeList(name, slice.Interface())
+	if err != nil {
+		return nil, err
+	}
+
+	stringList := &ommav1.StringList{}
+	numberList := &ommav1.NumberList{}
+	for _, member := range members.Values {
+		switch member := decodeValue(member).(type) {
+		case string:
+			stringList.Values = append(stringList.Values, member)
+		case float64:
+			numberList.Values = append(numberList.Values, member)
+		case int64:
+			if member < -maxExactInteger || member > maxExactInteger {
+				return nil, invalidArgument("%q has %d, which is too large for a list of numbers: use strings", name, member)
+			}
+			numberList.Values = append(numberList.Values, float64(member))
+		default:
+			return nil, invalidArgument("%q has a %T, but a list can only have strings or numbers", name, member)
+		}
+	}
+
+	isNumeric := len(numberList.Values) > 0 || slice.Type().Elem().ConvertibleTo(reflect.TypeFor[float64]())
+	if !isNumeric {
+		return &ommav1.AttributeValue{Kind: &ommav1.AttributeValue_StringListValue{StringListValue: stringList}}, nil
+	}
+	if len(stringList.Values) > 0 {
+		return nil, invalidArgument("%q mixes strings and numbers, but a list can only have one of the two", name)
+	}
+	return &ommav1.AttributeValue{Kind: &ommav1.AttributeValue_NumberListValue{NumberListValue: numberList}}, nil
 }
 
 // DecodeAttributes converts the attributes in a response from the generated stubs. Values of unknown types become nil.
@@ -97,6 +148,8 @@ func decodeValue(value *ommav1.AttributeValue) any {
 	case *ommav1.AttributeValue_StringListValue:
 		// Always return a non-nil slice, so that an empty list is marshaled to JSON as [] and not as null.
 		return append([]string{}, kind.StringListValue.GetValues()...)
+	case *ommav1.AttributeValue_NumberListValue:
+		return append([]float64{}, kind.NumberListValue.GetValues()...)
 	}
 	return nil
 }

@@ -1,7 +1,7 @@
 // Package omma is the Go client of Omma, an image search engine.
 //
 // A [Client] is a connection to a cluster, and a [Collection] stores, changes and finds images. Both are safe for
-// concurrent use. A read sees every write that was acknowledged before it began.
+// concurrent use. By default, a read sees every write that was acknowledged before it began.
 //
 // Requests are retried until their deadline, and retried writes are idempotent. Errors have the type [*Error]; use
 // [errors.Is] to compare them with a [Reason]. The generated package [omma/ommav1] covers the rest of the API: see
@@ -40,14 +40,22 @@ type Client struct {
 type Option func(*settings)
 
 type settings struct {
-	key         string
+	token       tokenSource
 	tls         *tls.Config
 	timeout     time.Duration
 	dialOptions []grpc.DialOption
 }
 
 // WithAPIKey sends an API key or a token with each request.
-func WithAPIKey(key string) Option { return func(s *settings) { s.key = key } }
+func WithAPIKey(key string) Option {
+	return WithTokenSource(func(context.Context) (string, error) { return key, nil })
+}
+
+// WithTokenSource gets the token for each request from a function, which can renew a JWT before it expires. The
+// function must be safe for concurrent use.
+func WithTokenSource(token func(context.Context) (string, error)) Option {
+	return func(s *settings) { s.token = token }
+}
 
 // WithTLS configures TLS for an https endpoint, for example with a private certificate authority or a client
 // certificate.
@@ -95,8 +103,8 @@ func NewClient(endpoint string, options ...Option) (*Client, error) {
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnect, MinConnectTimeout: 10 * time.Second}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 10 * time.Second}),
 	}
-	if key := strings.TrimSpace(s.key); key != "" {
-		dialOptions = append(dialOptions, grpc.WithPerRPCCredentials(bearerToken(key)))
+	if s.token != nil {
+		dialOptions = append(dialOptions, grpc.WithPerRPCCredentials(s.token))
 	}
 
 	target := "dns:///" + net.JoinHostPort(address.Hostname(), cmp.Or(address.Port(), port))
@@ -113,11 +121,16 @@ func (c *Client) Close() error { return c.conn.Close() }
 // RPCs also get its timeout, retries and error types, and a request ID if they have none.
 func (c *Client) Conn() grpc.ClientConnInterface { return c.conn }
 
-type bearerToken string
+type tokenSource func(context.Context) (string, error)
 
-func (key bearerToken) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
-	return map[string]string{"authorization": "Bearer " + string(key)}, nil
+func (source tokenSource) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
+	token, err := source(ctx)
+	token = strings.TrimSpace(token)
+	if err != nil || token == "" {
+		return nil, err
+	}
+	return map[string]string{"authorization": "Bearer " + token}, nil
 }
 
 // RequireTransportSecurity returns false, so that API keys also work on loopback and behind a service mesh.
-func (bearerToken) RequireTransportSecurity() bool { return false }
+func (tokenSource) RequireTransportSecurity() bool { return false }

@@ -2,6 +2,7 @@ package omma
 
 import (
 	"context"
+	"iter"
 
 	"google.golang.org/protobuf/proto"
 
@@ -11,6 +12,7 @@ import (
 // A Collection is a named set of images. Its methods fail with [ErrCollectionNotFound] if it does not exist.
 type Collection struct {
 	name          string
+	consistency   ommav1.Consistency
 	client        *Client
 	collections   ommav1.CollectionServiceClient
 	images        ommav1.ImageServiceClient
@@ -30,6 +32,23 @@ func (c *Client) Collection(name string) *Collection {
 	}
 }
 
+// Collections iterates over the collections that the API key may access, ordered by name. It ends after an error.
+func (c *Client) Collections(ctx context.Context) iter.Seq2[*ommav1.Collection, error] {
+	collections := ommav1.NewCollectionServiceClient(c.conn)
+	return paginate("", func(token string) ([]*ommav1.Collection, string, error) {
+		response, err := collections.ListCollections(ctx, &ommav1.ListCollectionsRequest{PageToken: token})
+		return response.GetCollections(), response.GetNextPageToken(), err
+	})
+}
+
+// WithStaleReads returns a copy of c that reads from any replica, and so may miss recent writes. Such reads are faster,
+// and work even while a shard group has no leader.
+func (c *Collection) WithStaleReads() *Collection {
+	stale := *c
+	stale.consistency = ommav1.Consistency_CONSISTENCY_ANY
+	return &stale
+}
+
 // Create creates the collection, or fails with [ErrCollectionExists]. The collection name in settings is ignored. If
 // settings is nil, the collection uses the cluster's default model.
 func (c *Collection) Create(ctx context.Context, settings *ommav1.CreateCollectionRequest) (*ommav1.Collection, error) {
@@ -37,6 +56,16 @@ func (c *Collection) Create(ctx context.Context, settings *ommav1.CreateCollecti
 	proto.Merge(request, settings)
 	request.Collection = c.name
 	response, err := c.collections.CreateCollection(ctx, request)
+	return response.GetCollection(), err
+}
+
+// UpdateSettings changes the settings that are present in changes, such as Synonyms, and returns the updated
+// collection. The collection name in changes is ignored. It cannot be used through an alias.
+func (c *Collection) UpdateSettings(ctx context.Context, changes *ommav1.UpdateCollectionRequest) (*ommav1.Collection, error) {
+	request := &ommav1.UpdateCollectionRequest{}
+	proto.Merge(request, changes)
+	request.Collection = c.name
+	response, err := c.collections.UpdateCollection(ctx, request)
 	return response.GetCollection(), err
 }
 

@@ -36,11 +36,16 @@ func TestAttributesKeepTheirValues(t *testing.T) {
 	day := time.Date(2024, 2, 29, 1, 2, 3, 4000, time.UTC)
 	must(c.Update(ctx, omma.Update{ID: "0", Remove: []string{"n", "padding"}, Set: omma.Attributes{
 		"a": color("red"), "b": uint8(7), "c": json.Number("9007199254740993"), "d": 2.0, "e": false, "f": day, "g": []any{"x"},
+		"h": []int{38, 40}, "i": []any{1, json.Number("2.5")}, "j": []float32{}, "k": []any{},
 	}}))
 	assertEqual(t, must(c.Get(ctx, "0")).Attributes, omma.Attributes{
 		"a": "red", "b": int64(7), "c": int64(9007199254740993), "d": 2.0, "e": false, "f": day, "g": []string{"x"},
+		"h": []float64{38, 40}, "i": []float64{1, 2.5}, "j": []float64{}, "k": []string{},
 	})
-	for _, bad := range []any{nil, uint64(math.MaxUint64), []int{1}, []any{json.Number("1")}, json.Number("1e999"), struct{}{}} {
+	for _, bad := range []any{
+		nil, uint64(math.MaxUint64), json.Number("1e999"), struct{}{},
+		[]any{1, "x"}, []any{nil}, []bool{true}, []byte("x"), [][]int{{1}}, []int64{1<<53 + 1},
+	} {
 		_, err := c.Update(ctx, omma.Update{ID: "0", Set: omma.Attributes{"a": bad}})
 		assertErrorIs(t, err, omma.ErrInvalidArgument)
 	}
@@ -87,11 +92,62 @@ func TestEachUpdateHasASeparateResult(t *testing.T) {
 	assertErrorIs(t, err, omma.ErrConditionNotMet)
 }
 
+func TestEachUpsertHasASeparateResult(t *testing.T) {
+	shop := newShop("batches")
+	results, err := shop.UpsertMany(ctx,
+		omma.NewImage{ID: "mug", Content: photo("cup"), FindDuplicates: true},
+		omma.NewImage{ID: "notes", Content: []byte("not an image")})
+	assertEqual(t, results[0].Duplicates[0].Id, "cup")
+	assertErrorIs(t, results[1].Err, omma.ErrInvalidImage)
+	assertErrorIs(t, err, omma.ErrInvalidImage)
+}
+
+func TestRepeatedWriteWithARequestIDReturnsTheOriginalResult(t *testing.T) {
+	c := newNumberedCollection(t, 1, "")
+	for range 2 {
+		assertEqual(t, must(c.Delete(omma.ContextWithRequestID(ctx, "message-7"), "0")), 1)
+	}
+	assertEqual(t, must(c.Delete(ctx, "0")), 0)
+}
+
+func TestCollectionsAndAliasesAreListed(t *testing.T) {
+	name := must(newNumberedCollection(t, 1, "").Info(ctx)).Name
+	var names []string
+	for collection, err := range client.Collections(ctx) {
+		names = append(names, must(collection, err).Name)
+	}
+	assertEqual(t, slices.Contains(names, name), true)
+
+	assertEqual(t, must(client.SetAlias(ctx, "live", name)), "")
+	assertEqual(t, must(client.Aliases(ctx)), map[string]string{"live": name})
+	assertEqual(t, must(client.Collection("live").Count(ctx, omma.Filter{})), 1)
+	assertErrorIs(t, client.DeleteAlias(ctx, "live"), nil)
+}
+
+func TestLatestCursorSkipsExistingEvents(t *testing.T) {
+	c := newNumberedCollection(t, 2, "")
+	sold := omma.Attributes{"sold": true}
+	subscription := omma.Subscription{Name: "sales", Filter: omma.Equals("sold", true), Retention: time.Hour}
+	assertErrorIs(t, c.Subscribe(ctx, subscription), nil)
+
+	must(c.Update(ctx, omma.Update{ID: "0", Set: sold}))
+	cursor := must(c.LatestCursor(ctx, "sales"))
+	must(c.Update(ctx, omma.Update{ID: "1", Set: sold}))
+	for event, err := range c.Events(ctx, "sales", cursor) {
+		assertEqual(t, must(event, err).ImageID, "1")
+		break
+	}
+}
+
 func TestPageMaySpanSeveralResponses(t *testing.T) {
 	c := newNumberedCollection(t, 90, strings.Repeat("x", 60_000))
-	query := omma.Query{Embedding: []float32{1, 0}, K: 80}
+	query := omma.Query{Embedding: []float32{1, 0}, K: 80, Facets: []omma.Facet{{Attribute: "n"}}}
 	page := must(c.Search(ctx, query))
 	assertEqual(t, len(page.Hits), 80)
+	assertEqual(t, page.Total, &omma.Total{Count: 90})
+	assertEqual(t, len(page.Facets), 1)
+	assertEqual(t, len(must(c.GetMany(ctx, append(page.IDs(), "absent")))), 80)
+
 	query.PageToken = page.NextPageToken
 	query.K = 3
 	query.AttributeNames = []string{"n"}
@@ -117,4 +173,12 @@ func TestEmbeddingFindsItsImageButDoesNotReplaceIt(t *testing.T) {
 	assertErrorIs(t, err, omma.ErrInvalidImage)
 	_, err = shop.Search(ctx, omma.Query{Text: "a cup", ImageID: "cup"})
 	assertErrorIs(t, err, omma.ErrInvalidArgument)
+}
+
+func TestConditionalDeleteKeepsAChangedImage(t *testing.T) {
+	c := newNumberedCollection(t, 1, "")
+	oldETag := must(c.Get(ctx, "0")).ETag
+	must(c.Update(ctx, omma.Update{ID: "0", Set: omma.Attributes{"n": 9}}))
+	assertEqual(t, must(c.DeleteIf(ctx, "0", oldETag)), false)
+	assertEqual(t, must(c.DeleteIf(ctx, "0", must(c.Get(ctx, "0")).ETag)), true)
 }

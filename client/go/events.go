@@ -25,13 +25,18 @@ type Subscription struct {
 	Text      string
 	ImageID   string
 	Embedding []float32
+	Box       *Box
 	Filter    Filter
+	// Field chooses the model. Empty means the field that a search would use.
+	Field string
+	// Retention is how long events are kept: up to 90 days; 0 means 7 days.
+	Retention time.Duration
 	// MinScore and MinRelevance are the match thresholds. If both are nil, the minimum relevance is 0.5.
 	MinScore, MinRelevance *float32
 }
 
 // Subscribe creates a subscription, or fails with [ErrSubscriptionExists]. From then on, each write that creates or
-// changes a matching image emits one event, which is kept for seven days.
+// changes a matching image emits one event.
 func (c *Collection) Subscribe(ctx context.Context, s Subscription) error {
 	if s.Filter.err != nil {
 		return s.Filter.err
@@ -42,9 +47,14 @@ func (c *Collection) Subscribe(ctx context.Context, s Subscription) error {
 		Image:        s.Image,
 		Text:         s.Text,
 		ImageId:      s.ImageID,
+		Box:          s.Box,
+		Field:        s.Field,
 		Filter:       s.Filter.encoded,
 		MinScore:     s.MinScore,
 		MinRelevance: s.MinRelevance,
+	}
+	if s.Retention != 0 {
+		request.Retention = durationpb.New(s.Retention)
 	}
 	if s.Embedding != nil {
 		request.Embedding = &ommav1.Embedding{Values: s.Embedding}
@@ -74,6 +84,13 @@ type Event struct {
 	ImageDeleted bool
 	// Cursor resumes the stream after this event. Store it once you have handled the event.
 	Cursor string
+}
+
+// LatestCursor returns a cursor for [Collection.Events] that skips all existing events of a subscription.
+func (c *Collection) LatestCursor(ctx context.Context, subscription string) (string, error) {
+	request := &ommav1.ListEventsRequest{Collection: c.name, Subscription: subscription, OnlyNew: true}
+	response, err := c.subscriptions.ListEvents(ctx, request)
+	return response.GetCursor(), err
 }
 
 // Events iterates over the events of a subscription after a cursor, and then waits for new ones until the context ends.

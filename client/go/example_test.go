@@ -47,6 +47,27 @@ func ExampleCollection_Search() {
 	// cat 10
 }
 
+func ExampleCollection_Search_resultPage() {
+	shop := newCatalog("result-page")
+	page, err := shop.Search(ctx, omma.Query{
+		Keywords: "dresses",
+		GroupBy:  "product",
+		Boosts:   []omma.Boost{omma.BoostMatching(omma.Where("stock > 0", nil)).WithWeight(0.5)},
+		Facets:   []omma.Facet{{Attribute: "brand"}},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(page.Total.Count, "products, beginning with", page.Hits[0].Attributes["title"])
+	for _, brand := range page.Facets[0].Values {
+		fmt.Println(brand.Value, brand.Count)
+	}
+	// Output:
+	// 3 products, beginning with Wool dress
+	// Alba 2
+	// Nord 1
+}
+
 func ExampleCollection_Update() {
 	shop := newShop("prices")
 	cup, err := shop.Get(ctx, "cup")
@@ -125,11 +146,12 @@ func ExampleError() {
 }
 
 func ExampleClient_Conn() {
-	newShop("winter")
-	collections := ommav1.NewCollectionServiceClient(client.Conn())
-	if _, err := collections.SetAlias(ctx, &ommav1.SetAliasRequest{Alias: "season", Collection: "winter"}); err != nil {
+	newShop("copies")
+	duplicates := ommav1.NewDuplicateServiceClient(client.Conn())
+	response, err := duplicates.SearchDuplicates(ctx, &ommav1.SearchDuplicatesRequest{Collection: "copies", Image: photo("cat")})
+	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(client.Collection("season").Count(ctx, omma.Filter{}))
-	// Output: 3 <nil>
+	fmt.Println(response.Duplicates[0].Id)
+	// Output: cat
 }

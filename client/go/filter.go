@@ -47,7 +47,7 @@ func Where(text string, params Params) Filter {
 	return Filter{encoded: filter}
 }
 
-// Equals matches if the attribute has this value, or is a list of strings that contains it.
+// Equals matches if the attribute has this value, or is a list that contains it.
 func Equals(attribute string, value any) Filter {
 	encoded, err := encodeValue(attribute, value)
 	condition := &ommav1.EqualsCondition{Attribute: attribute, Value: encoded}

@@ -2,7 +2,7 @@ package omma
 
 import (
 	"cmp"
-	"math"
+	"strings"
 
 	"omma/ommav1"
 )
@@ -10,23 +10,26 @@ import (
 // A Box is a rectangle in an image: Left, Top, Width and Height, in fractions from 0 to 1.
 type Box = ommav1.BoundingBox
 
-// A Query describes a search. It has exactly one of Image, Text, ImageID, Embedding and Targets.
+// A Query describes a search. It has one of Image, Text, ImageID, Embedding and Targets, or only Keywords.
 // [ommav1.Query] describes the options in full.
 type Query struct {
 	// Image is the content of a file, such as a JPEG.
 	Image []byte
-	// Text describes the images, such as "a red bicycle".
+	// Text is a hybrid (semantic and keyword) query, such as "a red bicycle".
 	Text string
 	// ParseDates turns a date in Text, such as "in March 2022", into a filter on the attribute "taken". See
-	// [Page.DateFilter].
+	// [Page.ParsedQuery].
 	ParseDates bool
 	// ImageID searches for images that are similar to this stored image, which is excluded from the hits.
 	ImageID   string
 	Embedding []float32
 	// Targets combines up to 16 weighted query inputs: images, texts, image IDs or embeddings.
-	Targets []*ommav1.WeightedTarget
+	Targets []Target
 	// Box restricts the query to a region of Image or ImageID.
 	Box *Box
+	// Keywords is text for keyword search (BM25) that is not embedded. It can accompany any other input, and replaces
+	// the keywords of Text. Quotation marks enclose a phrase, and -word excludes the images that contain the word.
+	Keywords string
 
 	Filter Filter
 	// K is the number of hits of a page: up to 1000; 0 means 10.
@@ -35,73 +38,89 @@ type Query struct {
 	PageToken string
 	// MinScore (-1 to 1) and MinRelevance (0 to 1) exclude hits below these thresholds.
 	MinScore, MinRelevance *float32
-	// Fields names the fields to search, which determine the models. Empty means the collection's default field.
-	Fields []string
 	// GroupBy limits the hits to GroupSize for each value of this attribute. A GroupSize of 0 means 1.
 	GroupBy   string
 	GroupSize uint32
 	// CollapseDuplicates keeps only the best hit of each group of duplicates.
 	CollapseDuplicates bool
+	// IncludeHidden also returns hidden duplicates.
+	IncludeHidden bool
+
+	// Fields lists the fields to search, which determine the models. Empty means the collection's default field.
+	Fields []WeightedField
+	// WithoutRegions compares whole images only.
+	WithoutRegions bool
+	// TextWeight is the weight of keyword matches: 0 to 100; nil means 1. With 0, the search is purely semantic.
+	TextWeight *float32
+	// Boosts has up to 8 boosts, which reorder the hits. MinScore and MinRelevance apply before boosting.
+	Boosts []Boost
 	// Diversity controls how much the hits of a page should differ from each other: 0 to 1.
 	Diversity float32
+	// Accuracy trades latency for recall: 0.1 to 100; 0 means 1. With 100, the search is exact.
+	Accuracy float32
+	// AllowPartial accepts a result to which some shard groups did not contribute: see [Page.Failures].
+	AllowPartial bool
+
+	// IncludeTotal returns the size of the result set in [Page.Total]. The result set consists of the best hits after
+	// Filter, MinScore, MinRelevance and GroupBy, up to MaxTotal. If neither minimum is set and the model is
+	// calibrated, MinRelevance is 0.5. Facets and OrderBy imply IncludeTotal.
+	IncludeTotal bool
+	// Facets has up to 16 facets of the result set.
+	Facets []Facet
+	// OrderBy sorts the result set by an attribute instead of by score: "price" ascending, or "-price" descending.
+	OrderBy string
+	// MaxTotal is the maximum size of the result set: up to 10,000; 0 means 1000.
+	MaxTotal uint32
 
 	// AttributeNames selects the attributes to include in hits. Nil means all, and an empty slice means none.
 	AttributeNames []string
 	// IncludeThumbnail adds a small JPEG to each hit.
 	IncludeThumbnail bool
+	// Explain returns [Hit.Explanation] and [Page.Steps].
+	Explain bool
 }
 
-func (q Query) encode(collection string) (*ommav1.SearchRequest, error) {
-	if q.K < 0 || q.K > math.MaxInt32 {
-		return nil, invalidArgument("K is %d, but must be from 0 to 1000", q.K)
-	}
-
+// encode converts the query, except for K, which can differ between the requests for one page.
+func (q Query) encode() (*ommav1.Query, error) {
+	boosts, boostErr := tryMapSlice(q.Boosts, Boost.Proto)
 	query := &ommav1.Query{
-		Targets:            q.Targets,
+		ParseDates:         q.ParseDates,
 		Box:                q.Box,
+		Keywords:           q.Keywords,
 		Filter:             q.Filter.encoded,
-		K:                  uint32(cmp.Or(q.K, 10)),
 		MinScore:           q.MinScore,
 		MinRelevance:       q.MinRelevance,
 		CollapseDuplicates: q.CollapseDuplicates,
-		ParseDates:         q.ParseDates,
-		Fields:             mapSlice(q.Fields, func(name string) *ommav1.WeightedField { return &ommav1.WeightedField{Name: name} }),
+		IncludeHidden:      q.IncludeHidden,
+		Fields:             mapSlice(q.Fields, WeightedField.encode),
+		WithoutRegions:     q.WithoutRegions,
+		TextWeight:         q.TextWeight,
+		Boosts:             boosts,
+		Diversity:          nilIfZero(q.Diversity),
+		Accuracy:           nilIfZero(q.Accuracy),
+		IncludeTotal:       q.IncludeTotal,
+		Facets:             mapSlice(q.Facets, Facet.encode),
+		MaxTotal:           q.MaxTotal,
+		Explain:            q.Explain,
 	}
-
-	// Count how many of the mutually exclusive fields are set. Targets counts as one.
-	targetCount := min(len(q.Targets), 1)
-	if len(q.Image) > 0 {
-		query.Target = &ommav1.Query_Image{Image: q.Image}
-		targetCount++
-	}
-	if q.Text != "" {
-		query.Target = &ommav1.Query_Text{Text: q.Text}
-		targetCount++
-	}
-	if q.ImageID != "" {
-		query.Target = &ommav1.Query_ImageId{ImageId: q.ImageID}
-		targetCount++
-	}
-	if len(q.Embedding) > 0 {
-		query.Target = &ommav1.Query_Embedding{Embedding: &ommav1.Embedding{Values: q.Embedding}}
-		targetCount++
-	}
-	if targetCount != 1 {
-		return nil, invalidArgument("a query needs exactly one of Image, Text, ImageID, Embedding and Targets, but has %d", targetCount)
-	}
-
 	if q.GroupBy != "" || q.GroupSize != 0 {
 		query.GroupBy = &ommav1.GroupBy{Attribute: q.GroupBy, MaxHits: q.GroupSize}
 	}
-	if q.Diversity != 0 {
-		query.Diversity = &q.Diversity
+	if q.OrderBy != "" {
+		attribute, descending := strings.CutPrefix(q.OrderBy, "-")
+		query.OrderBy = &ommav1.OrderBy{Attribute: attribute, Descending: descending}
 	}
-	return &ommav1.SearchRequest{
-		Collection:        collection,
-		Query:             query,
-		PageToken:         q.PageToken,
-		IncludeAttributes: q.AttributeNames == nil,
-		AttributeNames:    q.AttributeNames,
-		IncludeThumbnail:  q.IncludeThumbnail,
-	}, q.Filter.err
+	targetErr := q.encodeTargets(query)
+	return query, cmp.Or(targetErr, q.Filter.err, boostErr)
+}
+
+// A WeightedField is a vector field to search. Hits are ranked by the weighted mean of their scores in all fields.
+type WeightedField struct {
+	Name string
+	// Weight is from 0.001 to 100; 0 means 1.
+	Weight float32
+}
+
+func (f WeightedField) encode() *ommav1.WeightedField {
+	return &ommav1.WeightedField{Name: f.Name, Weight: nilIfZero(f.Weight)}
 }

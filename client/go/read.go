@@ -17,6 +17,10 @@ type Image struct {
 	FileAttributes Attributes
 	// Fields holds the values that the server has computed, such as the dominant colors under the key "omma.colors".
 	Fields Attributes
+	// Lines has the text that OCR found in the image, in reading order.
+	Lines []*ommav1.TextLine
+	// ContentDigest is the BLAKE3-256 digest of the image file, or empty if the image was stored as an embedding.
+	ContentDigest []byte
 	// ETag changes whenever the content or the attributes change.
 	ETag string
 	// CreateTime is when an image with this ID was first stored.
@@ -46,6 +50,8 @@ func decodeImage(image *ommav1.Image) Image {
 		Attributes:     DecodeAttributes(image.GetAttributes()),
 		FileAttributes: DecodeAttributes(image.GetFileAttributes()),
 		Fields:         DecodeAttributes(image.GetFields()),
+		Lines:          image.GetLines(),
+		ContentDigest:  image.GetContentDigest(),
 		ETag:           image.GetEtag(),
 		CreateTime:     image.GetCreateTime().AsTime(),
 		Thumbnail:      image.GetThumbnail(),
@@ -57,6 +63,7 @@ func decodeImage(image *ommav1.Image) Image {
 func (c *Collection) Get(ctx context.Context, id string, include ...Include) (Image, error) {
 	response, err := c.images.GetImage(ctx, &ommav1.GetImageRequest{
 		Collection:        c.name,
+		Consistency:       c.consistency,
 		Id:                id,
 		IncludeThumbnail:  slices.Contains(include, IncludeThumbnail),
 		IncludeEmbeddings: slices.Contains(include, IncludeEmbeddings),
@@ -67,11 +74,31 @@ func (c *Collection) Get(ctx context.Context, id string, include ...Include) (Im
 	return decodeImage(response.Image), nil
 }
 
+// GetMany returns up to 1000 images in the order of ids, and omits those that do not exist.
+func (c *Collection) GetMany(ctx context.Context, ids []string, include ...Include) ([]Image, error) {
+	images := []Image{}
+	for len(ids) > 0 {
+		response, err := c.images.BatchGetImages(ctx, &ommav1.BatchGetImagesRequest{
+			Collection:        c.name,
+			Consistency:       c.consistency,
+			Ids:               ids,
+			IncludeThumbnail:  slices.Contains(include, IncludeThumbnail),
+			IncludeEmbeddings: slices.Contains(include, IncludeEmbeddings),
+		})
+		if err != nil {
+			return nil, err
+		}
+		images = append(images, mapSlice(response.Images, decodeImage)...)
+		ids = response.RemainingIds
+	}
+	return images, nil
+}
+
 // ListOptions choose the images of [Collection.List]. The zero value means all, ordered by ID.
 type ListOptions struct {
 	Filter   Filter
 	IDPrefix string
-	// Order sorts by a numeric or timestamp attribute. Images without that attribute are omitted.
+	// Order sorts by a number, a timestamp or a string. Images without the attribute are omitted.
 	Order   *ommav1.ImageOrder
 	Include []Include
 	// PageSize is the number of images that one request fetches: up to 1000; 0 means 100.
@@ -83,10 +110,8 @@ type ImagePage struct {
 	Images []Image
 	// NextPageToken is empty after the last page.
 	NextPageToken string
-	// MissingCounts reports computed fields in the filter or sort order that some images do not have yet. It maps each
-	// field name to the number of such images. If the map is not empty, the list may be incomplete, and
-	// [Collection.Count] may be too low for this filter.
-	MissingCounts map[string]uint64
+	// Warnings also apply to [Collection.Count] with the same filter.
+	Warnings
 }
 
 // ListPage returns the page of images that begins at pageToken, which is empty for the first page.
@@ -96,6 +121,7 @@ func (c *Collection) ListPage(ctx context.Context, options ListOptions, pageToke
 	}
 	response, err := c.images.ListImages(ctx, &ommav1.ListImagesRequest{
 		Collection:        c.name,
+		Consistency:       c.consistency,
 		Filter:            options.Filter.encoded,
 		IdPrefix:          options.IDPrefix,
 		Order:             options.Order,
@@ -110,7 +136,7 @@ func (c *Collection) ListPage(ctx context.Context, options ListOptions, pageToke
 	return ImagePage{
 		Images:        mapSlice(response.Images, decodeImage),
 		NextPageToken: response.NextPageToken,
-		MissingCounts: response.MissingCounts,
+		Warnings:      decodeWarnings(response),
 	}, nil
 }
 
@@ -127,28 +153,7 @@ func (c *Collection) Count(ctx context.Context, filter Filter) (int64, error) {
 	if filter.err != nil {
 		return 0, filter.err
 	}
-	response, err := c.images.CountImages(ctx, &ommav1.CountImagesRequest{Collection: c.name, Filter: filter.encoded})
+	request := &ommav1.CountImagesRequest{Collection: c.name, Consistency: c.consistency, Filter: filter.encoded}
+	response, err := c.images.CountImages(ctx, request)
 	return int64(response.GetImageCount()), err
-}
-
-func paginate[T any](firstToken string, fetch func(token string) (page []T, next string, err error)) iter.Seq2[T, error] {
-	return func(yield func(T, error) bool) {
-		for token := firstToken; ; {
-			page, next, err := fetch(token)
-			if err != nil {
-				var zero T
-				yield(zero, err)
-				return
-			}
-			for _, item := range page {
-				if !yield(item, nil) {
-					return
-				}
-			}
-			token = next
-			if token == "" {
-				return
-			}
-		}
-	}
 }

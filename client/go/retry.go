@@ -1,6 +1,7 @@
 package omma
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	mathrand "math/rand/v2"
@@ -52,7 +53,7 @@ func (c *Client) intercept(
 		defer cancel()
 	}
 	if message, ok := request.(proto.Message); ok {
-		request = withRequestID(message.ProtoReflect()).Interface()
+		request = addRequestID(ctx, message.ProtoReflect()).Interface()
 	}
 
 	var server peer.Peer
@@ -84,9 +85,18 @@ func (c *Client) intercept(
 	}
 }
 
-// withRequestID returns a shallow copy of the request with a new request ID, unless it already has an ID. The original
-// is not modified, because the caller may reuse it for a different write.
-func withRequestID(request protoreflect.Message) protoreflect.Message {
+type requestIDKey struct{}
+
+// ContextWithRequestID sets the idempotency key of a write: up to 64 visible ASCII characters. Your own code can then
+// repeat the write within ten minutes, for example after a restart, and it takes effect only once. Use the returned
+// context for one write only. [Collection.Upload] ignores the key.
+func ContextWithRequestID(ctx context.Context, id string) context.Context {
+	return context.WithValue(ctx, requestIDKey{}, id)
+}
+
+// addRequestID returns a shallow copy of the request with the context's request ID or a random one, unless it already
+// has an ID. The original is not modified, because the caller may reuse it for a different write.
+func addRequestID(ctx context.Context, request protoreflect.Message) protoreflect.Message {
 	idField := request.Descriptor().Fields().ByName("request_id")
 	if idField == nil || request.Has(idField) {
 		return request
@@ -95,7 +105,8 @@ func withRequestID(request protoreflect.Message) protoreflect.Message {
 	for field, value := range request.Range {
 		clone.Set(field, value)
 	}
-	clone.Set(idField, protoreflect.ValueOfString(rand.Text()))
+	id, _ := ctx.Value(requestIDKey{}).(string)
+	clone.Set(idField, protoreflect.ValueOfString(cmp.Or(id, rand.Text())))
 	return clone
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"google.golang.org/grpc"
 
@@ -31,17 +30,24 @@ type NewImage struct {
 	// DropContent allows an embeddings-only upsert to overwrite an image that was uploaded as a file. This deletes
 	// its thumbnail. Without DropContent, such an upsert fails with [ErrImageHasContent].
 	DropContent bool
+	// Boxes has up to 16 regions to embed separately, for example from an object detector. The collection must have a
+	// field for regions.
+	Boxes []*Box
+	// FindDuplicates reports stored duplicates in [Result.Duplicates]. The image is stored either way.
+	FindDuplicates bool
 }
 
 func (n NewImage) encode() (*ommav1.NewImage, error) {
 	attributes, err := encodeAttributes(n.Attributes)
 	image := &ommav1.NewImage{
-		Id:          n.ID,
-		Attributes:  attributes,
-		IfMatch:     n.IfMatch,
-		IfAbsent:    n.IfAbsent,
-		DropContent: n.DropContent,
-		Embeddings:  map[string]*ommav1.Embedding{},
+		Id:             n.ID,
+		Attributes:     attributes,
+		IfMatch:        n.IfMatch,
+		IfAbsent:       n.IfAbsent,
+		DropContent:    n.DropContent,
+		Boxes:          n.Boxes,
+		FindDuplicates: n.FindDuplicates,
+		Embeddings:     map[string]*ommav1.Embedding{},
 	}
 	for field, values := range n.Embeddings {
 		image.Embeddings[field] = &ommav1.Embedding{Values: values}
@@ -88,7 +94,12 @@ type Result struct {
 	DroppedFields []string
 	// Warnings describes the parts of a stored image that could not be rendered or read.
 	Warnings []string
-	Err      error
+	// Duplicates has up to 16 stored duplicates and similar shots, the closest first. It requires
+	// [NewImage.FindDuplicates].
+	Duplicates []*ommav1.Duplicate
+	// DuplicatesIncomplete reports whether some may be missing, for example because an image has no thumbnail.
+	DuplicatesIncomplete bool
+	Err                  error
 }
 
 func decodeResult(id string, result *ommav1.WriteResult) Result {
@@ -98,33 +109,42 @@ func decodeResult(id string, result *ommav1.WriteResult) Result {
 	if err := StatusError(result.Error); err != nil {
 		return Result{ID: id, Err: err}
 	}
-	effect := strings.ToLower(strings.TrimPrefix(result.Effect.String(), "WRITE_EFFECT_"))
-	return Result{ID: id, Effect: Effect(effect), DroppedFields: result.DroppedFields, Warnings: result.Warnings}
+	return Result{
+		ID:                   id,
+		Effect:               Effect(enumName(result.Effect, "WRITE_EFFECT_")),
+		DroppedFields:        result.DroppedFields,
+		Warnings:             result.Warnings,
+		Duplicates:           result.Duplicates,
+		DuplicatesIncomplete: result.DuplicatesIncomplete,
+	}
 }
 
 // Upsert stores an image, or replaces the one with its ID. When it returns, the image is durable and searches find it.
 // [Collection.Upload] is faster for many images.
 func (c *Collection) Upsert(ctx context.Context, image NewImage) (Result, error) {
-	result := writeBatch([]string{image.ID}, func(check grpc.CallOption) error {
-		encoded, err := image.encode()
+	results, _ := c.UpsertMany(ctx, image)
+	return results[0], results[0].Err
+}
+
+// UpsertMany stores up to 256 distinct images in one request, and returns one result per image, in order. The returned
+// error joins the errors of all results.
+func (c *Collection) UpsertMany(ctx context.Context, images ...NewImage) ([]Result, error) {
+	ids := mapSlice(images, func(image NewImage) string { return image.ID })
+	return writeBatch(ids, func(check grpc.CallOption) error {
+		encoded, err := tryMapSlice(images, NewImage.encode)
 		if err != nil {
 			return err
 		}
-		request := &ommav1.UpsertImagesRequest{Collection: c.name, Images: []*ommav1.NewImage{encoded}}
-		_, err = c.images.UpsertImages(ctx, request, check)
+		_, err = c.images.UpsertImages(ctx, &ommav1.UpsertImagesRequest{Collection: c.name, Images: encoded}, check)
 		return err
-	})[0]
-	return result, result.Err
+	})
 }
 
 // Update changes the attributes of up to 1000 distinct images, and returns one result per update, in order. Each update
 // is atomic and independent of the others. The returned error joins the errors of all results.
 func (c *Collection) Update(ctx context.Context, updates ...Update) ([]Result, error) {
-	if len(updates) == 0 {
-		return nil, nil
-	}
 	ids := mapSlice(updates, func(u Update) string { return u.ID })
-	results := writeBatch(ids, func(check grpc.CallOption) error {
+	return writeBatch(ids, func(check grpc.CallOption) error {
 		request := &ommav1.UpdateAttributesRequest{Collection: c.name}
 		for _, u := range updates {
 			set, err := encodeAttributes(u.Set)
@@ -142,14 +162,16 @@ func (c *Collection) Update(ctx context.Context, updates ...Update) ([]Result, e
 		_, err := c.images.UpdateAttributes(ctx, request, check)
 		return err
 	})
-	// A request-level error appears in every result. Report it only once.
-	return results, errors.Join(slices.Compact(mapSlice(results, func(r Result) error { return r.Err }))...)
 }
 
 // writeBatch retries a request until each image has succeeded or failed permanently. If the request itself fails, the
 // remaining images get its error. The call function sends the request, and must pass its check argument to the RPC.
 // That option records the results of each response, and triggers a retry if any image had a transient error.
-func writeBatch(ids []string, call func(check grpc.CallOption) error) []Result {
+func writeBatch(ids []string, call func(check grpc.CallOption) error) ([]Result, error) {
+	if len(ids) == 0 {
+		return nil, nil
+	}
+
 	results := make([]Result, len(ids))
 	isFinal := make([]bool, len(ids))
 	err := call(responseValidator{check: func(response any) (transientErr error) {
@@ -173,7 +195,8 @@ func writeBatch(ids []string, call func(check grpc.CallOption) error) []Result {
 			results[i] = Result{ID: id, Err: err}
 		}
 	}
-	return results
+	// A request-level error appears in every result. Report it only once.
+	return results, errors.Join(slices.Compact(mapSlice(results, func(r Result) error { return r.Err }))...)
 }
 
 // Delete deletes up to 1000 images, and returns how many of them existed.
@@ -185,10 +208,12 @@ func (c *Collection) Delete(ctx context.Context, ids ...string) (int, error) {
 	return int(response.GetDeletedCount()), err
 }
 
-func mapSlice[From, To any](values []From, convert func(From) To) []To {
-	converted := make([]To, len(values))
-	for i, value := range values {
-		converted[i] = convert(value)
+// DeleteIf deletes an image only if its [Image.ETag] has this value, and reports whether it did.
+func (c *Collection) DeleteIf(ctx context.Context, id, etag string) (bool, error) {
+	if etag == "" {
+		return false, invalidArgument("the ETag is empty: pass Image.ETag, or use Delete")
 	}
-	return converted
+	request := &ommav1.DeleteImagesRequest{Collection: c.name, Ids: []string{id}, IfMatch: map[string]string{id: etag}}
+	response, err := c.images.DeleteImages(ctx, request)
+	return response.GetDeletedCount() > 0, err
 }

@@ -22,6 +22,66 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// The declared type of an attribute. An attribute of type STRING, INTEGER or FLOAT may also hold a list.
+type AttributeType int32
+
+const (
+	AttributeType_ATTRIBUTE_TYPE_UNSPECIFIED AttributeType = 0
+	AttributeType_ATTRIBUTE_TYPE_STRING      AttributeType = 1
+	AttributeType_ATTRIBUTE_TYPE_INTEGER     AttributeType = 2
+	AttributeType_ATTRIBUTE_TYPE_FLOAT       AttributeType = 3
+	AttributeType_ATTRIBUTE_TYPE_BOOLEAN     AttributeType = 4
+	// Converts ISO 8601 strings, such as "2026-03-01" and "2026-03-01T12:00:00Z". The default time zone is UTC.
+	AttributeType_ATTRIBUTE_TYPE_TIMESTAMP AttributeType = 5
+)
+
+// Enum value maps for AttributeType.
+var (
+	AttributeType_name = map[int32]string{
+		0: "ATTRIBUTE_TYPE_UNSPECIFIED",
+		1: "ATTRIBUTE_TYPE_STRING",
+		2: "ATTRIBUTE_TYPE_INTEGER",
+		3: "ATTRIBUTE_TYPE_FLOAT",
+		4: "ATTRIBUTE_TYPE_BOOLEAN",
+		5: "ATTRIBUTE_TYPE_TIMESTAMP",
+	}
+	AttributeType_value = map[string]int32{
+		"ATTRIBUTE_TYPE_UNSPECIFIED": 0,
+		"ATTRIBUTE_TYPE_STRING":      1,
+		"ATTRIBUTE_TYPE_INTEGER":     2,
+		"ATTRIBUTE_TYPE_FLOAT":       3,
+		"ATTRIBUTE_TYPE_BOOLEAN":     4,
+		"ATTRIBUTE_TYPE_TIMESTAMP":   5,
+	}
+)
+
+func (x AttributeType) Enum() *AttributeType {
+	p := new(AttributeType)
+	*p = x
+	return p
+}
+
+func (x AttributeType) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (AttributeType) Descriptor() protoreflect.EnumDescriptor {
+	return file_omma_v1_collection_service_proto_enumTypes[0].Descriptor()
+}
+
+func (AttributeType) Type() protoreflect.EnumType {
+	return &file_omma_v1_collection_service_proto_enumTypes[0]
+}
+
+func (x AttributeType) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use AttributeType.Descriptor instead.
+func (AttributeType) EnumDescriptor() ([]byte, []int) {
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{0}
+}
+
 // The data structure of a collection's vector indexes.
 type IndexType int32
 
@@ -59,11 +119,11 @@ func (x IndexType) String() string {
 }
 
 func (IndexType) Descriptor() protoreflect.EnumDescriptor {
-	return file_omma_v1_collection_service_proto_enumTypes[0].Descriptor()
+	return file_omma_v1_collection_service_proto_enumTypes[1].Descriptor()
 }
 
 func (IndexType) Type() protoreflect.EnumType {
-	return &file_omma_v1_collection_service_proto_enumTypes[0]
+	return &file_omma_v1_collection_service_proto_enumTypes[1]
 }
 
 func (x IndexType) Number() protoreflect.EnumNumber {
@@ -72,7 +132,7 @@ func (x IndexType) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use IndexType.Descriptor instead.
 func (IndexType) EnumDescriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{0}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{1}
 }
 
 // The precision of the vectors in HNSW graphs. It does not apply to the inverted lists of a large index: see IndexType.
@@ -114,11 +174,11 @@ func (x Quantization) String() string {
 }
 
 func (Quantization) Descriptor() protoreflect.EnumDescriptor {
-	return file_omma_v1_collection_service_proto_enumTypes[1].Descriptor()
+	return file_omma_v1_collection_service_proto_enumTypes[2].Descriptor()
 }
 
 func (Quantization) Type() protoreflect.EnumType {
-	return &file_omma_v1_collection_service_proto_enumTypes[1]
+	return &file_omma_v1_collection_service_proto_enumTypes[2]
 }
 
 func (x Quantization) Number() protoreflect.EnumNumber {
@@ -127,7 +187,7 @@ func (x Quantization) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Quantization.Descriptor instead.
 func (Quantization) EnumDescriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{1}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{2}
 }
 
 // How a projection is fitted.
@@ -170,11 +230,11 @@ func (x LearningMethod) String() string {
 }
 
 func (LearningMethod) Descriptor() protoreflect.EnumDescriptor {
-	return file_omma_v1_collection_service_proto_enumTypes[2].Descriptor()
+	return file_omma_v1_collection_service_proto_enumTypes[3].Descriptor()
 }
 
 func (LearningMethod) Type() protoreflect.EnumType {
-	return &file_omma_v1_collection_service_proto_enumTypes[2]
+	return &file_omma_v1_collection_service_proto_enumTypes[3]
 }
 
 func (x LearningMethod) Number() protoreflect.EnumNumber {
@@ -183,7 +243,7 @@ func (x LearningMethod) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LearningMethod.Descriptor instead.
 func (LearningMethod) EnumDescriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{2}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{3}
 }
 
 // A named set of images.
@@ -229,7 +289,9 @@ type Collection struct {
 	// The tenant that is charged for the collection's resources. Empty if the collection was created without credentials,
 	// in which case only the cluster-wide limits apply.
 	Tenant string `protobuf:"bytes,17,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches.
+	// Additional attributes for keyword search: up to 16 names of at most 64 bytes. See Hit.matches. A suffix sets the
+	// attribute's weight, from 0 to 100: "title^3" or "description^0.5". The default is 1, and 0 excludes the attribute.
+	// An entry may also set the weight of an attribute that is searched by default. "id" refers to the image's ID.
 	TextAttributes []string `protobuf:"bytes,18,rep,name=text_attributes,json=textAttributes,proto3" json:"text_attributes,omitempty"`
 	// The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
 	// and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
@@ -238,9 +300,18 @@ type Collection struct {
 	// returned by ListCollections.
 	Recalls map[string]float64 `protobuf:"bytes,20,rep,name=recalls,proto3" json:"recalls,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// The type of the vector indexes. Default: AUTO.
-	Index         IndexType `protobuf:"varint,21,opt,name=index,proto3,enum=omma.v1.IndexType" json:"index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Index IndexType `protobuf:"varint,21,opt,name=index,proto3,enum=omma.v1.IndexType" json:"index,omitempty"`
+	// The languages for stemming and stop words in keyword search: up to 4 ISO 639-1 codes, such as "en" and "de". The
+	// single entry "none" disables both. Default: English.
+	Languages []string `protobuf:"bytes,22,rep,name=languages,proto3" json:"languages,omitempty"`
+	// Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
+	// "sofa, couch" or "tv, television set".
+	Synonyms []string `protobuf:"bytes,23,rep,name=synonyms,proto3" json:"synonyms,omitempty"`
+	// Optional type declarations for up to 64 attributes. A write converts each value to its declared type, or is
+	// rejected if that is impossible.
+	AttributeTypes []*AttributeDeclaration `protobuf:"bytes,24,rep,name=attribute_types,json=attributeTypes,proto3" json:"attribute_types,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Collection) Reset() {
@@ -420,6 +491,80 @@ func (x *Collection) GetIndex() IndexType {
 	return IndexType_INDEX_TYPE_UNSPECIFIED
 }
 
+func (x *Collection) GetLanguages() []string {
+	if x != nil {
+		return x.Languages
+	}
+	return nil
+}
+
+func (x *Collection) GetSynonyms() []string {
+	if x != nil {
+		return x.Synonyms
+	}
+	return nil
+}
+
+func (x *Collection) GetAttributeTypes() []*AttributeDeclaration {
+	if x != nil {
+		return x.AttributeTypes
+	}
+	return nil
+}
+
+// Declares the type of an attribute.
+type AttributeDeclaration struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Attribute     string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
+	Type          AttributeType          `protobuf:"varint,2,opt,name=type,proto3,enum=omma.v1.AttributeType" json:"type,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AttributeDeclaration) Reset() {
+	*x = AttributeDeclaration{}
+	mi := &file_omma_v1_collection_service_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AttributeDeclaration) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AttributeDeclaration) ProtoMessage() {}
+
+func (x *AttributeDeclaration) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_collection_service_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AttributeDeclaration.ProtoReflect.Descriptor instead.
+func (*AttributeDeclaration) Descriptor() ([]byte, []int) {
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *AttributeDeclaration) GetAttribute() string {
+	if x != nil {
+		return x.Attribute
+	}
+	return ""
+}
+
+func (x *AttributeDeclaration) GetType() AttributeType {
+	if x != nil {
+		return x.Type
+	}
+	return AttributeType_ATTRIBUTE_TYPE_UNSPECIFIED
+}
+
 type CreateCollectionRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
@@ -452,14 +597,20 @@ type CreateCollectionRequest struct {
 	// See Collection.target_recall.
 	TargetRecall *float64 `protobuf:"fixed64,12,opt,name=target_recall,json=targetRecall,proto3,oneof" json:"target_recall,omitempty"`
 	// See Collection.index. Cannot be changed later.
-	Index         IndexType `protobuf:"varint,13,opt,name=index,proto3,enum=omma.v1.IndexType" json:"index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Index IndexType `protobuf:"varint,13,opt,name=index,proto3,enum=omma.v1.IndexType" json:"index,omitempty"`
+	// See Collection.languages.
+	Languages []string `protobuf:"bytes,14,rep,name=languages,proto3" json:"languages,omitempty"`
+	// See Collection.synonyms.
+	Synonyms []string `protobuf:"bytes,15,rep,name=synonyms,proto3" json:"synonyms,omitempty"`
+	// See Collection.attribute_types.
+	AttributeTypes []*AttributeDeclaration `protobuf:"bytes,16,rep,name=attribute_types,json=attributeTypes,proto3" json:"attribute_types,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CreateCollectionRequest) Reset() {
 	*x = CreateCollectionRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[1]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -471,7 +622,7 @@ func (x *CreateCollectionRequest) String() string {
 func (*CreateCollectionRequest) ProtoMessage() {}
 
 func (x *CreateCollectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[1]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -484,7 +635,7 @@ func (x *CreateCollectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCollectionRequest.ProtoReflect.Descriptor instead.
 func (*CreateCollectionRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{1}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *CreateCollectionRequest) GetCollection() string {
@@ -578,6 +729,27 @@ func (x *CreateCollectionRequest) GetIndex() IndexType {
 	return IndexType_INDEX_TYPE_UNSPECIFIED
 }
 
+func (x *CreateCollectionRequest) GetLanguages() []string {
+	if x != nil {
+		return x.Languages
+	}
+	return nil
+}
+
+func (x *CreateCollectionRequest) GetSynonyms() []string {
+	if x != nil {
+		return x.Synonyms
+	}
+	return nil
+}
+
+func (x *CreateCollectionRequest) GetAttributeTypes() []*AttributeDeclaration {
+	if x != nil {
+		return x.AttributeTypes
+	}
+	return nil
+}
+
 type CreateCollectionResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Collection    *Collection            `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
@@ -587,7 +759,7 @@ type CreateCollectionResponse struct {
 
 func (x *CreateCollectionResponse) Reset() {
 	*x = CreateCollectionResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[2]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -599,7 +771,7 @@ func (x *CreateCollectionResponse) String() string {
 func (*CreateCollectionResponse) ProtoMessage() {}
 
 func (x *CreateCollectionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[2]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -612,7 +784,7 @@ func (x *CreateCollectionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCollectionResponse.ProtoReflect.Descriptor instead.
 func (*CreateCollectionResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{2}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CreateCollectionResponse) GetCollection() *Collection {
@@ -631,7 +803,7 @@ type GetCollectionRequest struct {
 
 func (x *GetCollectionRequest) Reset() {
 	*x = GetCollectionRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[3]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -643,7 +815,7 @@ func (x *GetCollectionRequest) String() string {
 func (*GetCollectionRequest) ProtoMessage() {}
 
 func (x *GetCollectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[3]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -656,7 +828,7 @@ func (x *GetCollectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCollectionRequest.ProtoReflect.Descriptor instead.
 func (*GetCollectionRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{3}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetCollectionRequest) GetCollection() string {
@@ -675,7 +847,7 @@ type GetCollectionResponse struct {
 
 func (x *GetCollectionResponse) Reset() {
 	*x = GetCollectionResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[4]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -687,7 +859,7 @@ func (x *GetCollectionResponse) String() string {
 func (*GetCollectionResponse) ProtoMessage() {}
 
 func (x *GetCollectionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[4]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -700,7 +872,7 @@ func (x *GetCollectionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCollectionResponse.ProtoReflect.Descriptor instead.
 func (*GetCollectionResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{4}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetCollectionResponse) GetCollection() *Collection {
@@ -721,7 +893,7 @@ type ListCollectionsRequest struct {
 
 func (x *ListCollectionsRequest) Reset() {
 	*x = ListCollectionsRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[5]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -733,7 +905,7 @@ func (x *ListCollectionsRequest) String() string {
 func (*ListCollectionsRequest) ProtoMessage() {}
 
 func (x *ListCollectionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[5]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -746,7 +918,7 @@ func (x *ListCollectionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCollectionsRequest.ProtoReflect.Descriptor instead.
 func (*ListCollectionsRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{5}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListCollectionsRequest) GetPageSize() int32 {
@@ -774,7 +946,7 @@ type ListCollectionsResponse struct {
 
 func (x *ListCollectionsResponse) Reset() {
 	*x = ListCollectionsResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[6]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -786,7 +958,7 @@ func (x *ListCollectionsResponse) String() string {
 func (*ListCollectionsResponse) ProtoMessage() {}
 
 func (x *ListCollectionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[6]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -799,7 +971,7 @@ func (x *ListCollectionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCollectionsResponse.ProtoReflect.Descriptor instead.
 func (*ListCollectionsResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{6}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListCollectionsResponse) GetCollections() []*Collection {
@@ -827,7 +999,7 @@ type DeleteCollectionRequest struct {
 
 func (x *DeleteCollectionRequest) Reset() {
 	*x = DeleteCollectionRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[7]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -839,7 +1011,7 @@ func (x *DeleteCollectionRequest) String() string {
 func (*DeleteCollectionRequest) ProtoMessage() {}
 
 func (x *DeleteCollectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[7]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -852,7 +1024,7 @@ func (x *DeleteCollectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCollectionRequest.ProtoReflect.Descriptor instead.
 func (*DeleteCollectionRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{7}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeleteCollectionRequest) GetCollection() string {
@@ -877,7 +1049,7 @@ type DeleteCollectionResponse struct {
 
 func (x *DeleteCollectionResponse) Reset() {
 	*x = DeleteCollectionResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[8]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -889,7 +1061,7 @@ func (x *DeleteCollectionResponse) String() string {
 func (*DeleteCollectionResponse) ProtoMessage() {}
 
 func (x *DeleteCollectionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[8]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -902,7 +1074,7 @@ func (x *DeleteCollectionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCollectionResponse.ProtoReflect.Descriptor instead.
 func (*DeleteCollectionResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{8}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{9}
 }
 
 type UpdateCollectionRequest struct {
@@ -927,14 +1099,25 @@ type UpdateCollectionRequest struct {
 	// Clears Collection.text_attributes before text_attributes is applied.
 	ClearTextAttributes bool `protobuf:"varint,9,opt,name=clear_text_attributes,json=clearTextAttributes,proto3" json:"clear_text_attributes,omitempty"`
 	// See Collection.target_recall. Recalibration takes a few seconds per million images. Absent: unchanged.
-	TargetRecall  *float64 `protobuf:"fixed64,10,opt,name=target_recall,json=targetRecall,proto3,oneof" json:"target_recall,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TargetRecall *float64 `protobuf:"fixed64,10,opt,name=target_recall,json=targetRecall,proto3,oneof" json:"target_recall,omitempty"`
+	// Replaces Collection.languages, with immediate effect on all images. Empty: unchanged.
+	Languages []string `protobuf:"bytes,11,rep,name=languages,proto3" json:"languages,omitempty"`
+	// Replaces Collection.synonyms, with immediate effect on all images. Empty: unchanged.
+	Synonyms []string `protobuf:"bytes,12,rep,name=synonyms,proto3" json:"synonyms,omitempty"`
+	// Clears Collection.synonyms before synonyms is applied.
+	ClearSynonyms bool `protobuf:"varint,13,opt,name=clear_synonyms,json=clearSynonyms,proto3" json:"clear_synonyms,omitempty"`
+	// Replaces Collection.attribute_types. Stored values are not converted. The coordinator that handles this request
+	// applies the new types immediately, and the others within about a second. Empty: unchanged.
+	AttributeTypes []*AttributeDeclaration `protobuf:"bytes,14,rep,name=attribute_types,json=attributeTypes,proto3" json:"attribute_types,omitempty"`
+	// Clears Collection.attribute_types before attribute_types is applied.
+	ClearAttributeTypes bool `protobuf:"varint,15,opt,name=clear_attribute_types,json=clearAttributeTypes,proto3" json:"clear_attribute_types,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *UpdateCollectionRequest) Reset() {
 	*x = UpdateCollectionRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[9]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -946,7 +1129,7 @@ func (x *UpdateCollectionRequest) String() string {
 func (*UpdateCollectionRequest) ProtoMessage() {}
 
 func (x *UpdateCollectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[9]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -959,7 +1142,7 @@ func (x *UpdateCollectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateCollectionRequest.ProtoReflect.Descriptor instead.
 func (*UpdateCollectionRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{9}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UpdateCollectionRequest) GetCollection() string {
@@ -1032,6 +1215,41 @@ func (x *UpdateCollectionRequest) GetTargetRecall() float64 {
 	return 0
 }
 
+func (x *UpdateCollectionRequest) GetLanguages() []string {
+	if x != nil {
+		return x.Languages
+	}
+	return nil
+}
+
+func (x *UpdateCollectionRequest) GetSynonyms() []string {
+	if x != nil {
+		return x.Synonyms
+	}
+	return nil
+}
+
+func (x *UpdateCollectionRequest) GetClearSynonyms() bool {
+	if x != nil {
+		return x.ClearSynonyms
+	}
+	return false
+}
+
+func (x *UpdateCollectionRequest) GetAttributeTypes() []*AttributeDeclaration {
+	if x != nil {
+		return x.AttributeTypes
+	}
+	return nil
+}
+
+func (x *UpdateCollectionRequest) GetClearAttributeTypes() bool {
+	if x != nil {
+		return x.ClearAttributeTypes
+	}
+	return false
+}
+
 type UpdateCollectionResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Collection    *Collection            `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
@@ -1041,7 +1259,7 @@ type UpdateCollectionResponse struct {
 
 func (x *UpdateCollectionResponse) Reset() {
 	*x = UpdateCollectionResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[10]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1053,7 +1271,7 @@ func (x *UpdateCollectionResponse) String() string {
 func (*UpdateCollectionResponse) ProtoMessage() {}
 
 func (x *UpdateCollectionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[10]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1066,7 +1284,7 @@ func (x *UpdateCollectionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateCollectionResponse.ProtoReflect.Descriptor instead.
 func (*UpdateCollectionResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{10}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UpdateCollectionResponse) GetCollection() *Collection {
@@ -1089,7 +1307,7 @@ type AddFieldRequest struct {
 
 func (x *AddFieldRequest) Reset() {
 	*x = AddFieldRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[11]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1101,7 +1319,7 @@ func (x *AddFieldRequest) String() string {
 func (*AddFieldRequest) ProtoMessage() {}
 
 func (x *AddFieldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[11]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1114,7 +1332,7 @@ func (x *AddFieldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddFieldRequest.ProtoReflect.Descriptor instead.
 func (*AddFieldRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{11}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AddFieldRequest) GetCollection() string {
@@ -1149,7 +1367,7 @@ type AddFieldResponse struct {
 
 func (x *AddFieldResponse) Reset() {
 	*x = AddFieldResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[12]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1161,7 +1379,7 @@ func (x *AddFieldResponse) String() string {
 func (*AddFieldResponse) ProtoMessage() {}
 
 func (x *AddFieldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[12]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1174,7 +1392,7 @@ func (x *AddFieldResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddFieldResponse.ProtoReflect.Descriptor instead.
 func (*AddFieldResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{12}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AddFieldResponse) GetCollection() *Collection {
@@ -1205,7 +1423,7 @@ type DropFieldRequest struct {
 
 func (x *DropFieldRequest) Reset() {
 	*x = DropFieldRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[13]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1217,7 +1435,7 @@ func (x *DropFieldRequest) String() string {
 func (*DropFieldRequest) ProtoMessage() {}
 
 func (x *DropFieldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[13]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1230,7 +1448,7 @@ func (x *DropFieldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropFieldRequest.ProtoReflect.Descriptor instead.
 func (*DropFieldRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{13}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DropFieldRequest) GetCollection() string {
@@ -1263,7 +1481,7 @@ type DropFieldResponse struct {
 
 func (x *DropFieldResponse) Reset() {
 	*x = DropFieldResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[14]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1275,7 +1493,7 @@ func (x *DropFieldResponse) String() string {
 func (*DropFieldResponse) ProtoMessage() {}
 
 func (x *DropFieldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[14]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1288,7 +1506,7 @@ func (x *DropFieldResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropFieldResponse.ProtoReflect.Descriptor instead.
 func (*DropFieldResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{14}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DropFieldResponse) GetCollection() *Collection {
@@ -1324,7 +1542,7 @@ type LearnProjectionRequest struct {
 
 func (x *LearnProjectionRequest) Reset() {
 	*x = LearnProjectionRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[15]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1336,7 +1554,7 @@ func (x *LearnProjectionRequest) String() string {
 func (*LearnProjectionRequest) ProtoMessage() {}
 
 func (x *LearnProjectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[15]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1349,7 +1567,7 @@ func (x *LearnProjectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnProjectionRequest.ProtoReflect.Descriptor instead.
 func (*LearnProjectionRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{15}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LearnProjectionRequest) GetCollection() string {
@@ -1435,7 +1653,7 @@ type LearnProjectionResponse struct {
 
 func (x *LearnProjectionResponse) Reset() {
 	*x = LearnProjectionResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[16]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1447,7 +1665,7 @@ func (x *LearnProjectionResponse) String() string {
 func (*LearnProjectionResponse) ProtoMessage() {}
 
 func (x *LearnProjectionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[16]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1460,7 +1678,7 @@ func (x *LearnProjectionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnProjectionResponse.ProtoReflect.Descriptor instead.
 func (*LearnProjectionResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{16}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LearnProjectionResponse) GetEvaluations() []*Evaluation {
@@ -1547,7 +1765,7 @@ type Evaluation struct {
 
 func (x *Evaluation) Reset() {
 	*x = Evaluation{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[17]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1559,7 +1777,7 @@ func (x *Evaluation) String() string {
 func (*Evaluation) ProtoMessage() {}
 
 func (x *Evaluation) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[17]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1572,7 +1790,7 @@ func (x *Evaluation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Evaluation.ProtoReflect.Descriptor instead.
 func (*Evaluation) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{17}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Evaluation) GetMethod() LearningMethod {
@@ -1608,7 +1826,7 @@ type Quality struct {
 
 func (x *Quality) Reset() {
 	*x = Quality{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[18]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1620,7 +1838,7 @@ func (x *Quality) String() string {
 func (*Quality) ProtoMessage() {}
 
 func (x *Quality) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[18]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1633,7 +1851,7 @@ func (x *Quality) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quality.ProtoReflect.Descriptor instead.
 func (*Quality) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{18}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Quality) GetPrecisionAt_1() float32 {
@@ -1661,7 +1879,7 @@ type GetFieldWeightsRequest struct {
 
 func (x *GetFieldWeightsRequest) Reset() {
 	*x = GetFieldWeightsRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[19]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1673,7 +1891,7 @@ func (x *GetFieldWeightsRequest) String() string {
 func (*GetFieldWeightsRequest) ProtoMessage() {}
 
 func (x *GetFieldWeightsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[19]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1686,7 +1904,7 @@ func (x *GetFieldWeightsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFieldWeightsRequest.ProtoReflect.Descriptor instead.
 func (*GetFieldWeightsRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{19}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetFieldWeightsRequest) GetCollection() string {
@@ -1712,7 +1930,7 @@ type GetFieldWeightsResponse struct {
 
 func (x *GetFieldWeightsResponse) Reset() {
 	*x = GetFieldWeightsResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[20]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1724,7 +1942,7 @@ func (x *GetFieldWeightsResponse) String() string {
 func (*GetFieldWeightsResponse) ProtoMessage() {}
 
 func (x *GetFieldWeightsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[20]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1737,7 +1955,7 @@ func (x *GetFieldWeightsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFieldWeightsResponse.ProtoReflect.Descriptor instead.
 func (*GetFieldWeightsResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{20}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetFieldWeightsResponse) GetWeights() *Weights {
@@ -1760,7 +1978,7 @@ type Alias struct {
 
 func (x *Alias) Reset() {
 	*x = Alias{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[21]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1772,7 +1990,7 @@ func (x *Alias) String() string {
 func (*Alias) ProtoMessage() {}
 
 func (x *Alias) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[21]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1785,7 +2003,7 @@ func (x *Alias) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alias.ProtoReflect.Descriptor instead.
 func (*Alias) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{21}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Alias) GetName() string {
@@ -1815,7 +2033,7 @@ type SetAliasRequest struct {
 
 func (x *SetAliasRequest) Reset() {
 	*x = SetAliasRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[22]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1827,7 +2045,7 @@ func (x *SetAliasRequest) String() string {
 func (*SetAliasRequest) ProtoMessage() {}
 
 func (x *SetAliasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[22]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1840,7 +2058,7 @@ func (x *SetAliasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAliasRequest.ProtoReflect.Descriptor instead.
 func (*SetAliasRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{22}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SetAliasRequest) GetAlias() string {
@@ -1875,7 +2093,7 @@ type SetAliasResponse struct {
 
 func (x *SetAliasResponse) Reset() {
 	*x = SetAliasResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[23]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1887,7 +2105,7 @@ func (x *SetAliasResponse) String() string {
 func (*SetAliasResponse) ProtoMessage() {}
 
 func (x *SetAliasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[23]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1900,7 +2118,7 @@ func (x *SetAliasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAliasResponse.ProtoReflect.Descriptor instead.
 func (*SetAliasResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{23}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SetAliasResponse) GetAlias() *Alias {
@@ -1926,7 +2144,7 @@ type GetAliasRequest struct {
 
 func (x *GetAliasRequest) Reset() {
 	*x = GetAliasRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[24]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1938,7 +2156,7 @@ func (x *GetAliasRequest) String() string {
 func (*GetAliasRequest) ProtoMessage() {}
 
 func (x *GetAliasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[24]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1951,7 +2169,7 @@ func (x *GetAliasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAliasRequest.ProtoReflect.Descriptor instead.
 func (*GetAliasRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{24}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetAliasRequest) GetAlias() string {
@@ -1970,7 +2188,7 @@ type GetAliasResponse struct {
 
 func (x *GetAliasResponse) Reset() {
 	*x = GetAliasResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[25]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1982,7 +2200,7 @@ func (x *GetAliasResponse) String() string {
 func (*GetAliasResponse) ProtoMessage() {}
 
 func (x *GetAliasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[25]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1995,7 +2213,7 @@ func (x *GetAliasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAliasResponse.ProtoReflect.Descriptor instead.
 func (*GetAliasResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{25}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetAliasResponse) GetAlias() *Alias {
@@ -2013,7 +2231,7 @@ type ListAliasesRequest struct {
 
 func (x *ListAliasesRequest) Reset() {
 	*x = ListAliasesRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[26]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2025,7 +2243,7 @@ func (x *ListAliasesRequest) String() string {
 func (*ListAliasesRequest) ProtoMessage() {}
 
 func (x *ListAliasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[26]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2038,7 +2256,7 @@ func (x *ListAliasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAliasesRequest.ProtoReflect.Descriptor instead.
 func (*ListAliasesRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{26}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{27}
 }
 
 type ListAliasesResponse struct {
@@ -2051,7 +2269,7 @@ type ListAliasesResponse struct {
 
 func (x *ListAliasesResponse) Reset() {
 	*x = ListAliasesResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[27]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2063,7 +2281,7 @@ func (x *ListAliasesResponse) String() string {
 func (*ListAliasesResponse) ProtoMessage() {}
 
 func (x *ListAliasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[27]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2076,7 +2294,7 @@ func (x *ListAliasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAliasesResponse.ProtoReflect.Descriptor instead.
 func (*ListAliasesResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{27}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListAliasesResponse) GetAliases() []*Alias {
@@ -2097,7 +2315,7 @@ type DeleteAliasRequest struct {
 
 func (x *DeleteAliasRequest) Reset() {
 	*x = DeleteAliasRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[28]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2109,7 +2327,7 @@ func (x *DeleteAliasRequest) String() string {
 func (*DeleteAliasRequest) ProtoMessage() {}
 
 func (x *DeleteAliasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[28]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2122,7 +2340,7 @@ func (x *DeleteAliasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteAliasRequest.ProtoReflect.Descriptor instead.
 func (*DeleteAliasRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{28}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DeleteAliasRequest) GetAlias() string {
@@ -2147,7 +2365,7 @@ type DeleteAliasResponse struct {
 
 func (x *DeleteAliasResponse) Reset() {
 	*x = DeleteAliasResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[29]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2159,7 +2377,7 @@ func (x *DeleteAliasResponse) String() string {
 func (*DeleteAliasResponse) ProtoMessage() {}
 
 func (x *DeleteAliasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[29]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2172,14 +2390,14 @@ func (x *DeleteAliasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteAliasResponse.ProtoReflect.Descriptor instead.
 func (*DeleteAliasResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{29}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{30}
 }
 
 var File_omma_v1_collection_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\n" +
-	" omma/v1/collection_service.proto\x12\aomma.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13omma/v1/field.proto\"\xd3\a\n" +
+	" omma/v1/collection_service.proto\x12\aomma.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13omma/v1/field.proto\"\xd5\b\n" +
 	"\n" +
 	"Collection\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
@@ -2205,14 +2423,20 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\x0ftext_attributes\x18\x12 \x03(\tR\x0etextAttributes\x12(\n" +
 	"\rtarget_recall\x18\x13 \x01(\x01H\x03R\ftargetRecall\x88\x01\x01\x12:\n" +
 	"\arecalls\x18\x14 \x03(\v2 .omma.v1.Collection.RecallsEntryR\arecalls\x12(\n" +
-	"\x05index\x18\x15 \x01(\x0e2\x12.omma.v1.IndexTypeR\x05index\x1a:\n" +
+	"\x05index\x18\x15 \x01(\x0e2\x12.omma.v1.IndexTypeR\x05index\x12\x1c\n" +
+	"\tlanguages\x18\x16 \x03(\tR\tlanguages\x12\x1a\n" +
+	"\bsynonyms\x18\x17 \x03(\tR\bsynonyms\x12F\n" +
+	"\x0fattribute_types\x18\x18 \x03(\v2\x1d.omma.v1.AttributeDeclarationR\x0eattributeTypes\x1a:\n" +
 	"\fRecallsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01B\x0e\n" +
 	"\f_image_countB\x12\n" +
 	"\x10_thumbnail_bytesB\x0f\n" +
 	"\r_memory_bytesB\x10\n" +
-	"\x0e_target_recall\"\xad\x04\n" +
+	"\x0e_target_recall\"`\n" +
+	"\x14AttributeDeclaration\x12\x1c\n" +
+	"\tattribute\x18\x01 \x01(\tR\tattribute\x12*\n" +
+	"\x04type\x18\x02 \x01(\x0e2\x16.omma.v1.AttributeTypeR\x04type\"\xaf\x05\n" +
 	"\x17CreateCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2230,7 +2454,10 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	" \x01(\tR\x06tenant\x12'\n" +
 	"\x0ftext_attributes\x18\v \x03(\tR\x0etextAttributes\x12(\n" +
 	"\rtarget_recall\x18\f \x01(\x01H\x00R\ftargetRecall\x88\x01\x01\x12(\n" +
-	"\x05index\x18\r \x01(\x0e2\x12.omma.v1.IndexTypeR\x05indexB\x10\n" +
+	"\x05index\x18\r \x01(\x0e2\x12.omma.v1.IndexTypeR\x05index\x12\x1c\n" +
+	"\tlanguages\x18\x0e \x03(\tR\tlanguages\x12\x1a\n" +
+	"\bsynonyms\x18\x0f \x03(\tR\bsynonyms\x12F\n" +
+	"\x0fattribute_types\x18\x10 \x03(\v2\x1d.omma.v1.AttributeDeclarationR\x0eattributeTypesB\x10\n" +
 	"\x0e_target_recall\"O\n" +
 	"\x18CreateCollectionResponse\x123\n" +
 	"\n" +
@@ -2257,7 +2484,7 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"collection\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\"\x1a\n" +
-	"\x18DeleteCollectionResponse\"\xe5\x03\n" +
+	"\x18DeleteCollectionResponse\"\xc2\x05\n" +
 	"\x17UpdateCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2272,7 +2499,12 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\x0ftext_attributes\x18\b \x03(\tR\x0etextAttributes\x122\n" +
 	"\x15clear_text_attributes\x18\t \x01(\bR\x13clearTextAttributes\x12(\n" +
 	"\rtarget_recall\x18\n" +
-	" \x01(\x01H\x04R\ftargetRecall\x88\x01\x01B\x13\n" +
+	" \x01(\x01H\x04R\ftargetRecall\x88\x01\x01\x12\x1c\n" +
+	"\tlanguages\x18\v \x03(\tR\tlanguages\x12\x1a\n" +
+	"\bsynonyms\x18\f \x03(\tR\bsynonyms\x12%\n" +
+	"\x0eclear_synonyms\x18\r \x01(\bR\rclearSynonyms\x12F\n" +
+	"\x0fattribute_types\x18\x0e \x03(\v2\x1d.omma.v1.AttributeDeclarationR\x0eattributeTypes\x122\n" +
+	"\x15clear_attribute_types\x18\x0f \x01(\bR\x13clearAttributeTypesB\x13\n" +
 	"\x11_expiry_attributeB\f\n" +
 	"\n" +
 	"_image_urlB\x10\n" +
@@ -2379,7 +2611,14 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\x05alias\x18\x01 \x01(\tR\x05alias\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\"\x15\n" +
-	"\x13DeleteAliasResponse*Q\n" +
+	"\x13DeleteAliasResponse*\xba\x01\n" +
+	"\rAttributeType\x12\x1e\n" +
+	"\x1aATTRIBUTE_TYPE_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15ATTRIBUTE_TYPE_STRING\x10\x01\x12\x1a\n" +
+	"\x16ATTRIBUTE_TYPE_INTEGER\x10\x02\x12\x18\n" +
+	"\x14ATTRIBUTE_TYPE_FLOAT\x10\x03\x12\x1a\n" +
+	"\x16ATTRIBUTE_TYPE_BOOLEAN\x10\x04\x12\x1c\n" +
+	"\x18ATTRIBUTE_TYPE_TIMESTAMP\x10\x05*Q\n" +
 	"\tIndexType\x12\x1a\n" +
 	"\x16INDEX_TYPE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fINDEX_TYPE_AUTO\x10\x01\x12\x13\n" +
@@ -2420,108 +2659,114 @@ func file_omma_v1_collection_service_proto_rawDescGZIP() []byte {
 	return file_omma_v1_collection_service_proto_rawDescData
 }
 
-var file_omma_v1_collection_service_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_omma_v1_collection_service_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_omma_v1_collection_service_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_omma_v1_collection_service_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_omma_v1_collection_service_proto_goTypes = []any{
-	(IndexType)(0),                   // 0: omma.v1.IndexType
-	(Quantization)(0),                // 1: omma.v1.Quantization
-	(LearningMethod)(0),              // 2: omma.v1.LearningMethod
-	(*Collection)(nil),               // 3: omma.v1.Collection
-	(*CreateCollectionRequest)(nil),  // 4: omma.v1.CreateCollectionRequest
-	(*CreateCollectionResponse)(nil), // 5: omma.v1.CreateCollectionResponse
-	(*GetCollectionRequest)(nil),     // 6: omma.v1.GetCollectionRequest
-	(*GetCollectionResponse)(nil),    // 7: omma.v1.GetCollectionResponse
-	(*ListCollectionsRequest)(nil),   // 8: omma.v1.ListCollectionsRequest
-	(*ListCollectionsResponse)(nil),  // 9: omma.v1.ListCollectionsResponse
-	(*DeleteCollectionRequest)(nil),  // 10: omma.v1.DeleteCollectionRequest
-	(*DeleteCollectionResponse)(nil), // 11: omma.v1.DeleteCollectionResponse
-	(*UpdateCollectionRequest)(nil),  // 12: omma.v1.UpdateCollectionRequest
-	(*UpdateCollectionResponse)(nil), // 13: omma.v1.UpdateCollectionResponse
-	(*AddFieldRequest)(nil),          // 14: omma.v1.AddFieldRequest
-	(*AddFieldResponse)(nil),         // 15: omma.v1.AddFieldResponse
-	(*DropFieldRequest)(nil),         // 16: omma.v1.DropFieldRequest
-	(*DropFieldResponse)(nil),        // 17: omma.v1.DropFieldResponse
-	(*LearnProjectionRequest)(nil),   // 18: omma.v1.LearnProjectionRequest
-	(*LearnProjectionResponse)(nil),  // 19: omma.v1.LearnProjectionResponse
-	(*Evaluation)(nil),               // 20: omma.v1.Evaluation
-	(*Quality)(nil),                  // 21: omma.v1.Quality
-	(*GetFieldWeightsRequest)(nil),   // 22: omma.v1.GetFieldWeightsRequest
-	(*GetFieldWeightsResponse)(nil),  // 23: omma.v1.GetFieldWeightsResponse
-	(*Alias)(nil),                    // 24: omma.v1.Alias
-	(*SetAliasRequest)(nil),          // 25: omma.v1.SetAliasRequest
-	(*SetAliasResponse)(nil),         // 26: omma.v1.SetAliasResponse
-	(*GetAliasRequest)(nil),          // 27: omma.v1.GetAliasRequest
-	(*GetAliasResponse)(nil),         // 28: omma.v1.GetAliasResponse
-	(*ListAliasesRequest)(nil),       // 29: omma.v1.ListAliasesRequest
-	(*ListAliasesResponse)(nil),      // 30: omma.v1.ListAliasesResponse
-	(*DeleteAliasRequest)(nil),       // 31: omma.v1.DeleteAliasRequest
-	(*DeleteAliasResponse)(nil),      // 32: omma.v1.DeleteAliasResponse
-	nil,                              // 33: omma.v1.Collection.RecallsEntry
-	nil,                              // 34: omma.v1.LearnProjectionRequest.LabelsEntry
-	(*VectorSpace)(nil),              // 35: omma.v1.VectorSpace
-	(*timestamppb.Timestamp)(nil),    // 36: google.protobuf.Timestamp
-	(*Field)(nil),                    // 37: omma.v1.Field
-	(*Weights)(nil),                  // 38: omma.v1.Weights
+	(AttributeType)(0),               // 0: omma.v1.AttributeType
+	(IndexType)(0),                   // 1: omma.v1.IndexType
+	(Quantization)(0),                // 2: omma.v1.Quantization
+	(LearningMethod)(0),              // 3: omma.v1.LearningMethod
+	(*Collection)(nil),               // 4: omma.v1.Collection
+	(*AttributeDeclaration)(nil),     // 5: omma.v1.AttributeDeclaration
+	(*CreateCollectionRequest)(nil),  // 6: omma.v1.CreateCollectionRequest
+	(*CreateCollectionResponse)(nil), // 7: omma.v1.CreateCollectionResponse
+	(*GetCollectionRequest)(nil),     // 8: omma.v1.GetCollectionRequest
+	(*GetCollectionResponse)(nil),    // 9: omma.v1.GetCollectionResponse
+	(*ListCollectionsRequest)(nil),   // 10: omma.v1.ListCollectionsRequest
+	(*ListCollectionsResponse)(nil),  // 11: omma.v1.ListCollectionsResponse
+	(*DeleteCollectionRequest)(nil),  // 12: omma.v1.DeleteCollectionRequest
+	(*DeleteCollectionResponse)(nil), // 13: omma.v1.DeleteCollectionResponse
+	(*UpdateCollectionRequest)(nil),  // 14: omma.v1.UpdateCollectionRequest
+	(*UpdateCollectionResponse)(nil), // 15: omma.v1.UpdateCollectionResponse
+	(*AddFieldRequest)(nil),          // 16: omma.v1.AddFieldRequest
+	(*AddFieldResponse)(nil),         // 17: omma.v1.AddFieldResponse
+	(*DropFieldRequest)(nil),         // 18: omma.v1.DropFieldRequest
+	(*DropFieldResponse)(nil),        // 19: omma.v1.DropFieldResponse
+	(*LearnProjectionRequest)(nil),   // 20: omma.v1.LearnProjectionRequest
+	(*LearnProjectionResponse)(nil),  // 21: omma.v1.LearnProjectionResponse
+	(*Evaluation)(nil),               // 22: omma.v1.Evaluation
+	(*Quality)(nil),                  // 23: omma.v1.Quality
+	(*GetFieldWeightsRequest)(nil),   // 24: omma.v1.GetFieldWeightsRequest
+	(*GetFieldWeightsResponse)(nil),  // 25: omma.v1.GetFieldWeightsResponse
+	(*Alias)(nil),                    // 26: omma.v1.Alias
+	(*SetAliasRequest)(nil),          // 27: omma.v1.SetAliasRequest
+	(*SetAliasResponse)(nil),         // 28: omma.v1.SetAliasResponse
+	(*GetAliasRequest)(nil),          // 29: omma.v1.GetAliasRequest
+	(*GetAliasResponse)(nil),         // 30: omma.v1.GetAliasResponse
+	(*ListAliasesRequest)(nil),       // 31: omma.v1.ListAliasesRequest
+	(*ListAliasesResponse)(nil),      // 32: omma.v1.ListAliasesResponse
+	(*DeleteAliasRequest)(nil),       // 33: omma.v1.DeleteAliasRequest
+	(*DeleteAliasResponse)(nil),      // 34: omma.v1.DeleteAliasResponse
+	nil,                              // 35: omma.v1.Collection.RecallsEntry
+	nil,                              // 36: omma.v1.LearnProjectionRequest.LabelsEntry
+	(*VectorSpace)(nil),              // 37: omma.v1.VectorSpace
+	(*timestamppb.Timestamp)(nil),    // 38: google.protobuf.Timestamp
+	(*Field)(nil),                    // 39: omma.v1.Field
+	(*Weights)(nil),                  // 40: omma.v1.Weights
 }
 var file_omma_v1_collection_service_proto_depIdxs = []int32{
-	35, // 0: omma.v1.Collection.vector_space:type_name -> omma.v1.VectorSpace
-	36, // 1: omma.v1.Collection.create_time:type_name -> google.protobuf.Timestamp
-	1,  // 2: omma.v1.Collection.quantization:type_name -> omma.v1.Quantization
-	37, // 3: omma.v1.Collection.fields:type_name -> omma.v1.Field
-	33, // 4: omma.v1.Collection.recalls:type_name -> omma.v1.Collection.RecallsEntry
-	0,  // 5: omma.v1.Collection.index:type_name -> omma.v1.IndexType
-	35, // 6: omma.v1.CreateCollectionRequest.vector_space:type_name -> omma.v1.VectorSpace
-	1,  // 7: omma.v1.CreateCollectionRequest.quantization:type_name -> omma.v1.Quantization
-	37, // 8: omma.v1.CreateCollectionRequest.fields:type_name -> omma.v1.Field
-	0,  // 9: omma.v1.CreateCollectionRequest.index:type_name -> omma.v1.IndexType
-	3,  // 10: omma.v1.CreateCollectionResponse.collection:type_name -> omma.v1.Collection
-	3,  // 11: omma.v1.GetCollectionResponse.collection:type_name -> omma.v1.Collection
-	3,  // 12: omma.v1.ListCollectionsResponse.collections:type_name -> omma.v1.Collection
-	3,  // 13: omma.v1.UpdateCollectionResponse.collection:type_name -> omma.v1.Collection
-	37, // 14: omma.v1.AddFieldRequest.field:type_name -> omma.v1.Field
-	3,  // 15: omma.v1.AddFieldResponse.collection:type_name -> omma.v1.Collection
-	3,  // 16: omma.v1.DropFieldResponse.collection:type_name -> omma.v1.Collection
-	34, // 17: omma.v1.LearnProjectionRequest.labels:type_name -> omma.v1.LearnProjectionRequest.LabelsEntry
-	20, // 18: omma.v1.LearnProjectionResponse.evaluations:type_name -> omma.v1.Evaluation
-	2,  // 19: omma.v1.LearnProjectionResponse.method:type_name -> omma.v1.LearningMethod
-	2,  // 20: omma.v1.Evaluation.method:type_name -> omma.v1.LearningMethod
-	21, // 21: omma.v1.Evaluation.known_classes:type_name -> omma.v1.Quality
-	21, // 22: omma.v1.Evaluation.new_classes:type_name -> omma.v1.Quality
-	38, // 23: omma.v1.GetFieldWeightsResponse.weights:type_name -> omma.v1.Weights
-	24, // 24: omma.v1.SetAliasResponse.alias:type_name -> omma.v1.Alias
-	24, // 25: omma.v1.GetAliasResponse.alias:type_name -> omma.v1.Alias
-	24, // 26: omma.v1.ListAliasesResponse.aliases:type_name -> omma.v1.Alias
-	4,  // 27: omma.v1.CollectionService.CreateCollection:input_type -> omma.v1.CreateCollectionRequest
-	6,  // 28: omma.v1.CollectionService.GetCollection:input_type -> omma.v1.GetCollectionRequest
-	8,  // 29: omma.v1.CollectionService.ListCollections:input_type -> omma.v1.ListCollectionsRequest
-	10, // 30: omma.v1.CollectionService.DeleteCollection:input_type -> omma.v1.DeleteCollectionRequest
-	12, // 31: omma.v1.CollectionService.UpdateCollection:input_type -> omma.v1.UpdateCollectionRequest
-	14, // 32: omma.v1.CollectionService.AddField:input_type -> omma.v1.AddFieldRequest
-	16, // 33: omma.v1.CollectionService.DropField:input_type -> omma.v1.DropFieldRequest
-	18, // 34: omma.v1.CollectionService.LearnProjection:input_type -> omma.v1.LearnProjectionRequest
-	22, // 35: omma.v1.CollectionService.GetFieldWeights:input_type -> omma.v1.GetFieldWeightsRequest
-	25, // 36: omma.v1.CollectionService.SetAlias:input_type -> omma.v1.SetAliasRequest
-	27, // 37: omma.v1.CollectionService.GetAlias:input_type -> omma.v1.GetAliasRequest
-	29, // 38: omma.v1.CollectionService.ListAliases:input_type -> omma.v1.ListAliasesRequest
-	31, // 39: omma.v1.CollectionService.DeleteAlias:input_type -> omma.v1.DeleteAliasRequest
-	5,  // 40: omma.v1.CollectionService.CreateCollection:output_type -> omma.v1.CreateCollectionResponse
-	7,  // 41: omma.v1.CollectionService.GetCollection:output_type -> omma.v1.GetCollectionResponse
-	9,  // 42: omma.v1.CollectionService.ListCollections:output_type -> omma.v1.ListCollectionsResponse
-	11, // 43: omma.v1.CollectionService.DeleteCollection:output_type -> omma.v1.DeleteCollectionResponse
-	13, // 44: omma.v1.CollectionService.UpdateCollection:output_type -> omma.v1.UpdateCollectionResponse
-	15, // 45: omma.v1.CollectionService.AddField:output_type -> omma.v1.AddFieldResponse
-	17, // 46: omma.v1.CollectionService.DropField:output_type -> omma.v1.DropFieldResponse
-	19, // 47: omma.v1.CollectionService.LearnProjection:output_type -> omma.v1.LearnProjectionResponse
-	23, // 48: omma.v1.CollectionService.GetFieldWeights:output_type -> omma.v1.GetFieldWeightsResponse
-	26, // 49: omma.v1.CollectionService.SetAlias:output_type -> omma.v1.SetAliasResponse
-	28, // 50: omma.v1.CollectionService.GetAlias:output_type -> omma.v1.GetAliasResponse
-	30, // 51: omma.v1.CollectionService.ListAliases:output_type -> omma.v1.ListAliasesResponse
-	32, // 52: omma.v1.CollectionService.DeleteAlias:output_type -> omma.v1.DeleteAliasResponse
-	40, // [40:53] is the sub-list for method output_type
-	27, // [27:40] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	37, // 0: omma.v1.Collection.vector_space:type_name -> omma.v1.VectorSpace
+	38, // 1: omma.v1.Collection.create_time:type_name -> google.protobuf.Timestamp
+	2,  // 2: omma.v1.Collection.quantization:type_name -> omma.v1.Quantization
+	39, // 3: omma.v1.Collection.fields:type_name -> omma.v1.Field
+	35, // 4: omma.v1.Collection.recalls:type_name -> omma.v1.Collection.RecallsEntry
+	1,  // 5: omma.v1.Collection.index:type_name -> omma.v1.IndexType
+	5,  // 6: omma.v1.Collection.attribute_types:type_name -> omma.v1.AttributeDeclaration
+	0,  // 7: omma.v1.AttributeDeclaration.type:type_name -> omma.v1.AttributeType
+	37, // 8: omma.v1.CreateCollectionRequest.vector_space:type_name -> omma.v1.VectorSpace
+	2,  // 9: omma.v1.CreateCollectionRequest.quantization:type_name -> omma.v1.Quantization
+	39, // 10: omma.v1.CreateCollectionRequest.fields:type_name -> omma.v1.Field
+	1,  // 11: omma.v1.CreateCollectionRequest.index:type_name -> omma.v1.IndexType
+	5,  // 12: omma.v1.CreateCollectionRequest.attribute_types:type_name -> omma.v1.AttributeDeclaration
+	4,  // 13: omma.v1.CreateCollectionResponse.collection:type_name -> omma.v1.Collection
+	4,  // 14: omma.v1.GetCollectionResponse.collection:type_name -> omma.v1.Collection
+	4,  // 15: omma.v1.ListCollectionsResponse.collections:type_name -> omma.v1.Collection
+	5,  // 16: omma.v1.UpdateCollectionRequest.attribute_types:type_name -> omma.v1.AttributeDeclaration
+	4,  // 17: omma.v1.UpdateCollectionResponse.collection:type_name -> omma.v1.Collection
+	39, // 18: omma.v1.AddFieldRequest.field:type_name -> omma.v1.Field
+	4,  // 19: omma.v1.AddFieldResponse.collection:type_name -> omma.v1.Collection
+	4,  // 20: omma.v1.DropFieldResponse.collection:type_name -> omma.v1.Collection
+	36, // 21: omma.v1.LearnProjectionRequest.labels:type_name -> omma.v1.LearnProjectionRequest.LabelsEntry
+	22, // 22: omma.v1.LearnProjectionResponse.evaluations:type_name -> omma.v1.Evaluation
+	3,  // 23: omma.v1.LearnProjectionResponse.method:type_name -> omma.v1.LearningMethod
+	3,  // 24: omma.v1.Evaluation.method:type_name -> omma.v1.LearningMethod
+	23, // 25: omma.v1.Evaluation.known_classes:type_name -> omma.v1.Quality
+	23, // 26: omma.v1.Evaluation.new_classes:type_name -> omma.v1.Quality
+	40, // 27: omma.v1.GetFieldWeightsResponse.weights:type_name -> omma.v1.Weights
+	26, // 28: omma.v1.SetAliasResponse.alias:type_name -> omma.v1.Alias
+	26, // 29: omma.v1.GetAliasResponse.alias:type_name -> omma.v1.Alias
+	26, // 30: omma.v1.ListAliasesResponse.aliases:type_name -> omma.v1.Alias
+	6,  // 31: omma.v1.CollectionService.CreateCollection:input_type -> omma.v1.CreateCollectionRequest
+	8,  // 32: omma.v1.CollectionService.GetCollection:input_type -> omma.v1.GetCollectionRequest
+	10, // 33: omma.v1.CollectionService.ListCollections:input_type -> omma.v1.ListCollectionsRequest
+	12, // 34: omma.v1.CollectionService.DeleteCollection:input_type -> omma.v1.DeleteCollectionRequest
+	14, // 35: omma.v1.CollectionService.UpdateCollection:input_type -> omma.v1.UpdateCollectionRequest
+	16, // 36: omma.v1.CollectionService.AddField:input_type -> omma.v1.AddFieldRequest
+	18, // 37: omma.v1.CollectionService.DropField:input_type -> omma.v1.DropFieldRequest
+	20, // 38: omma.v1.CollectionService.LearnProjection:input_type -> omma.v1.LearnProjectionRequest
+	24, // 39: omma.v1.CollectionService.GetFieldWeights:input_type -> omma.v1.GetFieldWeightsRequest
+	27, // 40: omma.v1.CollectionService.SetAlias:input_type -> omma.v1.SetAliasRequest
+	29, // 41: omma.v1.CollectionService.GetAlias:input_type -> omma.v1.GetAliasRequest
+	31, // 42: omma.v1.CollectionService.ListAliases:input_type -> omma.v1.ListAliasesRequest
+	33, // 43: omma.v1.CollectionService.DeleteAlias:input_type -> omma.v1.DeleteAliasRequest
+	7,  // 44: omma.v1.CollectionService.CreateCollection:output_type -> omma.v1.CreateCollectionResponse
+	9,  // 45: omma.v1.CollectionService.GetCollection:output_type -> omma.v1.GetCollectionResponse
+	11, // 46: omma.v1.CollectionService.ListCollections:output_type -> omma.v1.ListCollectionsResponse
+	13, // 47: omma.v1.CollectionService.DeleteCollection:output_type -> omma.v1.DeleteCollectionResponse
+	15, // 48: omma.v1.CollectionService.UpdateCollection:output_type -> omma.v1.UpdateCollectionResponse
+	17, // 49: omma.v1.CollectionService.AddField:output_type -> omma.v1.AddFieldResponse
+	19, // 50: omma.v1.CollectionService.DropField:output_type -> omma.v1.DropFieldResponse
+	21, // 51: omma.v1.CollectionService.LearnProjection:output_type -> omma.v1.LearnProjectionResponse
+	25, // 52: omma.v1.CollectionService.GetFieldWeights:output_type -> omma.v1.GetFieldWeightsResponse
+	28, // 53: omma.v1.CollectionService.SetAlias:output_type -> omma.v1.SetAliasResponse
+	30, // 54: omma.v1.CollectionService.GetAlias:output_type -> omma.v1.GetAliasResponse
+	32, // 55: omma.v1.CollectionService.ListAliases:output_type -> omma.v1.ListAliasesResponse
+	34, // 56: omma.v1.CollectionService.DeleteAlias:output_type -> omma.v1.DeleteAliasResponse
+	44, // [44:57] is the sub-list for method output_type
+	31, // [31:44] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_collection_service_proto_init() }
@@ -2531,15 +2776,15 @@ func file_omma_v1_collection_service_proto_init() {
 	}
 	file_omma_v1_field_proto_init()
 	file_omma_v1_collection_service_proto_msgTypes[0].OneofWrappers = []any{}
-	file_omma_v1_collection_service_proto_msgTypes[1].OneofWrappers = []any{}
-	file_omma_v1_collection_service_proto_msgTypes[9].OneofWrappers = []any{}
+	file_omma_v1_collection_service_proto_msgTypes[2].OneofWrappers = []any{}
+	file_omma_v1_collection_service_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_collection_service_proto_rawDesc), len(file_omma_v1_collection_service_proto_rawDesc)),
-			NumEnums:      3,
-			NumMessages:   32,
+			NumEnums:      4,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

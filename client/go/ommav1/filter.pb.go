@@ -26,9 +26,10 @@ const (
 // or bulk delete is limited to 64 KiB, and must not contain an empty list or an empty expression.
 //
 // Strings, booleans and timestamps are only comparable with values of the same type. Integers and floats are compared
-// by their exact mathematical value: 3 equals 3.0, and 9007199254740993 does not equal 9007199254740992.0. A list of
-// strings equals each string that it contains. If an attribute is missing or has an incomparable type, the comparison
-// is false, and its negation is true.
+// by their exact mathematical value: 3 equals 3.0, and 9007199254740993 does not equal 9007199254740992.0. A list
+// satisfies a comparison if any of its members does. If an attribute is missing or has an incomparable type, the
+// comparison is false, and its negation is true. The values of `equals` and `in` are first converted to the attribute's
+// declared type, if possible: see Collection.attribute_types.
 type Filter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Condition:
@@ -49,7 +50,7 @@ type Filter struct {
 	// The value of each $name in this message's expression. Names omit the "$", and consist of ASCII letters, digits and
 	// "_". Values are never parsed, so they need no quoting.
 	Parameters map[string]*AttributeValue `protobuf:"bytes,11,rep,name=parameters,proto3" json:"parameters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The list for each "in $name". A list of strings may also be passed in parameters.
+	// The list for each "in $name". A list of strings or numbers may also be passed in parameters.
 	ListParameters map[string]*ValueList `protobuf:"bytes,12,rep,name=list_parameters,json=listParameters,proto3" json:"list_parameters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -267,8 +268,8 @@ type Filter_Ids struct {
 
 type Filter_HasWords struct {
 	// Full-text match: the string, or the list of strings, contains all of the 1 to 32 words, in any order. This is not
-	// a substring match: case, accents and punctuation are ignored, so "2019-07-03" also matches "2019-03-07". Words
-	// are split at punctuation, and between letters and digits.
+	// a substring match: words are split at punctuation, and compared without case and accents, but are not stemmed.
+	// The parts of a word or of a quoted phrase must be in order: "2019-07" matches "2019-07-03", but not "2019-03-07".
 	HasWords *TextCondition `protobuf:"bytes,13,opt,name=has_words,json=hasWords,proto3,oneof"`
 }
 
@@ -301,7 +302,7 @@ func (*Filter_HasWords) isFilter_Condition() {}
 
 func (*Filter_BeginsWith) isFilter_Condition() {}
 
-// A list of values, which may be empty. Each value can have any type except a list of strings.
+// A list of values, which may be empty. Each value can have any type except a list.
 type ValueList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Values        []*AttributeValue      `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty"`
@@ -490,11 +491,11 @@ func (x *FilterList) GetFilters() []*Filter {
 	return nil
 }
 
-// The attribute has this value, or is a list of strings that contains it.
+// The attribute has this value, or is a list that contains it.
 type EqualsCondition struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Attribute string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
-	// Any type except a list of strings.
+	// Any type except a list.
 	Value         *AttributeValue `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -548,7 +549,7 @@ func (x *EqualsCondition) GetValue() *AttributeValue {
 type InCondition struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Attribute string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
-	// Values of any type except lists of strings. An empty list matches nothing.
+	// Values of any type except lists. An empty list matches nothing.
 	Values        []*AttributeValue `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -598,7 +599,7 @@ func (x *InCondition) GetValues() []*AttributeValue {
 	return nil
 }
 
-// The attribute is a number or a timestamp within the bounds. One bound may be absent.
+// The attribute is a number or a timestamp within the bounds, or a list with such a number. One bound may be absent.
 type RangeCondition struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Attribute string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`

@@ -1659,8 +1659,9 @@ func (x *ListImagesRequest) GetSessionTokens() []*SessionToken {
 	return nil
 }
 
-// Sorts by a numeric or timestamp attribute. Ties are ordered by ascending ID. Images without the attribute are not
-// listed.
+// Sorts by an attribute. Numbers come before timestamps, strings and booleans. Strings are compared by the code points
+// in their first 128 bytes, and a list is sorted by the member that comes first. Empty lists come last. Ties are
+// ordered by ascending ID. Images without the attribute are not listed.
 type ImageOrder struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Attribute  string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
@@ -1736,7 +1737,7 @@ type ListImagesResponse struct {
 	Images []*Image               `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
 	// Empty after the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter.
+	// Filter and sort attributes that no image has, and that are probably misspelled. Only set if no image is listed.
 	UnknownAttributes []string `protobuf:"bytes,3,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
 	// See SearchResponse.mistyped_attributes.
 	MistypedAttributes []string `protobuf:"bytes,4,rep,name=mistyped_attributes,json=mistypedAttributes,proto3" json:"mistyped_attributes,omitempty"`

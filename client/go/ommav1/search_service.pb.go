@@ -29,10 +29,12 @@ const (
 	TextMatchKind_TEXT_MATCH_KIND_UNSPECIFIED TextMatchKind = 0
 	// The words differ at most in case and accents. Quoted words must match exactly.
 	TextMatchKind_TEXT_MATCH_KIND_EXACT TextMatchKind = 1
-	// The word begins with the query word, or is its singular.
-	TextMatchKind_TEXT_MATCH_KIND_PREFIX TextMatchKind = 2
+	// Another form of the query word: it has the same stem, is a synonym, or is written with other separators.
+	TextMatchKind_TEXT_MATCH_KIND_VARIANT TextMatchKind = 2
+	// The word begins with the query word.
+	TextMatchKind_TEXT_MATCH_KIND_PREFIX TextMatchKind = 3
 	// One letter is missing, added or wrong, or two are swapped.
-	TextMatchKind_TEXT_MATCH_KIND_TYPO TextMatchKind = 3
+	TextMatchKind_TEXT_MATCH_KIND_TYPO TextMatchKind = 4
 )
 
 // Enum value maps for TextMatchKind.
@@ -40,14 +42,16 @@ var (
 	TextMatchKind_name = map[int32]string{
 		0: "TEXT_MATCH_KIND_UNSPECIFIED",
 		1: "TEXT_MATCH_KIND_EXACT",
-		2: "TEXT_MATCH_KIND_PREFIX",
-		3: "TEXT_MATCH_KIND_TYPO",
+		2: "TEXT_MATCH_KIND_VARIANT",
+		3: "TEXT_MATCH_KIND_PREFIX",
+		4: "TEXT_MATCH_KIND_TYPO",
 	}
 	TextMatchKind_value = map[string]int32{
 		"TEXT_MATCH_KIND_UNSPECIFIED": 0,
 		"TEXT_MATCH_KIND_EXACT":       1,
-		"TEXT_MATCH_KIND_PREFIX":      2,
-		"TEXT_MATCH_KIND_TYPO":        3,
+		"TEXT_MATCH_KIND_VARIANT":     2,
+		"TEXT_MATCH_KIND_PREFIX":      3,
+		"TEXT_MATCH_KIND_TYPO":        4,
 	}
 )
 
@@ -81,7 +85,7 @@ func (TextMatchKind) EnumDescriptor() ([]byte, []int) {
 // What to search for.
 type Query struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Set either this or targets.
+	// Set either this or targets. Both may be absent if keywords is set.
 	//
 	// Types that are valid to be assigned to Target:
 	//
@@ -134,7 +138,23 @@ type Query struct {
 	// Turns a date in the query text, such as "in March 2022" or "2019", into a filter on the capture time (`taken`).
 	// Parsing does not depend on the stored images. A date in quotation marks is not parsed. SearchResponse.parsed_query
 	// reports the result.
-	ParseDates    bool `protobuf:"varint,20,opt,name=parse_dates,json=parseDates,proto3" json:"parse_dates,omitempty"`
+	ParseDates bool `protobuf:"varint,20,opt,name=parse_dates,json=parseDates,proto3" json:"parse_dates,omitempty"`
+	// Text for keyword search (BM25) that is not embedded: up to 1000 bytes. It can accompany an image or an embedding,
+	// or stand alone. It replaces the keywords of a text target. Words in quotation marks match only as a phrase, and
+	// -word or -"a phrase" excludes the images that contain it.
+	Keywords string `protobuf:"bytes,21,opt,name=keywords,proto3" json:"keywords,omitempty"`
+	// Up to 8 boosts, which reorder the hits. min_score and min_relevance apply before boosting.
+	Boosts []*Boost `protobuf:"bytes,22,rep,name=boosts,proto3" json:"boosts,omitempty"`
+	// Returns the size of the result set in SearchResponse.total. Implied by facets and order_by.
+	IncludeTotal bool `protobuf:"varint,23,opt,name=include_total,json=includeTotal,proto3" json:"include_total,omitempty"`
+	// Up to 16 facets of the result set.
+	Facets []*Facet `protobuf:"bytes,24,rep,name=facets,proto3" json:"facets,omitempty"`
+	// Sorts the result set by an attribute instead of by score. Cannot be combined with diversity.
+	OrderBy *OrderBy `protobuf:"bytes,25,opt,name=order_by,json=orderBy,proto3" json:"order_by,omitempty"`
+	// The maximum size of the result set: 1 to 10,000; 0 means 1000.
+	MaxTotal uint32 `protobuf:"varint,26,opt,name=max_total,json=maxTotal,proto3" json:"max_total,omitempty"`
+	// Returns Hit.explanation and SearchResponse.steps.
+	Explain       bool `protobuf:"varint,27,opt,name=explain,proto3" json:"explain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -324,6 +344,55 @@ func (x *Query) GetParseDates() bool {
 	return false
 }
 
+func (x *Query) GetKeywords() string {
+	if x != nil {
+		return x.Keywords
+	}
+	return ""
+}
+
+func (x *Query) GetBoosts() []*Boost {
+	if x != nil {
+		return x.Boosts
+	}
+	return nil
+}
+
+func (x *Query) GetIncludeTotal() bool {
+	if x != nil {
+		return x.IncludeTotal
+	}
+	return false
+}
+
+func (x *Query) GetFacets() []*Facet {
+	if x != nil {
+		return x.Facets
+	}
+	return nil
+}
+
+func (x *Query) GetOrderBy() *OrderBy {
+	if x != nil {
+		return x.OrderBy
+	}
+	return nil
+}
+
+func (x *Query) GetMaxTotal() uint32 {
+	if x != nil {
+		return x.MaxTotal
+	}
+	return 0
+}
+
+func (x *Query) GetExplain() bool {
+	if x != nil {
+		return x.Explain
+	}
+	return false
+}
+
 type isQuery_Target interface {
 	isQuery_Target()
 }
@@ -346,7 +415,7 @@ type Query_ImageId struct {
 type Query_Text struct {
 	// A hybrid (semantic and keyword) query of up to 1000 bytes, such as "a red bicycle" or "IMG_0417". Fields whose
 	// models have no text encoder are skipped. Fails with FAILED_PRECONDITION if no field remains and no keyword
-	// matches. Dates are ordinary text unless parse_dates is set.
+	// matches. Dates are ordinary text unless parse_dates is set. See keywords for the syntax.
 	Text string `protobuf:"bytes,7,opt,name=text,proto3,oneof"`
 }
 
@@ -357,6 +426,60 @@ func (*Query_Embedding) isQuery_Target() {}
 func (*Query_ImageId) isQuery_Target() {}
 
 func (*Query_Text) isQuery_Target() {}
+
+// Sorts hits by a number, a timestamp or a string. A list is sorted by the member that comes first. Hits without the
+// attribute come last, and ties are ordered by ID.
+type OrderBy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Attribute     string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
+	Descending    bool                   `protobuf:"varint,2,opt,name=descending,proto3" json:"descending,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OrderBy) Reset() {
+	*x = OrderBy{}
+	mi := &file_omma_v1_search_service_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OrderBy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OrderBy) ProtoMessage() {}
+
+func (x *OrderBy) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_search_service_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OrderBy.ProtoReflect.Descriptor instead.
+func (*OrderBy) Descriptor() ([]byte, []int) {
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *OrderBy) GetAttribute() string {
+	if x != nil {
+		return x.Attribute
+	}
+	return ""
+}
+
+func (x *OrderBy) GetDescending() bool {
+	if x != nil {
+		return x.Descending
+	}
+	return false
+}
 
 // A field in a query.
 type WeightedField struct {
@@ -371,7 +494,7 @@ type WeightedField struct {
 
 func (x *WeightedField) Reset() {
 	*x = WeightedField{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[1]
+	mi := &file_omma_v1_search_service_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -383,7 +506,7 @@ func (x *WeightedField) String() string {
 func (*WeightedField) ProtoMessage() {}
 
 func (x *WeightedField) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[1]
+	mi := &file_omma_v1_search_service_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -396,7 +519,7 @@ func (x *WeightedField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WeightedField.ProtoReflect.Descriptor instead.
 func (*WeightedField) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{1}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *WeightedField) GetName() string {
@@ -433,7 +556,7 @@ type WeightedTarget struct {
 
 func (x *WeightedTarget) Reset() {
 	*x = WeightedTarget{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[2]
+	mi := &file_omma_v1_search_service_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -445,7 +568,7 @@ func (x *WeightedTarget) String() string {
 func (*WeightedTarget) ProtoMessage() {}
 
 func (x *WeightedTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[2]
+	mi := &file_omma_v1_search_service_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -458,7 +581,7 @@ func (x *WeightedTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WeightedTarget.ProtoReflect.Descriptor instead.
 func (*WeightedTarget) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{2}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *WeightedTarget) GetTarget() isWeightedTarget_Target {
@@ -547,7 +670,7 @@ func (*WeightedTarget_ImageId) isWeightedTarget_Target() {}
 func (*WeightedTarget_Text) isWeightedTarget_Target() {}
 
 // Limits the number of hits that share a value of an attribute. Images without the attribute are not limited. An image
-// with a list of strings counts toward each of them, and is omitted if any of them has reached the limit.
+// with a list counts toward each of its members, and is omitted if any of them has reached the limit.
 type GroupBy struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Attribute string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
@@ -559,7 +682,7 @@ type GroupBy struct {
 
 func (x *GroupBy) Reset() {
 	*x = GroupBy{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[3]
+	mi := &file_omma_v1_search_service_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -571,7 +694,7 @@ func (x *GroupBy) String() string {
 func (*GroupBy) ProtoMessage() {}
 
 func (x *GroupBy) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[3]
+	mi := &file_omma_v1_search_service_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -584,7 +707,7 @@ func (x *GroupBy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupBy.ProtoReflect.Descriptor instead.
 func (*GroupBy) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{3}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GroupBy) GetAttribute() string {
@@ -626,7 +749,7 @@ type SearchRequest struct {
 
 func (x *SearchRequest) Reset() {
 	*x = SearchRequest{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[4]
+	mi := &file_omma_v1_search_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -638,7 +761,7 @@ func (x *SearchRequest) String() string {
 func (*SearchRequest) ProtoMessage() {}
 
 func (x *SearchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[4]
+	mi := &file_omma_v1_search_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -651,7 +774,7 @@ func (x *SearchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchRequest.ProtoReflect.Descriptor instead.
 func (*SearchRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{4}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SearchRequest) GetCollection() string {
@@ -719,21 +842,23 @@ func (x *SearchRequest) GetPageToken() string {
 
 type SearchResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Verified hits come first. The others are ordered by descending score and then by ID, unless Query.diversity is set.
+	// Verified hits come first. The others are ordered by descending score and then by ID, unless Query.diversity or
+	// Query.order_by is set.
 	Hits     []*Hit         `protobuf:"bytes,1,rep,name=hits,proto3" json:"hits,omitempty"`
 	Coverage *Coverage      `protobuf:"bytes,2,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	Timings  *SearchTimings `protobuf:"bytes,3,opt,name=timings,proto3" json:"timings,omitempty"`
 	// The query words that are outside the model's vocabulary, and that match no hit as keywords.
 	UnknownWords []string `protobuf:"bytes,4,rep,name=unknown_words,json=unknownWords,proto3" json:"unknown_words,omitempty"`
-	// Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter.
+	// Attributes in the query that no image has, and that are probably misspelled. The filter is only checked if no image
+	// matches it, and boosts only if no hit is boosted, or with Query.explain.
 	UnknownAttributes []string `protobuf:"bytes,5,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
 	// The fields that were searched.
 	Fields []string `protobuf:"bytes,6,rep,name=fields,proto3" json:"fields,omitempty"`
-	// For each field that the search compares, filters by or groups by, the number of images in the collection that have no value
+	// For each field that the query uses, the number of images in the collection that have no value
 	// for it, for example because a job has not computed it yet. Fields that all images have are omitted. The hits may be
 	// incomplete if this is not empty. The counts may be too high during resharding.
 	MissingCounts map[string]uint64 `protobuf:"bytes,7,rep,name=missing_counts,json=missingCounts,proto3" json:"missing_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// Empty if there are no more hits. A full page always has a token, so the last page may be empty. The token does not
+	// Empty if there are no more hits. The page that a token leads to may be empty. The token does not
 	// expire, and every coordinator accepts it. It grows by 8 characters for each hit, and for each group_by value.
 	NextPageToken string `protobuf:"bytes,8,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest.
@@ -742,14 +867,20 @@ type SearchResponse struct {
 	// "price = '8'", or vice versa. Only set if no image matches the filter.
 	MistypedAttributes []string `protobuf:"bytes,10,rep,name=mistyped_attributes,json=mistypedAttributes,proto3" json:"mistyped_attributes,omitempty"`
 	// Absent unless the query text has a negation, or a date that was parsed: see Query.parse_dates.
-	ParsedQuery   *ParsedQuery `protobuf:"bytes,11,opt,name=parsed_query,json=parsedQuery,proto3" json:"parsed_query,omitempty"`
+	ParsedQuery *ParsedQuery `protobuf:"bytes,11,opt,name=parsed_query,json=parsedQuery,proto3" json:"parsed_query,omitempty"`
+	// The size of the result set: see Query.include_total. Only returned with the first page.
+	Total *Total `protobuf:"bytes,12,opt,name=total,proto3" json:"total,omitempty"`
+	// One for each entry of Query.facets, in the same order. Only returned with the first page.
+	Facets []*FacetCounts `protobuf:"bytes,13,rep,name=facets,proto3" json:"facets,omitempty"`
+	// The work of each step, in the order of execution. Only returned with Query.explain.
+	Steps         []*SearchStep `protobuf:"bytes,14,rep,name=steps,proto3" json:"steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SearchResponse) Reset() {
 	*x = SearchResponse{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[5]
+	mi := &file_omma_v1_search_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -761,7 +892,7 @@ func (x *SearchResponse) String() string {
 func (*SearchResponse) ProtoMessage() {}
 
 func (x *SearchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[5]
+	mi := &file_omma_v1_search_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -774,7 +905,7 @@ func (x *SearchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchResponse.ProtoReflect.Descriptor instead.
 func (*SearchResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{5}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SearchResponse) GetHits() []*Hit {
@@ -854,6 +985,27 @@ func (x *SearchResponse) GetParsedQuery() *ParsedQuery {
 	return nil
 }
 
+func (x *SearchResponse) GetTotal() *Total {
+	if x != nil {
+		return x.Total
+	}
+	return nil
+}
+
+func (x *SearchResponse) GetFacets() []*FacetCounts {
+	if x != nil {
+		return x.Facets
+	}
+	return nil
+}
+
+func (x *SearchResponse) GetSteps() []*SearchStep {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
 // The date and the negation that were detected in a text query. Text in quotation marks is not parsed.
 type ParsedQuery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -863,8 +1015,8 @@ type ParsedQuery struct {
 	Filter string `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
 	// The query text without the date. If the query has nothing else, all images of that period are hits, with the score 1.
 	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
-	// The words after "without", "no", "not" or "except". This is only a hint, and does not affect the search. Models
-	// ignore negations, so a client should send these words as a separate target with a negative weight.
+	// The words after "without", "no", "not" or "except". Images whose text has the negated word rank lower, but are not
+	// excluded. Models ignore negations, so a client should send these words as a separate target with a negative weight.
 	Negated       string `protobuf:"bytes,4,opt,name=negated,proto3" json:"negated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -872,7 +1024,7 @@ type ParsedQuery struct {
 
 func (x *ParsedQuery) Reset() {
 	*x = ParsedQuery{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[6]
+	mi := &file_omma_v1_search_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -884,7 +1036,7 @@ func (x *ParsedQuery) String() string {
 func (*ParsedQuery) ProtoMessage() {}
 
 func (x *ParsedQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[6]
+	mi := &file_omma_v1_search_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -897,7 +1049,7 @@ func (x *ParsedQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ParsedQuery.ProtoReflect.Descriptor instead.
 func (*ParsedQuery) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{6}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ParsedQuery) GetDate() string {
@@ -934,12 +1086,12 @@ type Hit struct {
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The cosine similarity to the query: -1 to 1. Its scale depends on the model and on the type of query. When scores
 	// are fused, regions are slightly discounted, and so are images that lack the colors which the query names. A query
-	// that names only colors scores 1. Keyword matches add a bonus, so the score can exceed 1.
+	// that names only colors scores 1. Keyword matches and boosts add to the score, so it can exceed 1.
 	Score      float32                    `protobuf:"fixed32,2,opt,name=score,proto3" json:"score,omitempty"`
 	Attributes map[string]*AttributeValue `protobuf:"bytes,3,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The score on a calibrated scale that is comparable across models and queries: 0 to 1. Matching images have at least
 	// 0.5, unrelated ones about 0.05, and verified ones 1. A query by embedding is calibrated like a query by image.
-	// Absent if the model is not calibrated, or if clients supply the embeddings.
+	// Boosts do not change it. Absent if the model is not calibrated, or if clients supply the embeddings.
 	Relevance *float32 `protobuf:"fixed32,4,opt,name=relevance,proto3,oneof" json:"relevance,omitempty"`
 	// See Image.file_attributes and Image.fields. Both are returned with attributes.
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,5,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -959,14 +1111,16 @@ type Hit struct {
 	Thumbnail []byte `protobuf:"bytes,11,opt,name=thumbnail,proto3" json:"thumbnail,omitempty"`
 	// The keyword matches that raised the score. Keyword search covers the ID, the attributes folder, title, caption,
 	// keywords and page_text, Collection.text_attributes, and TEXT fields.
-	Matches       []*TextMatch `protobuf:"bytes,12,rep,name=matches,proto3" json:"matches,omitempty"`
+	Matches []*TextMatch `protobuf:"bytes,12,rep,name=matches,proto3" json:"matches,omitempty"`
+	// The parts of the score. Only returned with Query.explain.
+	Explanation   *Explanation `protobuf:"bytes,13,opt,name=explanation,proto3" json:"explanation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hit) Reset() {
 	*x = Hit{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[7]
+	mi := &file_omma_v1_search_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -978,7 +1132,7 @@ func (x *Hit) String() string {
 func (*Hit) ProtoMessage() {}
 
 func (x *Hit) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[7]
+	mi := &file_omma_v1_search_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -991,7 +1145,7 @@ func (x *Hit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hit.ProtoReflect.Descriptor instead.
 func (*Hit) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{7}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Hit) GetId() string {
@@ -1078,6 +1232,13 @@ func (x *Hit) GetMatches() []*TextMatch {
 	return nil
 }
 
+func (x *Hit) GetExplanation() *Explanation {
+	if x != nil {
+		return x.Explanation
+	}
+	return nil
+}
+
 // The keyword matches in one attribute or field.
 type TextMatch struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1094,7 +1255,7 @@ type TextMatch struct {
 
 func (x *TextMatch) Reset() {
 	*x = TextMatch{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[8]
+	mi := &file_omma_v1_search_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1106,7 +1267,7 @@ func (x *TextMatch) String() string {
 func (*TextMatch) ProtoMessage() {}
 
 func (x *TextMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[8]
+	mi := &file_omma_v1_search_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1119,7 +1280,7 @@ func (x *TextMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TextMatch.ProtoReflect.Descriptor instead.
 func (*TextMatch) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{8}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TextMatch) GetAttribute() string {
@@ -1166,7 +1327,7 @@ type SearchTimings struct {
 
 func (x *SearchTimings) Reset() {
 	*x = SearchTimings{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[9]
+	mi := &file_omma_v1_search_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1178,7 +1339,7 @@ func (x *SearchTimings) String() string {
 func (*SearchTimings) ProtoMessage() {}
 
 func (x *SearchTimings) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[9]
+	mi := &file_omma_v1_search_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1191,7 +1352,7 @@ func (x *SearchTimings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTimings.ProtoReflect.Descriptor instead.
 func (*SearchTimings) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{9}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SearchTimings) GetTotal() *durationpb.Duration {
@@ -1268,7 +1429,7 @@ type BatchSearchRequest struct {
 
 func (x *BatchSearchRequest) Reset() {
 	*x = BatchSearchRequest{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[10]
+	mi := &file_omma_v1_search_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1280,7 +1441,7 @@ func (x *BatchSearchRequest) String() string {
 func (*BatchSearchRequest) ProtoMessage() {}
 
 func (x *BatchSearchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[10]
+	mi := &file_omma_v1_search_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1293,7 +1454,7 @@ func (x *BatchSearchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchSearchRequest.ProtoReflect.Descriptor instead.
 func (*BatchSearchRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{10}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BatchSearchRequest) GetCollection() string {
@@ -1362,7 +1523,7 @@ type BatchSearchResponse struct {
 
 func (x *BatchSearchResponse) Reset() {
 	*x = BatchSearchResponse{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[11]
+	mi := &file_omma_v1_search_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1374,7 +1535,7 @@ func (x *BatchSearchResponse) String() string {
 func (*BatchSearchResponse) ProtoMessage() {}
 
 func (x *BatchSearchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[11]
+	mi := &file_omma_v1_search_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1387,7 +1548,7 @@ func (x *BatchSearchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchSearchResponse.ProtoReflect.Descriptor instead.
 func (*BatchSearchResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{11}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BatchSearchResponse) GetResults() []*BatchSearchResult {
@@ -1408,7 +1569,7 @@ type BatchSearchResult struct {
 
 func (x *BatchSearchResult) Reset() {
 	*x = BatchSearchResult{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[12]
+	mi := &file_omma_v1_search_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1420,7 +1581,7 @@ func (x *BatchSearchResult) String() string {
 func (*BatchSearchResult) ProtoMessage() {}
 
 func (x *BatchSearchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[12]
+	mi := &file_omma_v1_search_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1433,7 +1594,7 @@ func (x *BatchSearchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchSearchResult.ProtoReflect.Descriptor instead.
 func (*BatchSearchResult) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{12}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BatchSearchResult) GetResponse() *SearchResponse {
@@ -1481,7 +1642,7 @@ type RecommendRequest struct {
 
 func (x *RecommendRequest) Reset() {
 	*x = RecommendRequest{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[13]
+	mi := &file_omma_v1_search_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1493,7 +1654,7 @@ func (x *RecommendRequest) String() string {
 func (*RecommendRequest) ProtoMessage() {}
 
 func (x *RecommendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[13]
+	mi := &file_omma_v1_search_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1506,7 +1667,7 @@ func (x *RecommendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecommendRequest.ProtoReflect.Descriptor instead.
 func (*RecommendRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{13}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RecommendRequest) GetCollection() string {
@@ -1633,7 +1794,7 @@ type RecommendResponse struct {
 
 func (x *RecommendResponse) Reset() {
 	*x = RecommendResponse{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[14]
+	mi := &file_omma_v1_search_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1645,7 +1806,7 @@ func (x *RecommendResponse) String() string {
 func (*RecommendResponse) ProtoMessage() {}
 
 func (x *RecommendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[14]
+	mi := &file_omma_v1_search_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1658,7 +1819,7 @@ func (x *RecommendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecommendResponse.ProtoReflect.Descriptor instead.
 func (*RecommendResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{14}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RecommendResponse) GetHits() []*Hit {
@@ -1730,7 +1891,7 @@ type EmbedRequest struct {
 
 func (x *EmbedRequest) Reset() {
 	*x = EmbedRequest{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[15]
+	mi := &file_omma_v1_search_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1742,7 +1903,7 @@ func (x *EmbedRequest) String() string {
 func (*EmbedRequest) ProtoMessage() {}
 
 func (x *EmbedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[15]
+	mi := &file_omma_v1_search_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1755,7 +1916,7 @@ func (x *EmbedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbedRequest.ProtoReflect.Descriptor instead.
 func (*EmbedRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{15}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *EmbedRequest) GetCollection() string {
@@ -1792,7 +1953,7 @@ type EmbedInput struct {
 
 func (x *EmbedInput) Reset() {
 	*x = EmbedInput{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[16]
+	mi := &file_omma_v1_search_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1804,7 +1965,7 @@ func (x *EmbedInput) String() string {
 func (*EmbedInput) ProtoMessage() {}
 
 func (x *EmbedInput) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[16]
+	mi := &file_omma_v1_search_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1817,7 +1978,7 @@ func (x *EmbedInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbedInput.ProtoReflect.Descriptor instead.
 func (*EmbedInput) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{16}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *EmbedInput) GetImage() []byte {
@@ -1846,7 +2007,7 @@ type EmbedResponse struct {
 
 func (x *EmbedResponse) Reset() {
 	*x = EmbedResponse{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[17]
+	mi := &file_omma_v1_search_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1858,7 +2019,7 @@ func (x *EmbedResponse) String() string {
 func (*EmbedResponse) ProtoMessage() {}
 
 func (x *EmbedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[17]
+	mi := &file_omma_v1_search_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1871,7 +2032,7 @@ func (x *EmbedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbedResponse.ProtoReflect.Descriptor instead.
 func (*EmbedResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{17}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EmbedResponse) GetResults() []*EmbedResult {
@@ -1902,7 +2063,7 @@ type EmbedResult struct {
 
 func (x *EmbedResult) Reset() {
 	*x = EmbedResult{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[18]
+	mi := &file_omma_v1_search_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1914,7 +2075,7 @@ func (x *EmbedResult) String() string {
 func (*EmbedResult) ProtoMessage() {}
 
 func (x *EmbedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[18]
+	mi := &file_omma_v1_search_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1927,7 +2088,7 @@ func (x *EmbedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbedResult.ProtoReflect.Descriptor instead.
 func (*EmbedResult) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{18}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *EmbedResult) GetEmbedding() *Embedding {
@@ -1955,7 +2116,7 @@ var File_omma_v1_search_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\n" +
-	"\x1comma/v1/search_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\xca\x06\n" +
+	"\x1comma/v1/search_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x13omma/v1/boost.proto\x1a\x19omma/v1/explanation.proto\x1a\x13omma/v1/facet.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\xbf\b\n" +
 	"\x05Query\x12\x16\n" +
 	"\x05image\x18\x01 \x01(\fH\x00R\x05image\x122\n" +
 	"\tembedding\x18\x02 \x01(\v2\x12.omma.v1.EmbeddingH\x00R\tembedding\x12\x1b\n" +
@@ -1979,7 +2140,14 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"textWeight\x88\x01\x01\x12&\n" +
 	"\x0ftreat_as_unseen\x18\x13 \x01(\bR\rtreatAsUnseen\x12\x1f\n" +
 	"\vparse_dates\x18\x14 \x01(\bR\n" +
-	"parseDatesB\b\n" +
+	"parseDates\x12\x1a\n" +
+	"\bkeywords\x18\x15 \x01(\tR\bkeywords\x12&\n" +
+	"\x06boosts\x18\x16 \x03(\v2\x0e.omma.v1.BoostR\x06boosts\x12#\n" +
+	"\rinclude_total\x18\x17 \x01(\bR\fincludeTotal\x12&\n" +
+	"\x06facets\x18\x18 \x03(\v2\x0e.omma.v1.FacetR\x06facets\x12+\n" +
+	"\border_by\x18\x19 \x01(\v2\x10.omma.v1.OrderByR\aorderBy\x12\x1b\n" +
+	"\tmax_total\x18\x1a \x01(\rR\bmaxTotal\x12\x18\n" +
+	"\aexplain\x18\x1b \x01(\bR\aexplainB\b\n" +
 	"\x06targetB\f\n" +
 	"\n" +
 	"_min_scoreB\v\n" +
@@ -1987,7 +2155,12 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x0e_min_relevanceB\f\n" +
 	"\n" +
 	"_diversityB\x0e\n" +
-	"\f_text_weight\"K\n" +
+	"\f_text_weight\"G\n" +
+	"\aOrderBy\x12\x1c\n" +
+	"\tattribute\x18\x01 \x01(\tR\tattribute\x12\x1e\n" +
+	"\n" +
+	"descending\x18\x02 \x01(\bR\n" +
+	"descending\"K\n" +
 	"\rWeightedField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\x06weight\x18\x02 \x01(\x02H\x00R\x06weight\x88\x01\x01B\t\n" +
@@ -2016,7 +2189,7 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x0fattribute_names\x18\a \x03(\tR\x0eattributeNames\x12+\n" +
 	"\x11include_thumbnail\x18\b \x01(\bR\x10includeThumbnail\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\t \x01(\tR\tpageToken\"\xc4\x04\n" +
+	"page_token\x18\t \x01(\tR\tpageToken\"\xc3\x05\n" +
 	"\x0eSearchResponse\x12 \n" +
 	"\x04hits\x18\x01 \x03(\v2\f.omma.v1.HitR\x04hits\x12-\n" +
 	"\bcoverage\x18\x02 \x01(\v2\x11.omma.v1.CoverageR\bcoverage\x120\n" +
@@ -2029,7 +2202,10 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\ttruncated\x18\t \x01(\bR\ttruncated\x12/\n" +
 	"\x13mistyped_attributes\x18\n" +
 	" \x03(\tR\x12mistypedAttributes\x127\n" +
-	"\fparsed_query\x18\v \x01(\v2\x14.omma.v1.ParsedQueryR\vparsedQuery\x1a@\n" +
+	"\fparsed_query\x18\v \x01(\v2\x14.omma.v1.ParsedQueryR\vparsedQuery\x12$\n" +
+	"\x05total\x18\f \x01(\v2\x0e.omma.v1.TotalR\x05total\x12,\n" +
+	"\x06facets\x18\r \x03(\v2\x14.omma.v1.FacetCountsR\x06facets\x12)\n" +
+	"\x05steps\x18\x0e \x03(\v2\x13.omma.v1.SearchStepR\x05steps\x1a@\n" +
 	"\x12MissingCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"g\n" +
@@ -2037,7 +2213,7 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x04date\x18\x01 \x01(\tR\x04date\x12\x16\n" +
 	"\x06filter\x18\x02 \x01(\tR\x06filter\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x18\n" +
-	"\anegated\x18\x04 \x01(\tR\anegated\"\xb5\x06\n" +
+	"\anegated\x18\x04 \x01(\tR\anegated\"\xed\x06\n" +
 	"\x03Hit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05score\x18\x02 \x01(\x02R\x05score\x12<\n" +
@@ -2053,7 +2229,8 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x06scores\x18\n" +
 	" \x03(\v2\x18.omma.v1.Hit.ScoresEntryR\x06scores\x12\x1c\n" +
 	"\tthumbnail\x18\v \x01(\fR\tthumbnail\x12,\n" +
-	"\amatches\x18\f \x03(\v2\x12.omma.v1.TextMatchR\amatches\x1aV\n" +
+	"\amatches\x18\f \x03(\v2\x12.omma.v1.TextMatchR\amatches\x126\n" +
+	"\vexplanation\x18\r \x01(\v2\x14.omma.v1.ExplanationR\vexplanation\x1aV\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\x1aZ\n" +
@@ -2147,12 +2324,13 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\vEmbedResult\x120\n" +
 	"\tembedding\x18\x01 \x01(\v2\x12.omma.v1.EmbeddingR\tembedding\x12#\n" +
 	"\runknown_words\x18\x02 \x03(\tR\funknownWords\x12%\n" +
-	"\x05error\x18\x03 \x01(\v2\x0f.omma.v1.StatusR\x05error*\x81\x01\n" +
+	"\x05error\x18\x03 \x01(\v2\x0f.omma.v1.StatusR\x05error*\x9e\x01\n" +
 	"\rTextMatchKind\x12\x1f\n" +
 	"\x1bTEXT_MATCH_KIND_UNSPECIFIED\x10\x00\x12\x19\n" +
-	"\x15TEXT_MATCH_KIND_EXACT\x10\x01\x12\x1a\n" +
-	"\x16TEXT_MATCH_KIND_PREFIX\x10\x02\x12\x18\n" +
-	"\x14TEXT_MATCH_KIND_TYPO\x10\x032\x90\x02\n" +
+	"\x15TEXT_MATCH_KIND_EXACT\x10\x01\x12\x1b\n" +
+	"\x17TEXT_MATCH_KIND_VARIANT\x10\x02\x12\x1a\n" +
+	"\x16TEXT_MATCH_KIND_PREFIX\x10\x03\x12\x18\n" +
+	"\x14TEXT_MATCH_KIND_TYPO\x10\x042\x90\x02\n" +
 	"\rSearchService\x129\n" +
 	"\x06Search\x12\x16.omma.v1.SearchRequest\x1a\x17.omma.v1.SearchResponse\x12H\n" +
 	"\vBatchSearch\x12\x1b.omma.v1.BatchSearchRequest\x1a\x1c.omma.v1.BatchSearchResponse\x12B\n" +
@@ -2172,107 +2350,121 @@ func file_omma_v1_search_service_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_search_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_omma_v1_search_service_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_omma_v1_search_service_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_omma_v1_search_service_proto_goTypes = []any{
 	(TextMatchKind)(0),          // 0: omma.v1.TextMatchKind
 	(*Query)(nil),               // 1: omma.v1.Query
-	(*WeightedField)(nil),       // 2: omma.v1.WeightedField
-	(*WeightedTarget)(nil),      // 3: omma.v1.WeightedTarget
-	(*GroupBy)(nil),             // 4: omma.v1.GroupBy
-	(*SearchRequest)(nil),       // 5: omma.v1.SearchRequest
-	(*SearchResponse)(nil),      // 6: omma.v1.SearchResponse
-	(*ParsedQuery)(nil),         // 7: omma.v1.ParsedQuery
-	(*Hit)(nil),                 // 8: omma.v1.Hit
-	(*TextMatch)(nil),           // 9: omma.v1.TextMatch
-	(*SearchTimings)(nil),       // 10: omma.v1.SearchTimings
-	(*BatchSearchRequest)(nil),  // 11: omma.v1.BatchSearchRequest
-	(*BatchSearchResponse)(nil), // 12: omma.v1.BatchSearchResponse
-	(*BatchSearchResult)(nil),   // 13: omma.v1.BatchSearchResult
-	(*RecommendRequest)(nil),    // 14: omma.v1.RecommendRequest
-	(*RecommendResponse)(nil),   // 15: omma.v1.RecommendResponse
-	(*EmbedRequest)(nil),        // 16: omma.v1.EmbedRequest
-	(*EmbedInput)(nil),          // 17: omma.v1.EmbedInput
-	(*EmbedResponse)(nil),       // 18: omma.v1.EmbedResponse
-	(*EmbedResult)(nil),         // 19: omma.v1.EmbedResult
-	nil,                         // 20: omma.v1.SearchResponse.MissingCountsEntry
-	nil,                         // 21: omma.v1.Hit.AttributesEntry
-	nil,                         // 22: omma.v1.Hit.FileAttributesEntry
-	nil,                         // 23: omma.v1.Hit.FieldsEntry
-	nil,                         // 24: omma.v1.Hit.ScoresEntry
-	nil,                         // 25: omma.v1.RecommendResponse.MissingCountsEntry
-	(*Embedding)(nil),           // 26: omma.v1.Embedding
-	(*Filter)(nil),              // 27: omma.v1.Filter
-	(*BoundingBox)(nil),         // 28: omma.v1.BoundingBox
-	(Consistency)(0),            // 29: omma.v1.Consistency
-	(*SessionToken)(nil),        // 30: omma.v1.SessionToken
-	(*Coverage)(nil),            // 31: omma.v1.Coverage
-	(*durationpb.Duration)(nil), // 32: google.protobuf.Duration
-	(*Status)(nil),              // 33: omma.v1.Status
-	(*AttributeValue)(nil),      // 34: omma.v1.AttributeValue
+	(*OrderBy)(nil),             // 2: omma.v1.OrderBy
+	(*WeightedField)(nil),       // 3: omma.v1.WeightedField
+	(*WeightedTarget)(nil),      // 4: omma.v1.WeightedTarget
+	(*GroupBy)(nil),             // 5: omma.v1.GroupBy
+	(*SearchRequest)(nil),       // 6: omma.v1.SearchRequest
+	(*SearchResponse)(nil),      // 7: omma.v1.SearchResponse
+	(*ParsedQuery)(nil),         // 8: omma.v1.ParsedQuery
+	(*Hit)(nil),                 // 9: omma.v1.Hit
+	(*TextMatch)(nil),           // 10: omma.v1.TextMatch
+	(*SearchTimings)(nil),       // 11: omma.v1.SearchTimings
+	(*BatchSearchRequest)(nil),  // 12: omma.v1.BatchSearchRequest
+	(*BatchSearchResponse)(nil), // 13: omma.v1.BatchSearchResponse
+	(*BatchSearchResult)(nil),   // 14: omma.v1.BatchSearchResult
+	(*RecommendRequest)(nil),    // 15: omma.v1.RecommendRequest
+	(*RecommendResponse)(nil),   // 16: omma.v1.RecommendResponse
+	(*EmbedRequest)(nil),        // 17: omma.v1.EmbedRequest
+	(*EmbedInput)(nil),          // 18: omma.v1.EmbedInput
+	(*EmbedResponse)(nil),       // 19: omma.v1.EmbedResponse
+	(*EmbedResult)(nil),         // 20: omma.v1.EmbedResult
+	nil,                         // 21: omma.v1.SearchResponse.MissingCountsEntry
+	nil,                         // 22: omma.v1.Hit.AttributesEntry
+	nil,                         // 23: omma.v1.Hit.FileAttributesEntry
+	nil,                         // 24: omma.v1.Hit.FieldsEntry
+	nil,                         // 25: omma.v1.Hit.ScoresEntry
+	nil,                         // 26: omma.v1.RecommendResponse.MissingCountsEntry
+	(*Embedding)(nil),           // 27: omma.v1.Embedding
+	(*Filter)(nil),              // 28: omma.v1.Filter
+	(*BoundingBox)(nil),         // 29: omma.v1.BoundingBox
+	(*Boost)(nil),               // 30: omma.v1.Boost
+	(*Facet)(nil),               // 31: omma.v1.Facet
+	(Consistency)(0),            // 32: omma.v1.Consistency
+	(*SessionToken)(nil),        // 33: omma.v1.SessionToken
+	(*Coverage)(nil),            // 34: omma.v1.Coverage
+	(*Total)(nil),               // 35: omma.v1.Total
+	(*FacetCounts)(nil),         // 36: omma.v1.FacetCounts
+	(*SearchStep)(nil),          // 37: omma.v1.SearchStep
+	(*Explanation)(nil),         // 38: omma.v1.Explanation
+	(*durationpb.Duration)(nil), // 39: google.protobuf.Duration
+	(*Status)(nil),              // 40: omma.v1.Status
+	(*AttributeValue)(nil),      // 41: omma.v1.AttributeValue
 }
 var file_omma_v1_search_service_proto_depIdxs = []int32{
-	26, // 0: omma.v1.Query.embedding:type_name -> omma.v1.Embedding
-	3,  // 1: omma.v1.Query.targets:type_name -> omma.v1.WeightedTarget
-	27, // 2: omma.v1.Query.filter:type_name -> omma.v1.Filter
-	4,  // 3: omma.v1.Query.group_by:type_name -> omma.v1.GroupBy
-	2,  // 4: omma.v1.Query.fields:type_name -> omma.v1.WeightedField
-	28, // 5: omma.v1.Query.box:type_name -> omma.v1.BoundingBox
-	26, // 6: omma.v1.WeightedTarget.embedding:type_name -> omma.v1.Embedding
-	28, // 7: omma.v1.WeightedTarget.box:type_name -> omma.v1.BoundingBox
-	1,  // 8: omma.v1.SearchRequest.query:type_name -> omma.v1.Query
-	29, // 9: omma.v1.SearchRequest.consistency:type_name -> omma.v1.Consistency
-	30, // 10: omma.v1.SearchRequest.session_tokens:type_name -> omma.v1.SessionToken
-	8,  // 11: omma.v1.SearchResponse.hits:type_name -> omma.v1.Hit
-	31, // 12: omma.v1.SearchResponse.coverage:type_name -> omma.v1.Coverage
-	10, // 13: omma.v1.SearchResponse.timings:type_name -> omma.v1.SearchTimings
-	20, // 14: omma.v1.SearchResponse.missing_counts:type_name -> omma.v1.SearchResponse.MissingCountsEntry
-	7,  // 15: omma.v1.SearchResponse.parsed_query:type_name -> omma.v1.ParsedQuery
-	21, // 16: omma.v1.Hit.attributes:type_name -> omma.v1.Hit.AttributesEntry
-	22, // 17: omma.v1.Hit.file_attributes:type_name -> omma.v1.Hit.FileAttributesEntry
-	23, // 18: omma.v1.Hit.fields:type_name -> omma.v1.Hit.FieldsEntry
-	28, // 19: omma.v1.Hit.box:type_name -> omma.v1.BoundingBox
-	24, // 20: omma.v1.Hit.scores:type_name -> omma.v1.Hit.ScoresEntry
-	9,  // 21: omma.v1.Hit.matches:type_name -> omma.v1.TextMatch
-	0,  // 22: omma.v1.TextMatch.kind:type_name -> omma.v1.TextMatchKind
-	32, // 23: omma.v1.SearchTimings.total:type_name -> google.protobuf.Duration
-	32, // 24: omma.v1.SearchTimings.encode:type_name -> google.protobuf.Duration
-	32, // 25: omma.v1.SearchTimings.decode:type_name -> google.protobuf.Duration
-	32, // 26: omma.v1.SearchTimings.encode_queue:type_name -> google.protobuf.Duration
-	32, // 27: omma.v1.SearchTimings.inference:type_name -> google.protobuf.Duration
-	32, // 28: omma.v1.SearchTimings.fan_out:type_name -> google.protobuf.Duration
-	32, // 29: omma.v1.SearchTimings.merge:type_name -> google.protobuf.Duration
-	32, // 30: omma.v1.SearchTimings.rerank:type_name -> google.protobuf.Duration
-	1,  // 31: omma.v1.BatchSearchRequest.queries:type_name -> omma.v1.Query
-	29, // 32: omma.v1.BatchSearchRequest.consistency:type_name -> omma.v1.Consistency
-	30, // 33: omma.v1.BatchSearchRequest.session_tokens:type_name -> omma.v1.SessionToken
-	13, // 34: omma.v1.BatchSearchResponse.results:type_name -> omma.v1.BatchSearchResult
-	6,  // 35: omma.v1.BatchSearchResult.response:type_name -> omma.v1.SearchResponse
-	33, // 36: omma.v1.BatchSearchResult.error:type_name -> omma.v1.Status
-	27, // 37: omma.v1.RecommendRequest.filter:type_name -> omma.v1.Filter
-	29, // 38: omma.v1.RecommendRequest.consistency:type_name -> omma.v1.Consistency
-	30, // 39: omma.v1.RecommendRequest.session_tokens:type_name -> omma.v1.SessionToken
-	8,  // 40: omma.v1.RecommendResponse.hits:type_name -> omma.v1.Hit
-	25, // 41: omma.v1.RecommendResponse.missing_counts:type_name -> omma.v1.RecommendResponse.MissingCountsEntry
-	17, // 42: omma.v1.EmbedRequest.inputs:type_name -> omma.v1.EmbedInput
-	19, // 43: omma.v1.EmbedResponse.results:type_name -> omma.v1.EmbedResult
-	26, // 44: omma.v1.EmbedResult.embedding:type_name -> omma.v1.Embedding
-	33, // 45: omma.v1.EmbedResult.error:type_name -> omma.v1.Status
-	34, // 46: omma.v1.Hit.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	34, // 47: omma.v1.Hit.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	34, // 48: omma.v1.Hit.FieldsEntry.value:type_name -> omma.v1.AttributeValue
-	5,  // 49: omma.v1.SearchService.Search:input_type -> omma.v1.SearchRequest
-	11, // 50: omma.v1.SearchService.BatchSearch:input_type -> omma.v1.BatchSearchRequest
-	14, // 51: omma.v1.SearchService.Recommend:input_type -> omma.v1.RecommendRequest
-	16, // 52: omma.v1.SearchService.Embed:input_type -> omma.v1.EmbedRequest
-	6,  // 53: omma.v1.SearchService.Search:output_type -> omma.v1.SearchResponse
-	12, // 54: omma.v1.SearchService.BatchSearch:output_type -> omma.v1.BatchSearchResponse
-	15, // 55: omma.v1.SearchService.Recommend:output_type -> omma.v1.RecommendResponse
-	18, // 56: omma.v1.SearchService.Embed:output_type -> omma.v1.EmbedResponse
-	53, // [53:57] is the sub-list for method output_type
-	49, // [49:53] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	27, // 0: omma.v1.Query.embedding:type_name -> omma.v1.Embedding
+	4,  // 1: omma.v1.Query.targets:type_name -> omma.v1.WeightedTarget
+	28, // 2: omma.v1.Query.filter:type_name -> omma.v1.Filter
+	5,  // 3: omma.v1.Query.group_by:type_name -> omma.v1.GroupBy
+	3,  // 4: omma.v1.Query.fields:type_name -> omma.v1.WeightedField
+	29, // 5: omma.v1.Query.box:type_name -> omma.v1.BoundingBox
+	30, // 6: omma.v1.Query.boosts:type_name -> omma.v1.Boost
+	31, // 7: omma.v1.Query.facets:type_name -> omma.v1.Facet
+	2,  // 8: omma.v1.Query.order_by:type_name -> omma.v1.OrderBy
+	27, // 9: omma.v1.WeightedTarget.embedding:type_name -> omma.v1.Embedding
+	29, // 10: omma.v1.WeightedTarget.box:type_name -> omma.v1.BoundingBox
+	1,  // 11: omma.v1.SearchRequest.query:type_name -> omma.v1.Query
+	32, // 12: omma.v1.SearchRequest.consistency:type_name -> omma.v1.Consistency
+	33, // 13: omma.v1.SearchRequest.session_tokens:type_name -> omma.v1.SessionToken
+	9,  // 14: omma.v1.SearchResponse.hits:type_name -> omma.v1.Hit
+	34, // 15: omma.v1.SearchResponse.coverage:type_name -> omma.v1.Coverage
+	11, // 16: omma.v1.SearchResponse.timings:type_name -> omma.v1.SearchTimings
+	21, // 17: omma.v1.SearchResponse.missing_counts:type_name -> omma.v1.SearchResponse.MissingCountsEntry
+	8,  // 18: omma.v1.SearchResponse.parsed_query:type_name -> omma.v1.ParsedQuery
+	35, // 19: omma.v1.SearchResponse.total:type_name -> omma.v1.Total
+	36, // 20: omma.v1.SearchResponse.facets:type_name -> omma.v1.FacetCounts
+	37, // 21: omma.v1.SearchResponse.steps:type_name -> omma.v1.SearchStep
+	22, // 22: omma.v1.Hit.attributes:type_name -> omma.v1.Hit.AttributesEntry
+	23, // 23: omma.v1.Hit.file_attributes:type_name -> omma.v1.Hit.FileAttributesEntry
+	24, // 24: omma.v1.Hit.fields:type_name -> omma.v1.Hit.FieldsEntry
+	29, // 25: omma.v1.Hit.box:type_name -> omma.v1.BoundingBox
+	25, // 26: omma.v1.Hit.scores:type_name -> omma.v1.Hit.ScoresEntry
+	10, // 27: omma.v1.Hit.matches:type_name -> omma.v1.TextMatch
+	38, // 28: omma.v1.Hit.explanation:type_name -> omma.v1.Explanation
+	0,  // 29: omma.v1.TextMatch.kind:type_name -> omma.v1.TextMatchKind
+	39, // 30: omma.v1.SearchTimings.total:type_name -> google.protobuf.Duration
+	39, // 31: omma.v1.SearchTimings.encode:type_name -> google.protobuf.Duration
+	39, // 32: omma.v1.SearchTimings.decode:type_name -> google.protobuf.Duration
+	39, // 33: omma.v1.SearchTimings.encode_queue:type_name -> google.protobuf.Duration
+	39, // 34: omma.v1.SearchTimings.inference:type_name -> google.protobuf.Duration
+	39, // 35: omma.v1.SearchTimings.fan_out:type_name -> google.protobuf.Duration
+	39, // 36: omma.v1.SearchTimings.merge:type_name -> google.protobuf.Duration
+	39, // 37: omma.v1.SearchTimings.rerank:type_name -> google.protobuf.Duration
+	1,  // 38: omma.v1.BatchSearchRequest.queries:type_name -> omma.v1.Query
+	32, // 39: omma.v1.BatchSearchRequest.consistency:type_name -> omma.v1.Consistency
+	33, // 40: omma.v1.BatchSearchRequest.session_tokens:type_name -> omma.v1.SessionToken
+	14, // 41: omma.v1.BatchSearchResponse.results:type_name -> omma.v1.BatchSearchResult
+	7,  // 42: omma.v1.BatchSearchResult.response:type_name -> omma.v1.SearchResponse
+	40, // 43: omma.v1.BatchSearchResult.error:type_name -> omma.v1.Status
+	28, // 44: omma.v1.RecommendRequest.filter:type_name -> omma.v1.Filter
+	32, // 45: omma.v1.RecommendRequest.consistency:type_name -> omma.v1.Consistency
+	33, // 46: omma.v1.RecommendRequest.session_tokens:type_name -> omma.v1.SessionToken
+	9,  // 47: omma.v1.RecommendResponse.hits:type_name -> omma.v1.Hit
+	26, // 48: omma.v1.RecommendResponse.missing_counts:type_name -> omma.v1.RecommendResponse.MissingCountsEntry
+	18, // 49: omma.v1.EmbedRequest.inputs:type_name -> omma.v1.EmbedInput
+	20, // 50: omma.v1.EmbedResponse.results:type_name -> omma.v1.EmbedResult
+	27, // 51: omma.v1.EmbedResult.embedding:type_name -> omma.v1.Embedding
+	40, // 52: omma.v1.EmbedResult.error:type_name -> omma.v1.Status
+	41, // 53: omma.v1.Hit.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	41, // 54: omma.v1.Hit.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	41, // 55: omma.v1.Hit.FieldsEntry.value:type_name -> omma.v1.AttributeValue
+	6,  // 56: omma.v1.SearchService.Search:input_type -> omma.v1.SearchRequest
+	12, // 57: omma.v1.SearchService.BatchSearch:input_type -> omma.v1.BatchSearchRequest
+	15, // 58: omma.v1.SearchService.Recommend:input_type -> omma.v1.RecommendRequest
+	17, // 59: omma.v1.SearchService.Embed:input_type -> omma.v1.EmbedRequest
+	7,  // 60: omma.v1.SearchService.Search:output_type -> omma.v1.SearchResponse
+	13, // 61: omma.v1.SearchService.BatchSearch:output_type -> omma.v1.BatchSearchResponse
+	16, // 62: omma.v1.SearchService.Recommend:output_type -> omma.v1.RecommendResponse
+	19, // 63: omma.v1.SearchService.Embed:output_type -> omma.v1.EmbedResponse
+	60, // [60:64] is the sub-list for method output_type
+	56, // [56:60] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_search_service_proto_init() }
@@ -2280,6 +2472,9 @@ func file_omma_v1_search_service_proto_init() {
 	if File_omma_v1_search_service_proto != nil {
 		return
 	}
+	file_omma_v1_boost_proto_init()
+	file_omma_v1_explanation_proto_init()
+	file_omma_v1_facet_proto_init()
 	file_omma_v1_filter_proto_init()
 	file_omma_v1_types_proto_init()
 	file_omma_v1_search_service_proto_msgTypes[0].OneofWrappers = []any{
@@ -2288,22 +2483,22 @@ func file_omma_v1_search_service_proto_init() {
 		(*Query_ImageId)(nil),
 		(*Query_Text)(nil),
 	}
-	file_omma_v1_search_service_proto_msgTypes[1].OneofWrappers = []any{}
-	file_omma_v1_search_service_proto_msgTypes[2].OneofWrappers = []any{
+	file_omma_v1_search_service_proto_msgTypes[2].OneofWrappers = []any{}
+	file_omma_v1_search_service_proto_msgTypes[3].OneofWrappers = []any{
 		(*WeightedTarget_Image)(nil),
 		(*WeightedTarget_Embedding)(nil),
 		(*WeightedTarget_ImageId)(nil),
 		(*WeightedTarget_Text)(nil),
 	}
-	file_omma_v1_search_service_proto_msgTypes[7].OneofWrappers = []any{}
-	file_omma_v1_search_service_proto_msgTypes[13].OneofWrappers = []any{}
+	file_omma_v1_search_service_proto_msgTypes[8].OneofWrappers = []any{}
+	file_omma_v1_search_service_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_search_service_proto_rawDesc), len(file_omma_v1_search_service_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -208,6 +208,7 @@ type AttributeValue struct {
 	//	*AttributeValue_BoolValue
 	//	*AttributeValue_TimestampValue
 	//	*AttributeValue_StringListValue
+	//	*AttributeValue_NumberListValue
 	Kind          isAttributeValue_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -304,6 +305,15 @@ func (x *AttributeValue) GetStringListValue() *StringList {
 	return nil
 }
 
+func (x *AttributeValue) GetNumberListValue() *NumberList {
+	if x != nil {
+		if x, ok := x.Kind.(*AttributeValue_NumberListValue); ok {
+			return x.NumberListValue
+		}
+	}
+	return nil
+}
+
 type isAttributeValue_Kind interface {
 	isAttributeValue_Kind()
 }
@@ -333,6 +343,10 @@ type AttributeValue_StringListValue struct {
 	StringListValue *StringList `protobuf:"bytes,6,opt,name=string_list_value,json=stringListValue,proto3,oneof"`
 }
 
+type AttributeValue_NumberListValue struct {
+	NumberListValue *NumberList `protobuf:"bytes,7,opt,name=number_list_value,json=numberListValue,proto3,oneof"`
+}
+
 func (*AttributeValue_StringValue) isAttributeValue_Kind() {}
 
 func (*AttributeValue_IntegerValue) isAttributeValue_Kind() {}
@@ -345,6 +359,53 @@ func (*AttributeValue_TimestampValue) isAttributeValue_Kind() {}
 
 func (*AttributeValue_StringListValue) isAttributeValue_Kind() {}
 
+func (*AttributeValue_NumberListValue) isAttributeValue_Kind() {}
+
+// A list of finite numbers, such as the available sizes. A condition holds for the list if it holds for any member.
+type NumberList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Values        []float64              `protobuf:"fixed64,1,rep,packed,name=values,proto3" json:"values,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NumberList) Reset() {
+	*x = NumberList{}
+	mi := &file_omma_v1_types_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NumberList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NumberList) ProtoMessage() {}
+
+func (x *NumberList) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_types_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NumberList.ProtoReflect.Descriptor instead.
+func (*NumberList) Descriptor() ([]byte, []int) {
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *NumberList) GetValues() []float64 {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
 // A list of strings.
 type StringList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -355,7 +416,7 @@ type StringList struct {
 
 func (x *StringList) Reset() {
 	*x = StringList{}
-	mi := &file_omma_v1_types_proto_msgTypes[3]
+	mi := &file_omma_v1_types_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -367,7 +428,7 @@ func (x *StringList) String() string {
 func (*StringList) ProtoMessage() {}
 
 func (x *StringList) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_types_proto_msgTypes[3]
+	mi := &file_omma_v1_types_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -380,7 +441,7 @@ func (x *StringList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StringList.ProtoReflect.Descriptor instead.
 func (*StringList) Descriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{3}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StringList) GetValues() []string {
@@ -434,7 +495,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_omma_v1_types_proto_msgTypes[4]
+	mi := &file_omma_v1_types_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -446,7 +507,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_types_proto_msgTypes[4]
+	mi := &file_omma_v1_types_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -459,7 +520,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{4}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Image) GetId() string {
@@ -557,7 +618,7 @@ type TextLine struct {
 
 func (x *TextLine) Reset() {
 	*x = TextLine{}
-	mi := &file_omma_v1_types_proto_msgTypes[5]
+	mi := &file_omma_v1_types_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -569,7 +630,7 @@ func (x *TextLine) String() string {
 func (*TextLine) ProtoMessage() {}
 
 func (x *TextLine) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_types_proto_msgTypes[5]
+	mi := &file_omma_v1_types_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -582,7 +643,7 @@ func (x *TextLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TextLine.ProtoReflect.Descriptor instead.
 func (*TextLine) Descriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{5}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TextLine) GetText() string {
@@ -610,7 +671,7 @@ type SessionToken struct {
 
 func (x *SessionToken) Reset() {
 	*x = SessionToken{}
-	mi := &file_omma_v1_types_proto_msgTypes[6]
+	mi := &file_omma_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -622,7 +683,7 @@ func (x *SessionToken) String() string {
 func (*SessionToken) ProtoMessage() {}
 
 func (x *SessionToken) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_types_proto_msgTypes[6]
+	mi := &file_omma_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -635,7 +696,7 @@ func (x *SessionToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionToken.ProtoReflect.Descriptor instead.
 func (*SessionToken) Descriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SessionToken) GetValue() []byte {
@@ -661,7 +722,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_omma_v1_types_proto_msgTypes[7]
+	mi := &file_omma_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -673,7 +734,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_types_proto_msgTypes[7]
+	mi := &file_omma_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -686,7 +747,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Status) GetCode() int32 {
@@ -725,7 +786,7 @@ type Coverage struct {
 
 func (x *Coverage) Reset() {
 	*x = Coverage{}
-	mi := &file_omma_v1_types_proto_msgTypes[8]
+	mi := &file_omma_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -737,7 +798,7 @@ func (x *Coverage) String() string {
 func (*Coverage) ProtoMessage() {}
 
 func (x *Coverage) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_types_proto_msgTypes[8]
+	mi := &file_omma_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -750,7 +811,7 @@ func (x *Coverage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coverage.ProtoReflect.Descriptor instead.
 func (*Coverage) Descriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Coverage) GetTotalGroups() uint32 {
@@ -787,7 +848,7 @@ type GroupFailure struct {
 
 func (x *GroupFailure) Reset() {
 	*x = GroupFailure{}
-	mi := &file_omma_v1_types_proto_msgTypes[9]
+	mi := &file_omma_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -799,7 +860,7 @@ func (x *GroupFailure) String() string {
 func (*GroupFailure) ProtoMessage() {}
 
 func (x *GroupFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_types_proto_msgTypes[9]
+	mi := &file_omma_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -812,7 +873,7 @@ func (x *GroupFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupFailure.ProtoReflect.Descriptor instead.
 func (*GroupFailure) Descriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GroupFailure) GetGroupId() uint32 {
@@ -847,7 +908,7 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	"\x04left\x18\x01 \x01(\x02R\x04left\x12\x10\n" +
 	"\x03top\x18\x02 \x01(\x02R\x03top\x12\x14\n" +
 	"\x05width\x18\x03 \x01(\x02R\x05width\x12\x16\n" +
-	"\x06height\x18\x04 \x01(\x02R\x06height\"\xb2\x02\n" +
+	"\x06height\x18\x04 \x01(\x02R\x06height\"\xf5\x02\n" +
 	"\x0eAttributeValue\x12#\n" +
 	"\fstring_value\x18\x01 \x01(\tH\x00R\vstringValue\x12%\n" +
 	"\rinteger_value\x18\x02 \x01(\x03H\x00R\fintegerValue\x12!\n" +
@@ -856,8 +917,12 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"bool_value\x18\x04 \x01(\bH\x00R\tboolValue\x12E\n" +
 	"\x0ftimestamp_value\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampH\x00R\x0etimestampValue\x12A\n" +
-	"\x11string_list_value\x18\x06 \x01(\v2\x13.omma.v1.StringListH\x00R\x0fstringListValueB\x06\n" +
+	"\x11string_list_value\x18\x06 \x01(\v2\x13.omma.v1.StringListH\x00R\x0fstringListValue\x12A\n" +
+	"\x11number_list_value\x18\a \x01(\v2\x13.omma.v1.NumberListH\x00R\x0fnumberListValueB\x06\n" +
 	"\x04kind\"$\n" +
+	"\n" +
+	"NumberList\x12\x16\n" +
+	"\x06values\x18\x01 \x03(\x01R\x06values\"$\n" +
 	"\n" +
 	"StringList\x12\x16\n" +
 	"\x06values\x18\x01 \x03(\tR\x06values\"\xfa\x06\n" +
@@ -928,47 +993,49 @@ func file_omma_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_omma_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_omma_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_omma_v1_types_proto_goTypes = []any{
 	(Consistency)(0),              // 0: omma.v1.Consistency
 	(*Embedding)(nil),             // 1: omma.v1.Embedding
 	(*BoundingBox)(nil),           // 2: omma.v1.BoundingBox
 	(*AttributeValue)(nil),        // 3: omma.v1.AttributeValue
-	(*StringList)(nil),            // 4: omma.v1.StringList
-	(*Image)(nil),                 // 5: omma.v1.Image
-	(*TextLine)(nil),              // 6: omma.v1.TextLine
-	(*SessionToken)(nil),          // 7: omma.v1.SessionToken
-	(*Status)(nil),                // 8: omma.v1.Status
-	(*Coverage)(nil),              // 9: omma.v1.Coverage
-	(*GroupFailure)(nil),          // 10: omma.v1.GroupFailure
-	nil,                           // 11: omma.v1.Image.AttributesEntry
-	nil,                           // 12: omma.v1.Image.EmbeddingsEntry
-	nil,                           // 13: omma.v1.Image.FieldsEntry
-	nil,                           // 14: omma.v1.Image.FileAttributesEntry
-	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
-	(*anypb.Any)(nil),             // 16: google.protobuf.Any
+	(*NumberList)(nil),            // 4: omma.v1.NumberList
+	(*StringList)(nil),            // 5: omma.v1.StringList
+	(*Image)(nil),                 // 6: omma.v1.Image
+	(*TextLine)(nil),              // 7: omma.v1.TextLine
+	(*SessionToken)(nil),          // 8: omma.v1.SessionToken
+	(*Status)(nil),                // 9: omma.v1.Status
+	(*Coverage)(nil),              // 10: omma.v1.Coverage
+	(*GroupFailure)(nil),          // 11: omma.v1.GroupFailure
+	nil,                           // 12: omma.v1.Image.AttributesEntry
+	nil,                           // 13: omma.v1.Image.EmbeddingsEntry
+	nil,                           // 14: omma.v1.Image.FieldsEntry
+	nil,                           // 15: omma.v1.Image.FileAttributesEntry
+	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
+	(*anypb.Any)(nil),             // 17: google.protobuf.Any
 }
 var file_omma_v1_types_proto_depIdxs = []int32{
-	15, // 0: omma.v1.AttributeValue.timestamp_value:type_name -> google.protobuf.Timestamp
-	4,  // 1: omma.v1.AttributeValue.string_list_value:type_name -> omma.v1.StringList
-	11, // 2: omma.v1.Image.attributes:type_name -> omma.v1.Image.AttributesEntry
-	12, // 3: omma.v1.Image.embeddings:type_name -> omma.v1.Image.EmbeddingsEntry
-	15, // 4: omma.v1.Image.create_time:type_name -> google.protobuf.Timestamp
-	13, // 5: omma.v1.Image.fields:type_name -> omma.v1.Image.FieldsEntry
-	14, // 6: omma.v1.Image.file_attributes:type_name -> omma.v1.Image.FileAttributesEntry
-	6,  // 7: omma.v1.Image.lines:type_name -> omma.v1.TextLine
-	2,  // 8: omma.v1.TextLine.box:type_name -> omma.v1.BoundingBox
-	16, // 9: omma.v1.Status.details:type_name -> google.protobuf.Any
-	10, // 10: omma.v1.Coverage.failures:type_name -> omma.v1.GroupFailure
-	3,  // 11: omma.v1.Image.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	1,  // 12: omma.v1.Image.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
-	3,  // 13: omma.v1.Image.FieldsEntry.value:type_name -> omma.v1.AttributeValue
-	3,  // 14: omma.v1.Image.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	16, // 0: omma.v1.AttributeValue.timestamp_value:type_name -> google.protobuf.Timestamp
+	5,  // 1: omma.v1.AttributeValue.string_list_value:type_name -> omma.v1.StringList
+	4,  // 2: omma.v1.AttributeValue.number_list_value:type_name -> omma.v1.NumberList
+	12, // 3: omma.v1.Image.attributes:type_name -> omma.v1.Image.AttributesEntry
+	13, // 4: omma.v1.Image.embeddings:type_name -> omma.v1.Image.EmbeddingsEntry
+	16, // 5: omma.v1.Image.create_time:type_name -> google.protobuf.Timestamp
+	14, // 6: omma.v1.Image.fields:type_name -> omma.v1.Image.FieldsEntry
+	15, // 7: omma.v1.Image.file_attributes:type_name -> omma.v1.Image.FileAttributesEntry
+	7,  // 8: omma.v1.Image.lines:type_name -> omma.v1.TextLine
+	2,  // 9: omma.v1.TextLine.box:type_name -> omma.v1.BoundingBox
+	17, // 10: omma.v1.Status.details:type_name -> google.protobuf.Any
+	11, // 11: omma.v1.Coverage.failures:type_name -> omma.v1.GroupFailure
+	3,  // 12: omma.v1.Image.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	1,  // 13: omma.v1.Image.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
+	3,  // 14: omma.v1.Image.FieldsEntry.value:type_name -> omma.v1.AttributeValue
+	3,  // 15: omma.v1.Image.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_types_proto_init() }
@@ -983,6 +1050,7 @@ func file_omma_v1_types_proto_init() {
 		(*AttributeValue_BoolValue)(nil),
 		(*AttributeValue_TimestampValue)(nil),
 		(*AttributeValue_StringListValue)(nil),
+		(*AttributeValue_NumberListValue)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -990,7 +1058,7 @@ func file_omma_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_types_proto_rawDesc), len(file_omma_v1_types_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

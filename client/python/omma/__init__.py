@@ -15,6 +15,8 @@ methods to store and search images. `omma.aio` is the asynchronous API.
 from importlib.metadata import PackageNotFoundError, version
 
 from omma import aio, errors, results
+from omma._boosts import Boost, FilterBoost, TimeDecay, ValueBoost, ValueDecay
+from omma._facets import Facet
 from omma._filters import Condition, Filter, where
 from omma._images import ImageInput
 from omma._queries import Fields, Query, WeightedTarget
@@ -41,6 +43,7 @@ except PackageNotFoundError:
     __version__ = "0"
 
 __all__ = [
+    "Boost",
     "Client",
     "Collection",
     "CollectionAttributes",
@@ -53,8 +56,10 @@ __all__ = [
     "Condition",
     "Consistency",
     "Duplicates",
+    "Facet",
     "Fields",
     "Filter",
+    "FilterBoost",
     "Hit",
     "Hits",
     "Image",
@@ -67,6 +72,9 @@ __all__ = [
     "Report",
     "Source",
     "Subscriptions",
+    "TimeDecay",
+    "ValueBoost",
+    "ValueDecay",
     "WeightedTarget",
     "aio",
     "connect",

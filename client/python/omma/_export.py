@@ -27,6 +27,8 @@ _IMAGE_OVERHEAD_BYTES = 512
 _RESERVED_COLUMNS = ("id", "embedding", "embeddings")
 _LENGTH_PREFIX_BYTES = 4
 _FLOAT32_BYTES = 4
+_EMPTY_LIST = "empty_list"
+_LIST_KINDS = ("string_list_value", "number_list_value")
 _ARROW_TYPES = {
     "string_value": pa.string(),
     "integer_value": pa.int64(),
@@ -34,6 +36,7 @@ _ARROW_TYPES = {
     "bool_value": pa.bool_(),
     "timestamp_value": pa.timestamp("us", "UTC"),
     "string_list_value": pa.list_(pa.string()),
+    "number_list_value": pa.list_(pa.float64()),
 }
 
 
@@ -76,7 +79,7 @@ class Export:
         for image in page.images:
             self._other_embedding_fields.update(image.embeddings.keys() - projection_fields - {embedding_field})
             for name, value in _attributes(image).items():
-                self._kinds_by_attribute[name].add(value.WhichOneof("kind") or "string_value")
+                self._kinds_by_attribute[name].add(_kind(value))
                 if value.timestamp_value.nanos % 1000:
                     self._nanosecond_attributes.add(name)
 
@@ -102,6 +105,10 @@ class Export:
         columns = []
         used_names = {*_RESERVED_COLUMNS, *self._kinds_by_attribute}
         for name, kinds in sorted(self._kinds_by_attribute.items()):
+            # Empty lists have no member type, so they share the column of the attribute's other lists.
+            if _EMPTY_LIST in kinds:
+                kinds.remove(_EMPTY_LIST)
+                kinds.add("number_list_value" if "number_list_value" in kinds else "string_list_value")
             for kind in sorted(kinds):
                 column = name
                 if len(kinds) > 1 or name in _RESERVED_COLUMNS:
@@ -152,9 +159,16 @@ def _attributes(image: pb.Image) -> dict[str, pb.AttributeValue]:
     return {**image.file_attributes, **image.attributes}
 
 
+def _kind(value: pb.AttributeValue) -> str:
+    kind = value.WhichOneof("kind") or "string_value"
+    return _EMPTY_LIST if kind in _LIST_KINDS and not getattr(value, kind).values else kind
+
+
 def _to_cell(value: pb.AttributeValue | None, kind: str, arrow_type: Any) -> Any:
-    if value is None or (value.WhichOneof("kind") or "string_value") != kind:
+    if value is None:
         return None
+    if _kind(value) != kind:
+        return [] if kind in _LIST_KINDS and _kind(value) == _EMPTY_LIST else None
     if kind == "timestamp_value":
         return value.timestamp_value.ToNanoseconds() // NANOSECONDS_PER_UNIT[arrow_type.unit]
     return value_from_proto(value)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Literal, TypeAlias
 
+from omma._attribute_settings import AttributeType, attribute_types_from_proto
 from omma._proto import api_pb2 as pb
 from omma._values import to_datetime
 
@@ -122,7 +123,13 @@ class CollectionInfo:
     tenant: str = ""
     """The tenant whose quota the collection counts against. Empty if it was created without credentials."""
     text_attributes: tuple[str, ...] = ()
-    """Additional attributes that keyword search covers."""
+    """Additional attributes that keyword search covers, with optional weights, as in `title^3`."""
+    languages: tuple[str, ...] = ()
+    """The languages for stemming and stop words. Empty for the default, English."""
+    synonyms: tuple[tuple[str, ...], ...] = ()
+    """The sets of words or phrases that keyword search treats as equivalent."""
+    attribute_types: dict[str, AttributeType] = field(default_factory=dict)
+    """The declared types of attributes."""
     index: IndexType = "auto"
     """The type of the vector indexes."""
     target_recall: float = 0.97
@@ -155,6 +162,9 @@ class CollectionInfo:
             index="hnsw" if collection.index == pb.INDEX_TYPE_HNSW else "auto",
             tenant=collection.tenant,
             text_attributes=tuple(collection.text_attributes),
+            languages=tuple(collection.languages),
+            synonyms=tuple(tuple(map(str.strip, words.split(","))) for words in collection.synonyms),
+            attribute_types=attribute_types_from_proto(collection.attribute_types),
             target_recall=collection.target_recall or CollectionInfo.target_recall,
             recalls=dict(collection.recalls),
             memory_bytes=collection.memory_bytes if collection.HasField("memory_bytes") else None,

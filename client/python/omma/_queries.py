@@ -6,7 +6,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any, Literal, TypeAlias, TypedDict, TypeVar
 
+from omma._boosts import Boost, boosts_to_proto
 from omma._boxes import box_to_proto
+from omma._facets import Facet, facets_to_proto
 from omma._filters import Filter, to_filter
 from omma._images import ImageInput, to_bytes_or_embedding, to_embedding
 from omma._proto import api_pb2 as pb
@@ -75,6 +77,13 @@ class Query(TypedDict, total=False):
     text_weight: float
     parse_dates: bool
     accuracy: float
+    keywords: str
+    boosts: Iterable[Boost]
+    include_total: bool
+    facets: Iterable[str | Facet]
+    order_by: str
+    max_total: int
+    explain: bool
 
 
 def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = None) -> pb.Query:
@@ -114,11 +123,17 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
         parse_dates=bool(options.get("parse_dates")),
         accuracy=options.get("accuracy"),
         fields=_to_fields(options.get("fields", ())),
+        keywords=check_string("keywords=", options.get("keywords", "")),
+        boosts=boosts_to_proto(options.get("boosts", ())),
+        explain=bool(options.get("explain")),
+        **_result_set_options(options),
     )
     targets = [_to_target(spec) for spec in _collect_targets(options)]
-    if not targets:
-        raise invalid_argument("the query is empty: pass an image, image_id=, text=, embedding=, more= or targets=")
-    if len(targets) > 1 or targets[0].weight != 1:
+    if not targets and not query.keywords:
+        raise invalid_argument(
+            "the query is empty: pass an image, image_id=, text=, keywords=, embedding=, more= or targets="
+        )
+    if len(targets) != 1 or targets[0].weight != 1:
         query.targets.extend(targets)
         return query
     # A single unweighted target goes directly into the query's fields of the same names, instead of into `targets`.
@@ -131,6 +146,16 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
         case str(name):
             setattr(query, name, getattr(targets[0], name))
     return query
+
+
+def _result_set_options(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the query fields for the total, the facets and the sort order."""
+    fields = {"include_total": bool(options.get("include_total")), "facets": facets_to_proto(options.get("facets", ()))}
+    if order_by := check_string("order_by=", options.get("order_by", "")):
+        fields["order_by"] = pb.OrderBy(attribute=order_by.removeprefix("-"), descending=order_by.startswith("-"))
+    if "max_total" in options:
+        fields["max_total"] = check_positive_int("max_total", options["max_total"], maximum=10_000)
+    return fields
 
 
 def hit_include_options(attributes: bool | str | Iterable[str], thumbnail: bool) -> dict[str, Any]:

@@ -171,6 +171,12 @@ def new_item(row_number: int | str, image_id: Any, content: Any, attributes: Map
     return Item(str(int(image_id) if is_integer else image_id), content, attributes)
 
 
+def _is_vector(value: Any) -> bool:
+    if isinstance(value, list | tuple):
+        return bool(value) and not isinstance(value[0], str)
+    return getattr(value, "ndim", 0) > 0
+
+
 def _row_to_item(row_number: int | str, row: Mapping[Any, Any], image_column: str | None = None) -> Item:
     column = image_column or next((name for name in _IMAGE_COLUMNS if not is_missing(row.get(name))), None)
     if column is None and extract_embeddings(row):
@@ -187,6 +193,10 @@ def _row_to_item(row_number: int | str, row: Mapping[Any, Any], image_column: st
     default_id = path if isinstance(path, (str, os.PathLike)) else row_number
     attributes = {name: value for name, value in row.items() if name not in ("id", column)}
     item = new_item(row_number, row.get("id", default_id), content, attributes)
+    # Such a vector would silently be stored as a list of numbers.
+    if _is_vector(attributes.get("embedding")) or _is_vector(attributes.get("embeddings")):
+        advice = "put supplied embeddings in the column `embeddings`, as a dict or struct by field name"
+        return replace(item, error=f"it has an image and an embedding; {advice}")
 
     try:
         return replace(item, content=to_embedding(content)) if column == "embedding" else item
@@ -230,15 +240,7 @@ def _read_parquet(path: str | os.PathLike[str], id_prefix: str = "") -> Items:
             # `_row_to_item` has put the embeddings among the attributes. Clear that entry, because they are passed
             # separately. Then add the columns that the file's metadata explicitly marks as attributes.
             attributes = {**(item.attributes or {}), **({"embeddings": None} if embeddings else {}), **attributes}
-            # A vector in the column `embedding` only ends up among the attributes if the row also has an image.
-            if isinstance(attributes.get("embedding"), memoryview):
-                yield Item(
-                    item.id,
-                    None,
-                    error="it has an image and an embedding; put supplied embeddings in the struct column `embeddings`",
-                )
-            else:
-                yield replace(item, attributes=attributes, embeddings=embeddings)
+            yield replace(item, attributes=attributes, embeddings=embeddings)
 
     return Items(items(), total)
 

@@ -17,7 +17,7 @@ class TextMatch:
     words: tuple[str, ...]
     """The matched words, as they are spelled in the attribute."""
     kind: str
-    """The weakest kind of match among the words: `exact`, `prefix` or `typo`."""
+    """The weakest kind of match among the words: `exact`, `variant` (same stem, or a synonym), `prefix` or `typo`."""
 
     def __str__(self) -> str:
         return f"{self.attribute}: {' '.join(self.words)}"

@@ -7,22 +7,19 @@ import os
 from collections.abc import Iterable, Mapping
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
-from numbers import Number
 from typing import Any, TypeAlias
 
 from omma._proto import api_pb2 as pb
 from omma.errors import invalid_argument
 
-Value: TypeAlias = str | int | float | bool | datetime | list[str]
+Value: TypeAlias = str | int | float | bool | datetime | list[str] | list[float]
 """The value of an attribute. Times are in UTC."""
 
 MAX_DIMENSION = 8192
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _INT64_RANGE = range(-(2**63), 2**63)
-_NUMBER_LIST_ADVICE = (
-    "to filter by its members, pass [str(n) for n in numbers]; for ranges, use one attribute for each number; to only keep "
-    "it, pass json.dumps(numbers); for an embedding, use add_field(name, dimension=…) and embeddings={name: numbers}"
-)
+# The members of a number list are 64-bit floats, which may round larger integers.
+_MAX_EXACT_INTEGER = 2**53
 
 
 def is_missing(value: Any) -> bool:
@@ -90,13 +87,26 @@ def value_to_proto(name: str, value: Any) -> pb.AttributeValue:
         case list() | tuple() | set() | frozenset() if all(isinstance(text, str) for text in value):
             strings = value if isinstance(value, (list, tuple)) else sorted(value)
             return pb.AttributeValue(string_list_value=pb.StringList(values=strings))
-        case list() | tuple() | set() | frozenset() if all(isinstance(number, Number) for number in value):
-            raise invalid_argument(
-                f"the attribute {name!r} is a list of numbers, but lists can only have strings", advice=_NUMBER_LIST_ADVICE
-            )
+        case list() | tuple() | set() | frozenset() if all(map(_is_list_number, value)):
+            numbers = value if isinstance(value, (list, tuple)) else sorted(value)
+            return pb.AttributeValue(number_list_value=pb.NumberList(values=[*map(float, numbers)]))
 
-    supported = "strings, finite numbers of 64 bits, booleans, times and lists of strings"
+    supported = (
+        "strings, finite numbers of 64 bits, booleans, times, and lists of strings or of numbers (integers up to 2**53)"
+    )
     raise invalid_argument(f"the attribute {name!r} has the value {value!r:.60}; the supported types are {supported}")
+
+
+def _is_list_number(value: Any) -> bool:
+    if type(value).__module__ == "numpy":
+        value = _from_numpy(value)
+    if isinstance(value, int):
+        return not isinstance(value, bool) and abs(value) <= _MAX_EXACT_INTEGER
+    return isinstance(value, float | Decimal) and math.isfinite(value)
+
+
+def _to_int_if_whole(number: float) -> float:
+    return int(number) if number.is_integer() and abs(number) <= _MAX_EXACT_INTEGER else number
 
 
 def _from_numpy(value: Any) -> Any:
@@ -129,6 +139,8 @@ def value_from_proto(value: pb.AttributeValue) -> Value:
             return to_datetime(value.timestamp_value)
         case "string_list_value":
             return list(value.string_list_value.values)
+        case "number_list_value":
+            return [*map(_to_int_if_whole, value.number_list_value.values)]
         case None:
             return ""
         case kind:

@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Any, SupportsIndex, TypeVar, overload
 
 from omma._boxes import Box, box_from_proto
 from omma._evaluation import Evaluation
-from omma._facets import Facet
+from omma._explanations import Explanation, SearchStep, TermScore
+from omma._facets import FacetCounts, FacetRange, Total
 from omma._info import CollectionInfo, Field, IndexType, Job, Node, Quantization, Status
 from omma._learning import Event, LearnResult, ProjectionMethod, RankingMetrics, Subscription
 from omma._matrices import Classification, Embeddings
@@ -47,7 +48,9 @@ __all__ = [
     "Embeddings",
     "Evaluation",
     "Event",
-    "Facet",
+    "Explanation",
+    "FacetCounts",
+    "FacetRange",
     "Failure",
     "Field",
     "Gallery",
@@ -64,10 +67,13 @@ __all__ = [
     "RankingMetrics",
     "Relation",
     "Report",
+    "SearchStep",
     "Status",
     "Subscription",
+    "TermScore",
     "TextLine",
     "TextMatch",
+    "Total",
     "WriteResult",
     "_Displayable",  # The reference links to it.
 ]
@@ -120,6 +126,8 @@ class Hit(_Displayable):
     """See `Image.thumbnail`."""
     matches: tuple[TextMatch, ...] = ()
     """The keyword matches in the ID, title, keywords and other text. They increase the score, which can then exceed 1."""
+    explanation: Explanation | None = field(default=None, repr=False)
+    """The parts of the score, if the search used `explain=True`."""
 
     def __getitem__(self, name: str) -> Value:
         """Looks up `name` in the attributes, the computed fields and the file metadata, in this order. Raises KeyError."""
@@ -130,6 +138,8 @@ class Hit(_Displayable):
         position = {"box": self.box, "verified": self.verified if self.box else None, "thumbnail": self.thumbnail}
         cells["matched"] = "; ".join(map(str, self.matches)) or None
         scores = {f"score_{name}": score for name, score in sorted(self.scores.items())}
+        if self.explanation:
+            scores |= self.explanation._columns()
         return {
             BASE_NAMESPACE: cells | position | scores,
             "attribute": self.attributes,
@@ -153,6 +163,7 @@ class Hit(_Displayable):
             scores=dict(hit.scores),
             thumbnail=hit.thumbnail or None,
             matches=tuple(map(TextMatch._from_proto, hit.matches)),
+            explanation=Explanation._from_proto(hit.explanation) if hit.HasField("explanation") else None,
         )
 
 
@@ -255,6 +266,7 @@ class Gallery(list[_Record]):
 
         - `id` and `thumbnail`;
         - for hits: `score`, `relevance`, `seed_id`, `box`, `verified`, `matched`, and `score_NAME` for several fields;
+        - with `explain=True`: `semantic_score`, `keyword_score`, and `boost_0`, `boost_1` and so on;
         - for images: `embedding`, or `embedding_NAME` for each of several fields;
         - attributes, computed fields and file metadata. Conflicting names get a prefix, as in `attribute_id` or
           `file_width`.
@@ -360,10 +372,16 @@ class Images(Gallery[Image]):
 
 
 class Hits(Gallery[Hit]):
-    """Search results: verified hits first, then by descending score, then by ID. Diversification and recommendations
-    use a different order.
+    """Search results: verified hits first, then by descending score, then by ID. `order_by`, diversification and
+    recommendations use a different order.
     """
 
+    total: Total | None = None
+    """The number of hits on all pages. Only on the first page of a search with `include_total`, `facets` or `order_by`."""
+    facets: Mapping[str, FacetCounts] = MappingProxyType({})
+    """The requested facets by attribute. Only on the first page."""
+    steps: tuple[SearchStep, ...] = ()
+    """The work of each step, if the search used `explain=True`."""
     unknown_words: tuple[str, ...] = ()
     """Words of the query that the model does not know. They were ignored."""
     date_filter: str = ""
@@ -399,6 +417,9 @@ class Hits(Gallery[Hit]):
     @staticmethod
     def _from_proto(response: pb.SearchResponse, thumbnails: ThumbnailLoader) -> Hits:
         hits = Hits(map(Hit._from_proto, response.hits), thumbnails)
+        hits.total = Total(response.total.count, response.total.capped) if response.HasField("total") else None
+        hits.facets = {counts.attribute: FacetCounts._from_search(counts) for counts in response.facets}
+        hits.steps = tuple(map(SearchStep._from_proto, response.steps))
         hits.unknown_words = tuple(response.unknown_words)
         hits.next_page = response.next_page_token
         hits.date_filter = response.parsed_query.filter

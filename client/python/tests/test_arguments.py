@@ -146,8 +146,8 @@ INVALID_ARGUMENTS: dict[str, tuple[Callable[[Any], Any], str]] = {
     "swapped": (lambda photos: photos.upsert(PILLOW, "a"), "the ID must be a string, not <PIL"),
     "attributes": (lambda photos: photos.upsert("a", PILLOW, ["red"]), r"must be a dict, such as .*, not \['red'\]"),
     "numbers": (
-        lambda photos: photos.upsert("a", PILLOW, {"sizes": np.arange(3)}),
-        r"a list of numbers.*\[str\(n\) for n in",
+        lambda photos: photos.upsert("a", PILLOW, {"sizes": np.array([2**53 + 1])}),
+        "lists of strings or of numbers",
     ),
     "image as embedding": (lambda photos: photos.search(embedding=draw(1)), r"\(n,\) or \(1, n\), not \(96, 128, 3\)"),
     "path as embedding": (lambda photos: photos.search(embedding=__file__), "must be an embedding"),

@@ -136,7 +136,7 @@ def test_facet_and_order_warn_about_unknown_attributes(photos: omma.Collection) 
     assert photos.get("a").attributes == {"odd name": 1, "price": 5}
     with pytest.warns(UserWarning, match="no image has an attribute 'prize'"):
         assert photos.facet("prize") == []
-    with pytest.warns(UserWarning, match="no image has a number or time 'prize'"):
+    with pytest.warns(UserWarning, match="no image has an attribute 'prize' to order by"):
         assert photos.page(order_by="-prize") == []
 
 

@@ -15,3 +15,16 @@ def test_keyword_search_covers_title_and_text_attributes(db: omma.Client) -> Non
     assert shop.info().text_attributes == ("brand",)
     assert shop.update(image_url="").text_attributes == ("brand",)
     assert shop.update(text_attributes=[]).text_attributes == ()
+
+
+def test_keywords_follow_the_collections_settings(db: omma.Client) -> None:
+    shop = db.collection("synonyms", create=True, dimension=2, languages="de", synonyms=[["sofa", "couch"]])
+    shop.upsert("a", [1, 0], {"title": "Couch", "brand": "Zorbix"})
+    shop.upsert("b", [0, 1], {"title": "Sofa", "brand": "Quuxel"})
+    info = shop.update(text_attributes={"brand": 2})
+    assert (info.text_attributes, info.languages, info.synonyms) == (("brand^2",), ("de",), (("sofa", "couch"),))
+
+    [hit] = shop.search(keywords="sofa -quuxel")
+    assert hit.matches == (TextMatch("title", ("Couch",), "variant"),)
+    assert shop.search([1, 1], keywords="quuxel")[0].id == "b"
+    assert shop.update(synonyms=[]).synonyms == ()

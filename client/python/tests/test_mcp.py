@@ -50,6 +50,8 @@ async def exercise_tools(client: Client, photos: omma.Collection) -> None:
 
     _, hit = await call("search_images", text="a cat", page_token=page["next_page_token"], thumbnails=False)
     assert hit["id"] == "2"
+    summary, *_ = await call("search_images", image_path="cup.jpg", count_by="price", order_by="price")
+    assert (summary["total_matches"], summary["counts"]) == ("1", [[2, 1]])
     assert (await call("search_images", image_id="1"))[1]["id"] == "2"
     assert (await call("search_images", image_path="cup.jpg"))[1]["id"] == "2"
     assert [image["id"] for image in (await call("list_images", order_by="-price"))[1:]] == ["2", "1"]

@@ -59,7 +59,7 @@ def test_packed_embeddings_are_the_same(size: int) -> None:
 
 def test_invalid_rows_do_not_affect_other_rows(vectors: omma.Collection, tmp_path: Path) -> None:
     embeddings = [None, [1.0, None], [1.0], [], [1.0, 0], [1.0, 0], [1.0, 0], [0, 1.0]]
-    others = {"image": [None] * 5 + [b"x", None, None], "sizes": [None] * 6 + [[1], None]}
+    others = {"image": [None] * 5 + [b"x", None, None], "sizes": [None] * 6 + [[1, None], None]}
     report = vectors.ingest(write(tmp_path / "a.parquet", id=[*"abcd", None, *"fgh"], embedding=embeddings, **others))
     assert sorted(failure.id for failure in report.failed) == [*"abcd", "entry 4", *"fg"]
     assert contents(vectors)[0][0] == "h" and [*contents(vectors)[0][2]["default"]] == [0, 1]

@@ -78,7 +78,7 @@ def test_bulk_updates_from_tables_and_filters(db: omma.Client) -> None:
     assert collection.update_many(gaps).updated == 1 and collection.get("1")["cluster"] == 7
     assert collection.update_many(gaps, remove_missing=True).updated == 1 and collection.get("1").attributes == {}
 
-    report = collection.update_many([("2", {"n": 1}), ("1", {"n": [1, 2]}), ("2", {"n": 2})])
+    report = collection.update_many([("2", {"n": 1}), ("1", {"n": [1, "two"]}), ("2", {"n": 2})])
     assert [failure.id for failure in report.failed] == ["1"] and collection.get("2").attributes == {"cluster": 7, "n": 2}
     with pytest.raises(errors.InvalidArgumentError, match="needs a column id"):
         collection.update_many(pandas.DataFrame({"cluster": [1, 2]}))

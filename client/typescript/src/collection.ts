@@ -44,6 +44,11 @@ export class Collection {
     return responseBody(this.#api.GET(PATH, this.#requestInit(options)));
   }
 
+  /** Changes the given settings, such as `synonyms`, and returns the updated collection. Fails for an alias. */
+  async updateSettings(changes: Body<"UpdateCollection">, options?: WriteOptions): Promise<Schemas["Collection"]> {
+    return responseBody(this.#api.PATCH(PATH, { ...this.#requestInit(options), body: await toJson(changes) }));
+  }
+
   /** Stores an image, or replaces the one with its ID. The next search can find it. */
   async upsert(image: NewImage, options?: WriteOptions): Promise<WriteResult> {
     return unwrapSingle(await this.upsertMany([image], options));
@@ -139,8 +144,10 @@ export class Collection {
   }
 
   /**
-   * Returns a page of `k` hits, best first. The page has fewer hits if it is `truncated` at 4 MiB. To get the next
-   * page, repeat the query with `next_page_token` as `page_token`. The token is empty on the last page.
+   * Returns a page of `k` hits, by default best first. The page has fewer hits if it is `truncated` at 4 MiB. To get
+   * the next page, repeat the query with `next_page_token` as `page_token`. The token is empty on the last page.
+   *
+   * Only the first page has the `total` and the `facets`.
    */
   async search(query: Query, options?: ReadOptions): Promise<Schemas["SearchResponse"]> {
     return responseBody(

@@ -16,9 +16,10 @@ async function convert(value: unknown, name: string): Promise<unknown> {
   if (typeof value === "number" && !Number.isFinite(value)) throw invalidArgument(`${name} is ${value}`);
   if (typeof value !== "object" || value === null) return value;
 
-  if (value instanceof Date) {
-    if (Number.isNaN(value.getTime())) throw invalidArgument(`${name} is an invalid date`);
-    return { time: value.toISOString() };
+  if (value instanceof Date) return { time: isoString(value, name) };
+  // The origin of a decay is always a timestamp, so it lacks the wrapper that marks an attribute value as one.
+  if (name === "time_decay" && "origin" in value && value.origin instanceof Date) {
+    return convert({ ...value, origin: isoString(value.origin, "origin") }, name);
   }
   if (value instanceof Blob) return base64(new Uint8Array(await value.arrayBuffer()));
   if (value instanceof ArrayBuffer) return base64(new Uint8Array(value));
@@ -42,6 +43,11 @@ async function convert(value: unknown, name: string): Promise<unknown> {
     throw invalidArgument("if_match is empty, which would make the write unconditional");
   }
   return Object.fromEntries(await Promise.all(Object.entries(value).map(async ([key, item]) => [key, await convert(item, key)])));
+}
+
+function isoString(date: Date, name: string): string {
+  if (Number.isNaN(date.getTime())) throw invalidArgument(`${name} is an invalid date`);
+  return date.toISOString();
 }
 
 function base64(bytes: Uint8Array): string {

@@ -964,6 +964,13 @@ export interface components {
         ActivityKind: "indexing" | "downloading_model" | "loading_model" | "backfilling";
         /** @description A named set of images. */
         AddFieldResponse: {
+            /**
+             * @description Optional type declarations for up to 64 attributes. A write converts each value to its declared type, or is
+             *     rejected if that is impossible.
+             */
+            attribute_types?: {
+                [key: string]: components["schemas"]["AttributeType"];
+            };
             /** Format: date-time */
             create_time?: string;
             /**
@@ -1022,6 +1029,11 @@ export interface components {
              */
             keep_gps?: boolean;
             /**
+             * @description The languages for stemming and stop words in keyword search: up to 4 ISO 639-1 codes, such as "en" and "de". The
+             *     single entry "none" disables both. Default: English.
+             */
+            languages?: string[];
+            /**
              * Format: uint64
              * @description The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
              *     image_count.
@@ -1045,6 +1057,11 @@ export interface components {
                 [key: string]: number;
             };
             /**
+             * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
+             *     "sofa, couch" or "tv, television set".
+             */
+            synonyms?: string[];
+            /**
              * Format: double
              * @description The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
              *     and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
@@ -1056,7 +1073,11 @@ export interface components {
              * @default
              */
             tenant?: string;
-            /** @description Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches. */
+            /**
+             * @description Additional attributes for keyword search: up to 16 names of at most 64 bytes. See Hit.matches. A suffix sets the
+             *     attribute's weight, from 0 to 100: "title^3" or "description^0.5". The default is 1, and 0 excludes the attribute.
+             *     An entry may also set the weight of an attribute that is searched by default. "id" refers to the image's ID.
+             */
             text_attributes?: string[];
             /**
              * Format: uint64
@@ -1095,6 +1116,12 @@ export interface components {
             /** @description Ordered by descending count. */
             values: components["schemas"]["ValueCount"][];
         };
+        /**
+         * @description The declared type of an attribute. An attribute of type STRING, INTEGER or FLOAT may also hold a list.
+         *     - "timestamp": Converts ISO 8601 strings, such as "2026-03-01" and "2026-03-01T12:00:00Z". The default time zone is UTC.
+         * @enum {string}
+         */
+        AttributeType: "unspecified" | "string" | "integer" | "float" | "boolean" | "timestamp";
         /** @description A partial update of one stored image. */
         AttributeUpdate: {
             /**
@@ -1139,8 +1166,8 @@ export interface components {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
         };
-        /** @description A string, a number, a boolean, a list of strings, or a timestamp. */
-        AttributeValue: string | number | boolean | string[] | {
+        /** @description A string, a number, a boolean, a list of strings or numbers, or a timestamp. */
+        AttributeValue: string | number | boolean | string[] | number[] | {
             /** Format: date-time */
             time: string;
         };
@@ -1210,12 +1237,17 @@ export interface components {
         BatchSearchResult: {
             coverage?: components["schemas"]["Coverage"];
             error?: components["schemas"]["Failure"];
+            /** @description One for each entry of Query.facets, in the same order. Only returned with the first page. */
+            facets?: components["schemas"]["FacetCounts"][];
             /** @description The fields that were searched. */
             fields?: string[];
-            /** @description Verified hits come first. The others are ordered by descending score and then by ID, unless Query.diversity is set. */
+            /**
+             * @description Verified hits come first. The others are ordered by descending score and then by ID, unless Query.diversity or
+             *     Query.order_by is set.
+             */
             hits?: components["schemas"]["Hit"][];
             /**
-             * @description For each field that the search compares, filters by or groups by, the number of images in the collection that have no value
+             * @description For each field that the query uses, the number of images in the collection that have no value
              *     for it, for example because a job has not computed it yet. Fields that all images have are omitted. The hits may be
              *     incomplete if this is not empty. The counts may be too high during resharding.
              */
@@ -1228,16 +1260,23 @@ export interface components {
              */
             mistyped_attributes?: string[];
             /**
-             * @description Empty if there are no more hits. A full page always has a token, so the last page may be empty. The token does not
+             * @description Empty if there are no more hits. The page that a token leads to may be empty. The token does not
              *     expire, and every coordinator accepts it. It grows by 8 characters for each hit, and for each group_by value.
              */
             next_page_token?: string;
             /** @description Absent unless the query text has a negation, or a date that was parsed: see Query.parse_dates. */
             parsed_query?: components["schemas"]["ParsedQuery"];
+            /** @description The work of each step, in the order of execution. Only returned with Query.explain. */
+            steps?: components["schemas"]["SearchStep"][];
             timings?: components["schemas"]["SearchTimings"];
+            /** @description The size of the result set: see Query.include_total. Only returned with the first page. */
+            total?: components["schemas"]["Total"];
             /** @description The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest. */
             truncated?: boolean;
-            /** @description Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter. */
+            /**
+             * @description Attributes in the query that no image has, and that are probably misspelled. The filter is only checked if no image
+             *     matches it, and boosts only if no hit is boosted, or with Query.explain.
+             */
             unknown_attributes?: string[];
             /** @description The query words that are outside the model's vocabulary, and that match no hit as keywords. */
             unknown_words?: string[];
@@ -1253,6 +1292,27 @@ export interface components {
             map_epoch: number;
             /** @description The snapshots contain exactly the fields listed here, even if the schema changes later. */
             metadata?: components["schemas"]["BackupMetadata"];
+        };
+        /**
+         * @description Raises or lowers hits by their attributes, such as stock, popularity or age.
+         *
+         *     A boost has a *strength* from 0 to 1 for each image, and moves the image by its weight times that strength. The
+         *     strength is 0 if the image lacks the attribute. For a list, the member with the highest strength counts. Set exactly
+         *     one of filter, value, time_decay and value_decay.
+         */
+        Boost: {
+            /** @description The strength is 1 for the images that match this filter. */
+            filter?: components["schemas"]["Filter"];
+            time_decay?: components["schemas"]["TimeDecay"];
+            value?: components["schemas"]["ValueBoost"];
+            value_decay?: components["schemas"]["ValueDecay"];
+            /**
+             * Format: float
+             * @description -3 to 3, on the scale of Hit.relevance, so that it has the same effect with every calibrated model. A weight of 1
+             *     lifts an unrelated image (0.05) to the rank of a match (0.5), and a match to the rank of a very good one (0.95).
+             *     Without calibration, 1 corresponds to a cosine similarity of 0.1. Default: 0.3.
+             */
+            weight?: number;
         };
         /**
          * @description A rectangle in an image, after its Exif orientation is applied. Coordinates are fractions of the width and height,
@@ -1366,6 +1426,13 @@ export interface components {
         };
         /** @description A named set of images. */
         Collection: {
+            /**
+             * @description Optional type declarations for up to 64 attributes. A write converts each value to its declared type, or is
+             *     rejected if that is impossible.
+             */
+            attribute_types?: {
+                [key: string]: components["schemas"]["AttributeType"];
+            };
             /** Format: date-time */
             create_time?: string;
             /**
@@ -1419,6 +1486,11 @@ export interface components {
              */
             keep_gps?: boolean;
             /**
+             * @description The languages for stemming and stop words in keyword search: up to 4 ISO 639-1 codes, such as "en" and "de". The
+             *     single entry "none" disables both. Default: English.
+             */
+            languages?: string[];
+            /**
              * Format: uint64
              * @description The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
              *     image_count.
@@ -1442,6 +1514,11 @@ export interface components {
                 [key: string]: number;
             };
             /**
+             * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
+             *     "sofa, couch" or "tv, television set".
+             */
+            synonyms?: string[];
+            /**
              * Format: double
              * @description The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
              *     and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
@@ -1453,7 +1530,11 @@ export interface components {
              * @default
              */
             tenant?: string;
-            /** @description Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches. */
+            /**
+             * @description Additional attributes for keyword search: up to 16 names of at most 64 bytes. See Hit.matches. A suffix sets the
+             *     attribute's weight, from 0 to 100: "title^3" or "description^0.5". The default is 1, and 0 excludes the attribute.
+             *     An entry may also set the weight of an attribute that is searched by default. "id" refers to the image's ID.
+             */
             text_attributes?: string[];
             /**
              * Format: uint64
@@ -1538,6 +1619,13 @@ export interface components {
         };
         /** @description A named set of images. */
         CreateCollectionResponse: {
+            /**
+             * @description Optional type declarations for up to 64 attributes. A write converts each value to its declared type, or is
+             *     rejected if that is impossible.
+             */
+            attribute_types?: {
+                [key: string]: components["schemas"]["AttributeType"];
+            };
             /** Format: date-time */
             create_time?: string;
             /**
@@ -1591,6 +1679,11 @@ export interface components {
              */
             keep_gps?: boolean;
             /**
+             * @description The languages for stemming and stop words in keyword search: up to 4 ISO 639-1 codes, such as "en" and "de". The
+             *     single entry "none" disables both. Default: English.
+             */
+            languages?: string[];
+            /**
              * Format: uint64
              * @description The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
              *     image_count.
@@ -1614,6 +1707,11 @@ export interface components {
                 [key: string]: number;
             };
             /**
+             * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
+             *     "sofa, couch" or "tv, television set".
+             */
+            synonyms?: string[];
+            /**
              * Format: double
              * @description The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
              *     and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
@@ -1625,7 +1723,11 @@ export interface components {
              * @default
              */
             tenant?: string;
-            /** @description Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches. */
+            /**
+             * @description Additional attributes for keyword search: up to 16 names of at most 64 bytes. See Hit.matches. A suffix sets the
+             *     attribute's weight, from 0 to 100: "title^3" or "description^0.5". The default is 1, and 0 excludes the attribute.
+             *     An entry may also set the weight of an attribute that is searched by default. "id" refers to the image's ID.
+             */
             text_attributes?: string[];
             /**
              * Format: uint64
@@ -1725,6 +1827,13 @@ export interface components {
         };
         /** @description A named set of images. */
         DropFieldResponse: {
+            /**
+             * @description Optional type declarations for up to 64 attributes. A write converts each value to its declared type, or is
+             *     rejected if that is impossible.
+             */
+            attribute_types?: {
+                [key: string]: components["schemas"]["AttributeType"];
+            };
             /** Format: date-time */
             create_time?: string;
             /**
@@ -1778,6 +1887,11 @@ export interface components {
              */
             keep_gps?: boolean;
             /**
+             * @description The languages for stemming and stop words in keyword search: up to 4 ISO 639-1 codes, such as "en" and "de". The
+             *     single entry "none" disables both. Default: English.
+             */
+            languages?: string[];
+            /**
              * Format: uint64
              * @description The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
              *     image_count.
@@ -1801,6 +1915,11 @@ export interface components {
                 [key: string]: number;
             };
             /**
+             * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
+             *     "sofa, couch" or "tv, television set".
+             */
+            synonyms?: string[];
+            /**
              * Format: double
              * @description The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
              *     and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
@@ -1812,7 +1931,11 @@ export interface components {
              * @default
              */
             tenant?: string;
-            /** @description Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches. */
+            /**
+             * @description Additional attributes for keyword search: up to 16 names of at most 64 bytes. See Hit.matches. A suffix sets the
+             *     attribute's weight, from 0 to 100: "title^3" or "description^0.5". The default is 1, and 0 excludes the attribute.
+             *     An entry may also set the weight of an attribute that is searched by default. "id" refers to the image's ID.
+             */
             text_attributes?: string[];
             /**
              * Format: uint64
@@ -2020,6 +2143,84 @@ export interface components {
              * @description When the image was written, according to the server's clock.
              */
             time?: string;
+        };
+        /** @description The parts of a hit's score. semantic, keywords and boosts add up to Hit.score. */
+        Explanation: {
+            /** @description The contribution of each entry of Query.boosts, in the same order. */
+            boosts: number[];
+            /**
+             * Format: float
+             * @description The contribution of keyword matches.
+             */
+            keywords: number;
+            /**
+             * Format: float
+             * @description The contribution of vector similarity. Hit.scores has the similarity in each field.
+             */
+            semantic: number;
+            /** @description The query terms that match the image. */
+            terms: components["schemas"]["TermScore"][];
+        };
+        /**
+         * @description Counts the hits of a result set by the values of an attribute, or by numeric ranges. A hit with a list counts once for
+         *     each distinct value or range. See Query.include_total for the definition of the result set.
+         */
+        Facet: {
+            /** @default  */
+            attribute?: string;
+            /**
+             * @description Counts by ranges instead of by values: up to 100 ascending numbers. For example, 50 and 100 give the ranges below
+             *     50, from 50 to below 100, and from 100.
+             * @default []
+             */
+            boundaries?: number[];
+            /**
+             * Format: uint32
+             * @description The maximum number of values to return: 1 to 1000; 0 means 10.
+             * @default 0
+             */
+            max_values?: number;
+        };
+        /** @description The result of one Facet. */
+        FacetCounts: {
+            attribute: string;
+            /**
+             * Format: double
+             * @description The highest number among the hits' values. Absent if no hit has a number.
+             */
+            max?: number;
+            /**
+             * Format: double
+             * @description The lowest number among the hits' values, for example for a price slider. Absent if no hit has a number.
+             */
+            min?: number;
+            /** @description In ascending order, including ranges without hits. Empty if the facet has no boundaries. */
+            ranges: components["schemas"]["FacetRange"][];
+            /** @description Some values were omitted because of Facet.max_values or the size of the response. */
+            truncated: boolean;
+            /** @description Ordered by descending count, and then by value. Empty if the facet has boundaries. */
+            values: components["schemas"]["FacetValue"][];
+        };
+        /** @description The number of hits in a numeric range. */
+        FacetRange: {
+            /**
+             * Format: double
+             * @description Absent for the first range.
+             */
+            at_least?: number;
+            /** Format: uint32 */
+            count: number;
+            /**
+             * Format: double
+             * @description Absent for the last range.
+             */
+            less_than?: number;
+        };
+        /** @description The number of hits with one value. */
+        FacetValue: {
+            /** Format: uint32 */
+            count: number;
+            value?: components["schemas"]["AttributeValue"];
         };
         /** @description Why a request failed, or one of its images or queries. */
         Failure: {
@@ -2239,6 +2440,13 @@ export interface components {
         };
         /** @description A named set of images. */
         GetCollectionResponse: {
+            /**
+             * @description Optional type declarations for up to 64 attributes. A write converts each value to its declared type, or is
+             *     rejected if that is impossible.
+             */
+            attribute_types?: {
+                [key: string]: components["schemas"]["AttributeType"];
+            };
             /** Format: date-time */
             create_time?: string;
             /**
@@ -2292,6 +2500,11 @@ export interface components {
              */
             keep_gps?: boolean;
             /**
+             * @description The languages for stemming and stop words in keyword search: up to 4 ISO 639-1 codes, such as "en" and "de". The
+             *     single entry "none" disables both. Default: English.
+             */
+            languages?: string[];
+            /**
              * Format: uint64
              * @description The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
              *     image_count.
@@ -2315,6 +2528,11 @@ export interface components {
                 [key: string]: number;
             };
             /**
+             * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
+             *     "sofa, couch" or "tv, television set".
+             */
+            synonyms?: string[];
+            /**
              * Format: double
              * @description The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
              *     and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
@@ -2326,7 +2544,11 @@ export interface components {
              * @default
              */
             tenant?: string;
-            /** @description Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches. */
+            /**
+             * @description Additional attributes for keyword search: up to 16 names of at most 64 bytes. See Hit.matches. A suffix sets the
+             *     attribute's weight, from 0 to 100: "title^3" or "description^0.5". The default is 1, and 0 excludes the attribute.
+             *     An entry may also set the weight of an attribute that is searched by default. "id" refers to the image's ID.
+             */
             text_attributes?: string[];
             /**
              * Format: uint64
@@ -2507,6 +2729,8 @@ export interface components {
             };
             /** @description The region or crop that produced the score. Absent if it was the whole image. */
             box?: components["schemas"]["BoundingBox"];
+            /** @description The parts of the score. Only returned with Query.explain. */
+            explanation?: components["schemas"]["Explanation"];
             fields?: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
@@ -2524,14 +2748,14 @@ export interface components {
              * Format: float
              * @description The score on a calibrated scale that is comparable across models and queries: 0 to 1. Matching images have at least
              *     0.5, unrelated ones about 0.05, and verified ones 1. A query by embedding is calibrated like a query by image.
-             *     Absent if the model is not calibrated, or if clients supply the embeddings.
+             *     Boosts do not change it. Absent if the model is not calibrated, or if clients supply the embeddings.
              */
             relevance?: number;
             /**
              * Format: float
              * @description The cosine similarity to the query: -1 to 1. Its scale depends on the model and on the type of query. When scores
              *     are fused, regions are slightly discounted, and so are images that lack the colors which the query names. A query
-             *     that names only colors scores 1. Keyword matches add a bonus, so the score can exceed 1.
+             *     that names only colors scores 1. Keyword matches and boosts add to the score, so it can exceed 1.
              */
             score: number;
             /**
@@ -2810,7 +3034,7 @@ export interface components {
             mistyped_attributes?: string[];
             /** @description Empty after the last page. */
             next_page_token: string;
-            /** @description Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter. */
+            /** @description Filter and sort attributes that no image has, and that are probably misspelled. Only set if no image is listed. */
             unknown_attributes?: string[];
         };
         ListJobsResponse: {
@@ -2847,7 +3071,7 @@ export interface components {
             include_thumbnail?: boolean;
             /** @description Sorts by creation time, or by a hash of the ID (`shuffled`), which makes the first page a random sample. */
             order?: components["schemas"]["Order"];
-            /** @description Sorts by a number or timestamp attribute. Prefix its name with `-` for descending order. */
+            /** @description Sorts by an attribute. Prefix its name with `-` for descending order. */
             order_by?: string;
             /**
              * Format: int32
@@ -3115,8 +3339,8 @@ export interface components {
             /** @description The resulting filter expression on the attribute `taken`. It also accepts images whose keywords contain the date. */
             filter: string;
             /**
-             * @description The words after "without", "no", "not" or "except". This is only a hint, and does not affect the search. Models
-             *     ignore negations, so a client should send these words as a separate target with a negative weight.
+             * @description The words after "without", "no", "not" or "except". Images whose text has the negated word rank lower, but are not
+             *     excluded. Models ignore negations, so a client should send these words as a separate target with a negative weight.
              */
             negated: string;
             /** @description The query text without the date. If the query has nothing else, all images of that period are hits, with the score 1. */
@@ -3228,7 +3452,7 @@ export interface components {
         Queries: {
             queries: components["schemas"]["Query"][];
         };
-        /** @description A search query. Set exactly one of `image`, `embedding`, `image_id`, `text` and `targets`. */
+        /** @description A search query. Set one of `image`, `embedding`, `image_id`, `text` and `targets`, or `keywords`, or both. */
         Query: {
             /**
              * Format: float
@@ -3240,6 +3464,8 @@ export interface components {
              * @default []
              */
             attribute_names?: string[];
+            /** @description Up to 8 boosts, which raise or lower hits by their attributes. */
+            boosts?: components["schemas"]["Boost"][];
             /** @description Searches with only this region of the query image. */
             box?: components["schemas"]["Box"];
             /**
@@ -3253,6 +3479,13 @@ export interface components {
              */
             diversity?: number;
             embedding?: number[];
+            /**
+             * @description Returns the parts of each hit's score, and the work of each step.
+             * @default false
+             */
+            explain?: boolean;
+            /** @description Up to 16 facets of the result set. An attribute's name stands for its 10 most frequent values. */
+            facets?: (string | components["schemas"]["Facet"])[];
             /** @description Up to 8 fields to search, whose scores are fused into one ranking. Defaults to the collection's default field. */
             fields?: components["schemas"]["WeightedField"][];
             /** @description Returns only images that match this filter. */
@@ -3284,11 +3517,24 @@ export interface components {
              */
             include_thumbnail?: boolean;
             /**
+             * @description Returns the size of the result set: the best hits, up to `max_total`. With this option, `facets` or `order_by`,
+             *     `min_relevance` defaults to 0.5 if the model is calibrated.
+             * @default false
+             */
+            include_total?: boolean;
+            /**
              * Format: uint32
              * @description The number of hits: 1 to 1000, default 10.
              * @default 0
              */
             k?: number;
+            /** @description Text for keyword search (BM25) that is not embedded. It can accompany an image or an embedding, or stand alone. */
+            keywords?: string;
+            /**
+             * Format: uint32
+             * @description The maximum size of the result set: 1 to 10,000, default 1000.
+             */
+            max_total?: number;
             /**
              * Format: float
              * @description The minimum relevance of a hit: 0 to 1. Use 0.5 to get only good matches.
@@ -3299,6 +3545,8 @@ export interface components {
              * @description The minimum score of a hit: -1 to 1.
              */
             min_score?: number;
+            /** @description Sorts the result set by an attribute. Prefix its name with `-` for descending order. */
+            order_by?: string;
             /** @description The `next_page_token` of the previous page of the same query. Not supported in batch searches. */
             page_token?: string;
             /**
@@ -3446,6 +3694,13 @@ export interface components {
         };
         /** @description A named set of images. */
         RestoreCollectionResponse: {
+            /**
+             * @description Optional type declarations for up to 64 attributes. A write converts each value to its declared type, or is
+             *     rejected if that is impossible.
+             */
+            attribute_types?: {
+                [key: string]: components["schemas"]["AttributeType"];
+            };
             /** Format: date-time */
             create_time?: string;
             /**
@@ -3499,6 +3754,11 @@ export interface components {
              */
             keep_gps?: boolean;
             /**
+             * @description The languages for stemming and stop words in keyword search: up to 4 ISO 639-1 codes, such as "en" and "de". The
+             *     single entry "none" disables both. Default: English.
+             */
+            languages?: string[];
+            /**
              * Format: uint64
              * @description The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
              *     image_count.
@@ -3522,6 +3782,11 @@ export interface components {
                 [key: string]: number;
             };
             /**
+             * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
+             *     "sofa, couch" or "tv, television set".
+             */
+            synonyms?: string[];
+            /**
              * Format: double
              * @description The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
              *     and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
@@ -3533,7 +3798,11 @@ export interface components {
              * @default
              */
             tenant?: string;
-            /** @description Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches. */
+            /**
+             * @description Additional attributes for keyword search: up to 16 names of at most 64 bytes. See Hit.matches. A suffix sets the
+             *     attribute's weight, from 0 to 100: "title^3" or "description^0.5". The default is 1, and 0 excludes the attribute.
+             *     An entry may also set the weight of an attribute that is searched by default. "id" refers to the image's ID.
+             */
             text_attributes?: string[];
             /**
              * Format: uint64
@@ -3640,12 +3909,17 @@ export interface components {
         };
         SearchResponse: {
             coverage?: components["schemas"]["Coverage"];
+            /** @description One for each entry of Query.facets, in the same order. Only returned with the first page. */
+            facets?: components["schemas"]["FacetCounts"][];
             /** @description The fields that were searched. */
             fields: string[];
-            /** @description Verified hits come first. The others are ordered by descending score and then by ID, unless Query.diversity is set. */
+            /**
+             * @description Verified hits come first. The others are ordered by descending score and then by ID, unless Query.diversity or
+             *     Query.order_by is set.
+             */
             hits: components["schemas"]["Hit"][];
             /**
-             * @description For each field that the search compares, filters by or groups by, the number of images in the collection that have no value
+             * @description For each field that the query uses, the number of images in the collection that have no value
              *     for it, for example because a job has not computed it yet. Fields that all images have are omitted. The hits may be
              *     incomplete if this is not empty. The counts may be too high during resharding.
              */
@@ -3658,19 +3932,40 @@ export interface components {
              */
             mistyped_attributes?: string[];
             /**
-             * @description Empty if there are no more hits. A full page always has a token, so the last page may be empty. The token does not
+             * @description Empty if there are no more hits. The page that a token leads to may be empty. The token does not
              *     expire, and every coordinator accepts it. It grows by 8 characters for each hit, and for each group_by value.
              */
             next_page_token: string;
             /** @description Absent unless the query text has a negation, or a date that was parsed: see Query.parse_dates. */
             parsed_query?: components["schemas"]["ParsedQuery"];
+            /** @description The work of each step, in the order of execution. Only returned with Query.explain. */
+            steps?: components["schemas"]["SearchStep"][];
             timings?: components["schemas"]["SearchTimings"];
+            /** @description The size of the result set: see Query.include_total. Only returned with the first page. */
+            total?: components["schemas"]["Total"];
             /** @description The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest. */
             truncated: boolean;
-            /** @description Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter. */
+            /**
+             * @description Attributes in the query that no image has, and that are probably misspelled. The filter is only checked if no image
+             *     matches it, and boosts only if no hit is boosted, or with Query.explain.
+             */
             unknown_attributes?: string[];
             /** @description The query words that are outside the model's vocabulary, and that match no hit as keywords. */
             unknown_words: string[];
+        };
+        /** @description The work of one step of a search. The steps and their counters are for diagnosis, and may change between versions. */
+        SearchStep: {
+            /** @description For example "compared_vectors" or "candidates". */
+            counters: {
+                [key: string]: number;
+            };
+            /**
+             * Format: double
+             * @description For a step that runs in the shard groups, the sum over all groups.
+             */
+            duration?: number;
+            /** @description For example "encode", "keyword_statistics", "vector_search" or "facets". */
+            name: string;
         };
         /** @description Duration of each step, measured by the coordinator. */
         SearchTimings: {
@@ -3822,6 +4117,28 @@ export interface components {
              */
             names?: string[];
         };
+        /** @description The BM25 score of one query term for one image. */
+        TermScore: {
+            /** @description The attribute with the best match; "id" for the image's ID. */
+            attribute: string;
+            /**
+             * Format: uint64
+             * @description The number of images in the collection that match the term.
+             */
+            document_frequency: number;
+            /**
+             * Format: float
+             * @description The inverse document frequency.
+             */
+            idf: number;
+            /**
+             * Format: float
+             * @description The term's BM25 score, before it is scaled to a share of Explanation.keywords.
+             */
+            score: number;
+            /** @description The normalized word or phrase of the query. */
+            term: string;
+        };
         /** @description A line of text in an image. */
         TextLine: {
             box?: components["schemas"]["BoundingBox"];
@@ -3842,11 +4159,34 @@ export interface components {
         /**
          * @description How a word matches a query word, from strongest to weakest.
          *     - "exact": The words differ at most in case and accents. Quoted words must match exactly.
-         *     - "prefix": The word begins with the query word, or is its singular.
+         *     - "variant": Another form of the query word: it has the same stem, is a synonym, or is written with other separators.
+         *     - "prefix": The word begins with the query word.
          *     - "typo": One letter is missing, added or wrong, or two are swapped.
          * @enum {string}
          */
-        TextMatchKind: "unspecified" | "exact" | "prefix" | "typo";
+        TextMatchKind: "unspecified" | "exact" | "variant" | "prefix" | "typo";
+        /** @description The strength is 1 if a timestamp attribute equals origin, and halves with each half_life before or after it. */
+        TimeDecay: {
+            /** @default  */
+            attribute?: string;
+            /**
+             * Format: double
+             * @description Must be positive.
+             */
+            half_life?: number;
+            /**
+             * Format: date-time
+             * @description Default: the time at which the first page was requested.
+             */
+            origin?: string;
+        };
+        /** @description The size of a result set. */
+        Total: {
+            /** @description The query has more hits than Query.max_total. The count, the facets and the sorting cover only the best of them. */
+            capped: boolean;
+            /** Format: uint32 */
+            count: number;
+        };
         UndrainNodeResponse: {
             node_id: string;
         };
@@ -3857,6 +4197,13 @@ export interface components {
         };
         /** @description A named set of images. */
         UpdateCollectionResponse: {
+            /**
+             * @description Optional type declarations for up to 64 attributes. A write converts each value to its declared type, or is
+             *     rejected if that is impossible.
+             */
+            attribute_types?: {
+                [key: string]: components["schemas"]["AttributeType"];
+            };
             /** Format: date-time */
             create_time?: string;
             /**
@@ -3910,6 +4257,11 @@ export interface components {
              */
             keep_gps?: boolean;
             /**
+             * @description The languages for stemming and stop words in keyword search: up to 4 ISO 639-1 codes, such as "en" and "de". The
+             *     single entry "none" disables both. Default: English.
+             */
+            languages?: string[];
+            /**
              * Format: uint64
              * @description The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
              *     image_count.
@@ -3933,6 +4285,11 @@ export interface components {
                 [key: string]: number;
             };
             /**
+             * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
+             *     "sofa, couch" or "tv, television set".
+             */
+            synonyms?: string[];
+            /**
              * Format: double
              * @description The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
              *     and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
@@ -3944,7 +4301,11 @@ export interface components {
              * @default
              */
             tenant?: string;
-            /** @description Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches. */
+            /**
+             * @description Additional attributes for keyword search: up to 16 names of at most 64 bytes. See Hit.matches. A suffix sets the
+             *     attribute's weight, from 0 to 100: "title^3" or "description^0.5". The default is 1, and 0 excludes the attribute.
+             *     An entry may also set the weight of an attribute that is searched by default. "id" refers to the image's ID.
+             */
             text_attributes?: string[];
             /**
              * Format: uint64
@@ -4015,10 +4376,48 @@ export interface components {
             results: components["schemas"]["WriteResult"][];
             session_token?: string;
         };
+        /** @description The strength grows with a numeric attribute, from 0 at min to 1 at max. */
+        ValueBoost: {
+            /** @default  */
+            attribute?: string;
+            /**
+             * @description Grows with ln(1 + value - min) instead of linearly, which suits counts such as sales or views.
+             * @default false
+             */
+            logarithmic?: boolean;
+            /**
+             * Format: double
+             * @description Must be greater than min.
+             * @default 0
+             */
+            max?: number;
+            /**
+             * Format: double
+             * @description Default: 0.
+             * @default 0
+             */
+            min?: number;
+        };
         ValueCount: {
             /** Format: uint64 */
             image_count: number;
             value?: components["schemas"]["AttributeValue"];
+        };
+        /** @description The strength is 1 if a numeric attribute equals origin, and halves with each half_distance above or below it. */
+        ValueDecay: {
+            /** @default  */
+            attribute?: string;
+            /**
+             * Format: double
+             * @description Must be positive.
+             * @default 0
+             */
+            half_distance?: number;
+            /**
+             * Format: double
+             * @default 0
+             */
+            origin?: number;
         };
         /** @description A model with its preprocessing and dimension. Only embeddings in the same vector space are comparable. */
         VectorSpace: {
@@ -4594,6 +4993,13 @@ export interface operations {
             content: {
                 "application/json": {
                     /**
+                     * @description See Collection.attribute_types.
+                     * @default {}
+                     */
+                    attribute_types?: {
+                        [key: string]: components["schemas"]["AttributeType"];
+                    };
+                    /**
                      * @description See Collection.expiry_attribute.
                      * @default
                      */
@@ -4620,10 +5026,20 @@ export interface operations {
                      */
                     keep_gps?: boolean;
                     /**
+                     * @description See Collection.languages.
+                     * @default []
+                     */
+                    languages?: string[];
+                    /**
                      * @description Cannot be changed later.
                      * @default unspecified
                      */
                     quantization?: components["schemas"]["Quantization"];
+                    /**
+                     * @description See Collection.synonyms.
+                     * @default []
+                     */
+                    synonyms?: string[];
                     /**
                      * Format: double
                      * @description See Collection.target_recall.
@@ -4720,6 +5136,24 @@ export interface operations {
             content: {
                 "application/json": {
                     /**
+                     * @description Replaces Collection.attribute_types. Stored values are not converted. The coordinator that handles this request
+                     *     applies the new types immediately, and the others within about a second. Empty: unchanged.
+                     * @default {}
+                     */
+                    attribute_types?: {
+                        [key: string]: components["schemas"]["AttributeType"];
+                    };
+                    /**
+                     * @description Clears Collection.attribute_types before attribute_types is applied.
+                     * @default false
+                     */
+                    clear_attribute_types?: boolean;
+                    /**
+                     * @description Clears Collection.synonyms before synonyms is applied.
+                     * @default false
+                     */
+                    clear_synonyms?: boolean;
+                    /**
                      * @description Clears Collection.text_attributes before text_attributes is applied.
                      * @default false
                      */
@@ -4739,6 +5173,16 @@ export interface operations {
                      * @default false
                      */
                     keep_gps?: boolean;
+                    /**
+                     * @description Replaces Collection.languages, with immediate effect on all images. Empty: unchanged.
+                     * @default []
+                     */
+                    languages?: string[];
+                    /**
+                     * @description Replaces Collection.synonyms, with immediate effect on all images. Empty: unchanged.
+                     * @default []
+                     */
+                    synonyms?: string[];
                     /**
                      * Format: double
                      * @description See Collection.target_recall. Recalibration takes a few seconds per million images. Absent: unchanged.
@@ -6213,10 +6657,13 @@ export interface operations {
                 accuracy?: number;
                 allow_partial?: boolean;
                 attribute_names?: string[];
+                boost?: string[];
                 box?: string;
                 collapse_duplicates?: boolean;
                 consistency?: components["schemas"]["Consistency"];
                 diversity?: number;
+                explain?: boolean;
+                facet?: string[];
                 field?: string[];
                 filter?: string;
                 group_by?: string;
@@ -6225,9 +6672,13 @@ export interface operations {
                 include_attributes?: boolean;
                 include_hidden?: boolean;
                 include_thumbnail?: boolean;
+                include_total?: boolean;
                 k?: number;
+                keywords?: string;
+                max_total?: number;
                 min_relevance?: number;
                 min_score?: number;
+                order_by?: string;
                 page_token?: string;
                 parse_dates?: boolean;
                 text?: string;
@@ -6271,10 +6722,13 @@ export interface operations {
                 accuracy?: number;
                 allow_partial?: boolean;
                 attribute_names?: string[];
+                boost?: string[];
                 box?: string;
                 collapse_duplicates?: boolean;
                 consistency?: components["schemas"]["Consistency"];
                 diversity?: number;
+                explain?: boolean;
+                facet?: string[];
                 field?: string[];
                 filter?: string;
                 group_by?: string;
@@ -6283,9 +6737,13 @@ export interface operations {
                 include_attributes?: boolean;
                 include_hidden?: boolean;
                 include_thumbnail?: boolean;
+                include_total?: boolean;
                 k?: number;
+                keywords?: string;
+                max_total?: number;
                 min_relevance?: number;
                 min_score?: number;
+                order_by?: string;
                 page_token?: string;
                 parse_dates?: boolean;
                 text?: string;

@@ -6,12 +6,13 @@ export type Schemas = components["schemas"];
 /** The bytes of an image file, such as a `Buffer` or a `File`. */
 export type ImageFile = Uint8Array | ArrayBuffer | Blob;
 
-/** The properties that are sent as base64, and the types that a request accepts for them. */
-type BinaryInputs = {
+/** The properties whose bytes or dates are sent as strings, and the types that a request accepts for them. */
+type ConvertedInputs = {
   content: ImageFile;
   image: ImageFile;
   /** The queries in row-major order, such as `new Float32Array(queries.flat()).buffer`. */
   query_sample: { data?: Uint8Array | ArrayBuffer | string };
+  time_decay: Omit<Schemas["TimeDecay"], "origin"> & { origin?: Date | string };
 };
 
 /** The request form of `T`: image files are bytes, timestamps may be `Date`s, and embeddings may be typed arrays. */
@@ -22,7 +23,7 @@ export type Input<T> = T extends { time: string }
     : T extends (infer Item)[]
       ? readonly Input<Item>[]
       : T extends object
-        ? { [Key in keyof T]: Key extends keyof BinaryInputs ? BinaryInputs[Key] : Input<T[Key]> }
+        ? { [Key in keyof T]: Key extends keyof ConvertedInputs ? ConvertedInputs[Key] : Input<T[Key]> }
         : T;
 
 /** The body of an operation of the REST API. */
@@ -35,11 +36,17 @@ export type Filter = Input<Schemas["Filter"]>;
 export type NewImage = Input<Schemas["NewImage"]> & { id: string };
 export type AttributeUpdate = Input<Schemas["AttributeUpdate"]> & { id: string };
 export type Query = Input<Schemas["Query"]>;
+/** Raises or lowers hits by one of `filter`, `value`, `time_decay` and `value_decay`. */
+export type Boost = Input<Schemas["Boost"]>;
+/** The name of an attribute to count the hits by, or an object that adds `max_values` or `boundaries`. */
+export type Facet = NonNullable<Query["facets"]>[number];
 export type EventQuery = Pick<
   NonNullable<operations["ListEvents"]["parameters"]["query"]>,
   "cursor" | "only_new" | "include_attributes"
 >;
 export type Image = Schemas["Image"];
 export type Hit = Schemas["Hit"];
+export type SearchResponse = Schemas["SearchResponse"];
+export type FacetCounts = Schemas["FacetCounts"];
 export type Job = Schemas["Job"];
 export type WriteResult = Schemas["WriteResult"];

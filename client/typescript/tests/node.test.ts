@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { type Filter, Omma, OmmaError, where } from "../src/index.js";
+import { type Boost, type Facet, type Filter, Omma, OmmaError, where } from "../src/index.js";
 import { photo, serve, take } from "./server.js";
 
 const server = await serve();
@@ -108,4 +108,60 @@ test("invalid requests throw typed errors", async () => {
   await assert.rejects(shop.search({ embedding, where: "a = 1" }), /unknown field/);
   // @ts-expect-error: a string must not be treated as a list of IDs.
   await assert.rejects(shop.delete("abc"), { code: "INVALID_ARGUMENT" });
+});
+
+/** Creates a collection of three dresses with equal embeddings. The linen dress has two images. */
+async function createCatalog(name: string) {
+  const shop = await omma.createCollection(name, {
+    vector_space: { id: "plane", dimension: 2 },
+    text_attributes: ["title^3", "brand"],
+    attribute_types: { price: "float", added: "timestamp" },
+  });
+  const linen = { product: 1, title: "Linen dress", brand: "Alba", price: 40, sizes: [36, 38] };
+  const silk = { product: 2, title: "Silk dress", brand: "Alba", price: 120, sizes: [38], added: "2020-03-01" };
+  const wool = { product: 3, title: "Wool dress", brand: "Nord", price: 79.5, added: new Date() };
+  const images = Object.entries({ linen, linen2: linen, silk, wool });
+  await shop.upsertMany(images.map(([id, attributes]) => ({ id, embedding, attributes })));
+  return shop;
+}
+
+test("collection settings apply to writes and keyword search", async () => {
+  const shop = await createCatalog("settings");
+  const info = await shop.updateSettings({ synonyms: ["dress, gown"], languages: ["en", "de"] });
+  assert.deepEqual(info.attribute_types, { price: "float", added: "timestamp" });
+
+  const { hits } = await shop.search({ keywords: "gown -linen -nord", attribute_names: ["sizes", "added"] });
+  assert.deepEqual(ids(hits), ["silk"]);
+  assert.deepEqual(hits[0]?.attributes, { sizes: [38], added: { time: "2020-03-01T00:00:00Z" } });
+});
+
+test("each kind of boost raises its image, and is explained", async () => {
+  const shop = await createCatalog("boosts");
+  const cases: [Boost, string][] = [
+    [{ filter: where`brand = ${"Nord"}` }, "wool"],
+    [{ value: { attribute: "price", max: 200 } }, "silk"],
+    [{ value_decay: { attribute: "price", origin: 80, half_distance: 10 } }, "wool"],
+    [{ time_decay: { attribute: "added", half_life: 86400 } }, "wool"],
+    [{ time_decay: { attribute: "added", half_life: 86400, origin: new Date("2020-03-02") } }, "silk"],
+  ];
+  for (const [boost, expected] of cases) {
+    const { hits, steps } = await shop.search({ embedding, boosts: [boost], k: 1, explain: true });
+    assert.deepEqual(ids(hits), [expected], JSON.stringify(boost));
+    assert.ok(hits[0]?.explanation?.boosts[0]);
+    assert.ok(steps?.length);
+  }
+});
+
+test("the result set is counted and sorted after grouping", async () => {
+  const shop = await createCatalog("facets");
+  const facets: Facet[] = ["sizes", { attribute: "price", boundaries: [100] }];
+  const query = { keywords: "dresses", group_by: "product", facets, order_by: "-price", k: 2 };
+  const page = await shop.search(query);
+  assert.deepEqual(page.total, { count: 3, capped: false });
+  assert.deepEqual(page.facets?.[0]?.values[0], { value: 38, count: 2 });
+  assert.deepEqual(page.facets?.[1]?.ranges, [
+    { less_than: 100, count: 2 },
+    { at_least: 100, count: 1 },
+  ]);
+  assert.deepEqual(ids(await take(shop.hits(query))), ["silk", "wool", "linen"]);
 });

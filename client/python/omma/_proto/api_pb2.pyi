@@ -54,6 +54,15 @@ class Difference(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     DIFFERENCE_COLORS: _ClassVar[Difference]
     DIFFERENCE_CONTENT: _ClassVar[Difference]
 
+class AttributeType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    ATTRIBUTE_TYPE_UNSPECIFIED: _ClassVar[AttributeType]
+    ATTRIBUTE_TYPE_STRING: _ClassVar[AttributeType]
+    ATTRIBUTE_TYPE_INTEGER: _ClassVar[AttributeType]
+    ATTRIBUTE_TYPE_FLOAT: _ClassVar[AttributeType]
+    ATTRIBUTE_TYPE_BOOLEAN: _ClassVar[AttributeType]
+    ATTRIBUTE_TYPE_TIMESTAMP: _ClassVar[AttributeType]
+
 class IndexType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     INDEX_TYPE_UNSPECIFIED: _ClassVar[IndexType]
@@ -91,6 +100,7 @@ class TextMatchKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     TEXT_MATCH_KIND_UNSPECIFIED: _ClassVar[TextMatchKind]
     TEXT_MATCH_KIND_EXACT: _ClassVar[TextMatchKind]
+    TEXT_MATCH_KIND_VARIANT: _ClassVar[TextMatchKind]
     TEXT_MATCH_KIND_PREFIX: _ClassVar[TextMatchKind]
     TEXT_MATCH_KIND_TYPO: _ClassVar[TextMatchKind]
 
@@ -232,6 +242,12 @@ DIFFERENCE_SHARPNESS: Difference
 DIFFERENCE_OVERLAY: Difference
 DIFFERENCE_COLORS: Difference
 DIFFERENCE_CONTENT: Difference
+ATTRIBUTE_TYPE_UNSPECIFIED: AttributeType
+ATTRIBUTE_TYPE_STRING: AttributeType
+ATTRIBUTE_TYPE_INTEGER: AttributeType
+ATTRIBUTE_TYPE_FLOAT: AttributeType
+ATTRIBUTE_TYPE_BOOLEAN: AttributeType
+ATTRIBUTE_TYPE_TIMESTAMP: AttributeType
 INDEX_TYPE_UNSPECIFIED: IndexType
 INDEX_TYPE_AUTO: IndexType
 INDEX_TYPE_HNSW: IndexType
@@ -252,6 +268,7 @@ PERIOD_MONTH: Period
 PERIOD_YEAR: Period
 TEXT_MATCH_KIND_UNSPECIFIED: TextMatchKind
 TEXT_MATCH_KIND_EXACT: TextMatchKind
+TEXT_MATCH_KIND_VARIANT: TextMatchKind
 TEXT_MATCH_KIND_PREFIX: TextMatchKind
 TEXT_MATCH_KIND_TYPO: TextMatchKind
 SLOT_MOVE_PHASE_UNSPECIFIED: SlotMovePhase
@@ -344,20 +361,28 @@ class BoundingBox(_message.Message):
     def __init__(self, left: _Optional[float] = ..., top: _Optional[float] = ..., width: _Optional[float] = ..., height: _Optional[float] = ...) -> None: ...
 
 class AttributeValue(_message.Message):
-    __slots__ = ("string_value", "integer_value", "float_value", "bool_value", "timestamp_value", "string_list_value")
+    __slots__ = ("string_value", "integer_value", "float_value", "bool_value", "timestamp_value", "string_list_value", "number_list_value")
     STRING_VALUE_FIELD_NUMBER: _ClassVar[int]
     INTEGER_VALUE_FIELD_NUMBER: _ClassVar[int]
     FLOAT_VALUE_FIELD_NUMBER: _ClassVar[int]
     BOOL_VALUE_FIELD_NUMBER: _ClassVar[int]
     TIMESTAMP_VALUE_FIELD_NUMBER: _ClassVar[int]
     STRING_LIST_VALUE_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_LIST_VALUE_FIELD_NUMBER: _ClassVar[int]
     string_value: str
     integer_value: int
     float_value: float
     bool_value: bool
     timestamp_value: _timestamp_pb2.Timestamp
     string_list_value: StringList
-    def __init__(self, string_value: _Optional[str] = ..., integer_value: _Optional[int] = ..., float_value: _Optional[float] = ..., bool_value: bool = ..., timestamp_value: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., string_list_value: _Optional[_Union[StringList, _Mapping]] = ...) -> None: ...
+    number_list_value: NumberList
+    def __init__(self, string_value: _Optional[str] = ..., integer_value: _Optional[int] = ..., float_value: _Optional[float] = ..., bool_value: bool = ..., timestamp_value: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., string_list_value: _Optional[_Union[StringList, _Mapping]] = ..., number_list_value: _Optional[_Union[NumberList, _Mapping]] = ...) -> None: ...
+
+class NumberList(_message.Message):
+    __slots__ = ("values",)
+    VALUES_FIELD_NUMBER: _ClassVar[int]
+    values: _containers.RepeatedScalarFieldContainer[float]
+    def __init__(self, values: _Optional[_Iterable[float]] = ...) -> None: ...
 
 class StringList(_message.Message):
     __slots__ = ("values",)
@@ -583,6 +608,147 @@ class WithinCondition(_message.Message):
     meters: float
     def __init__(self, attribute: _Optional[str] = ..., latitude: _Optional[float] = ..., longitude: _Optional[float] = ..., meters: _Optional[float] = ...) -> None: ...
 
+class Boost(_message.Message):
+    __slots__ = ("weight", "filter", "value", "time_decay", "value_decay")
+    WEIGHT_FIELD_NUMBER: _ClassVar[int]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    TIME_DECAY_FIELD_NUMBER: _ClassVar[int]
+    VALUE_DECAY_FIELD_NUMBER: _ClassVar[int]
+    weight: float
+    filter: Filter
+    value: ValueBoost
+    time_decay: TimeDecay
+    value_decay: ValueDecay
+    def __init__(self, weight: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., value: _Optional[_Union[ValueBoost, _Mapping]] = ..., time_decay: _Optional[_Union[TimeDecay, _Mapping]] = ..., value_decay: _Optional[_Union[ValueDecay, _Mapping]] = ...) -> None: ...
+
+class ValueBoost(_message.Message):
+    __slots__ = ("attribute", "min", "max", "logarithmic")
+    ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    MIN_FIELD_NUMBER: _ClassVar[int]
+    MAX_FIELD_NUMBER: _ClassVar[int]
+    LOGARITHMIC_FIELD_NUMBER: _ClassVar[int]
+    attribute: str
+    min: float
+    max: float
+    logarithmic: bool
+    def __init__(self, attribute: _Optional[str] = ..., min: _Optional[float] = ..., max: _Optional[float] = ..., logarithmic: bool = ...) -> None: ...
+
+class TimeDecay(_message.Message):
+    __slots__ = ("attribute", "half_life", "origin")
+    ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    HALF_LIFE_FIELD_NUMBER: _ClassVar[int]
+    ORIGIN_FIELD_NUMBER: _ClassVar[int]
+    attribute: str
+    half_life: _duration_pb2.Duration
+    origin: _timestamp_pb2.Timestamp
+    def __init__(self, attribute: _Optional[str] = ..., half_life: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., origin: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+
+class ValueDecay(_message.Message):
+    __slots__ = ("attribute", "half_distance", "origin")
+    ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    HALF_DISTANCE_FIELD_NUMBER: _ClassVar[int]
+    ORIGIN_FIELD_NUMBER: _ClassVar[int]
+    attribute: str
+    half_distance: float
+    origin: float
+    def __init__(self, attribute: _Optional[str] = ..., half_distance: _Optional[float] = ..., origin: _Optional[float] = ...) -> None: ...
+
+class Facet(_message.Message):
+    __slots__ = ("attribute", "max_values", "boundaries")
+    ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    MAX_VALUES_FIELD_NUMBER: _ClassVar[int]
+    BOUNDARIES_FIELD_NUMBER: _ClassVar[int]
+    attribute: str
+    max_values: int
+    boundaries: _containers.RepeatedScalarFieldContainer[float]
+    def __init__(self, attribute: _Optional[str] = ..., max_values: _Optional[int] = ..., boundaries: _Optional[_Iterable[float]] = ...) -> None: ...
+
+class FacetCounts(_message.Message):
+    __slots__ = ("attribute", "values", "ranges", "truncated", "min", "max")
+    ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    VALUES_FIELD_NUMBER: _ClassVar[int]
+    RANGES_FIELD_NUMBER: _ClassVar[int]
+    TRUNCATED_FIELD_NUMBER: _ClassVar[int]
+    MIN_FIELD_NUMBER: _ClassVar[int]
+    MAX_FIELD_NUMBER: _ClassVar[int]
+    attribute: str
+    values: _containers.RepeatedCompositeFieldContainer[FacetValue]
+    ranges: _containers.RepeatedCompositeFieldContainer[FacetRange]
+    truncated: bool
+    min: float
+    max: float
+    def __init__(self, attribute: _Optional[str] = ..., values: _Optional[_Iterable[_Union[FacetValue, _Mapping]]] = ..., ranges: _Optional[_Iterable[_Union[FacetRange, _Mapping]]] = ..., truncated: bool = ..., min: _Optional[float] = ..., max: _Optional[float] = ...) -> None: ...
+
+class FacetValue(_message.Message):
+    __slots__ = ("value", "count")
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    value: AttributeValue
+    count: int
+    def __init__(self, value: _Optional[_Union[AttributeValue, _Mapping]] = ..., count: _Optional[int] = ...) -> None: ...
+
+class FacetRange(_message.Message):
+    __slots__ = ("at_least", "less_than", "count")
+    AT_LEAST_FIELD_NUMBER: _ClassVar[int]
+    LESS_THAN_FIELD_NUMBER: _ClassVar[int]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    at_least: float
+    less_than: float
+    count: int
+    def __init__(self, at_least: _Optional[float] = ..., less_than: _Optional[float] = ..., count: _Optional[int] = ...) -> None: ...
+
+class Total(_message.Message):
+    __slots__ = ("count", "capped")
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    CAPPED_FIELD_NUMBER: _ClassVar[int]
+    count: int
+    capped: bool
+    def __init__(self, count: _Optional[int] = ..., capped: bool = ...) -> None: ...
+
+class Explanation(_message.Message):
+    __slots__ = ("semantic", "keywords", "boosts", "terms")
+    SEMANTIC_FIELD_NUMBER: _ClassVar[int]
+    KEYWORDS_FIELD_NUMBER: _ClassVar[int]
+    BOOSTS_FIELD_NUMBER: _ClassVar[int]
+    TERMS_FIELD_NUMBER: _ClassVar[int]
+    semantic: float
+    keywords: float
+    boosts: _containers.RepeatedScalarFieldContainer[float]
+    terms: _containers.RepeatedCompositeFieldContainer[TermScore]
+    def __init__(self, semantic: _Optional[float] = ..., keywords: _Optional[float] = ..., boosts: _Optional[_Iterable[float]] = ..., terms: _Optional[_Iterable[_Union[TermScore, _Mapping]]] = ...) -> None: ...
+
+class TermScore(_message.Message):
+    __slots__ = ("term", "attribute", "document_frequency", "idf", "score")
+    TERM_FIELD_NUMBER: _ClassVar[int]
+    ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    DOCUMENT_FREQUENCY_FIELD_NUMBER: _ClassVar[int]
+    IDF_FIELD_NUMBER: _ClassVar[int]
+    SCORE_FIELD_NUMBER: _ClassVar[int]
+    term: str
+    attribute: str
+    document_frequency: int
+    idf: float
+    score: float
+    def __init__(self, term: _Optional[str] = ..., attribute: _Optional[str] = ..., document_frequency: _Optional[int] = ..., idf: _Optional[float] = ..., score: _Optional[float] = ...) -> None: ...
+
+class SearchStep(_message.Message):
+    __slots__ = ("name", "duration", "counters")
+    class CountersEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    DURATION_FIELD_NUMBER: _ClassVar[int]
+    COUNTERS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    duration: _duration_pb2.Duration
+    counters: _containers.ScalarMap[str, int]
+    def __init__(self, name: _Optional[str] = ..., duration: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., counters: _Optional[_Mapping[str, int]] = ...) -> None: ...
+
 class Field(_message.Message):
     __slots__ = ("name", "id", "kind", "source", "input", "model", "vector_space", "background", "state", "image_count", "attributes", "projection", "ocr", "tags", "map", "mislabeled", "query_sample")
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -751,7 +917,7 @@ class Relation(_message.Message):
     def __init__(self, kind: _Optional[_Union[DuplicateKind, str]] = ..., is_whole: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., transform: _Optional[_Iterable[float]] = ..., differences: _Optional[_Iterable[_Union[Difference, str]]] = ..., is_edited: bool = ..., other_is_edited: bool = ...) -> None: ...
 
 class Collection(_message.Message):
-    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "digest", "thumbnail_bytes", "fields", "default_field", "keep_gps", "memory_bytes", "embedding_field", "tenant", "text_attributes", "target_recall", "recalls", "index")
+    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "digest", "thumbnail_bytes", "fields", "default_field", "keep_gps", "memory_bytes", "embedding_field", "tenant", "text_attributes", "target_recall", "recalls", "index", "languages", "synonyms", "attribute_types")
     class RecallsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -780,6 +946,9 @@ class Collection(_message.Message):
     TARGET_RECALL_FIELD_NUMBER: _ClassVar[int]
     RECALLS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    LANGUAGES_FIELD_NUMBER: _ClassVar[int]
+    SYNONYMS_FIELD_NUMBER: _ClassVar[int]
+    ATTRIBUTE_TYPES_FIELD_NUMBER: _ClassVar[int]
     name: str
     uid: int
     vector_space: VectorSpace
@@ -801,10 +970,21 @@ class Collection(_message.Message):
     target_recall: float
     recalls: _containers.ScalarMap[str, float]
     index: IndexType
-    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., memory_bytes: _Optional[int] = ..., embedding_field: _Optional[str] = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., recalls: _Optional[_Mapping[str, float]] = ..., index: _Optional[_Union[IndexType, str]] = ...) -> None: ...
+    languages: _containers.RepeatedScalarFieldContainer[str]
+    synonyms: _containers.RepeatedScalarFieldContainer[str]
+    attribute_types: _containers.RepeatedCompositeFieldContainer[AttributeDeclaration]
+    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., memory_bytes: _Optional[int] = ..., embedding_field: _Optional[str] = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., recalls: _Optional[_Mapping[str, float]] = ..., index: _Optional[_Union[IndexType, str]] = ..., languages: _Optional[_Iterable[str]] = ..., synonyms: _Optional[_Iterable[str]] = ..., attribute_types: _Optional[_Iterable[_Union[AttributeDeclaration, _Mapping]]] = ...) -> None: ...
+
+class AttributeDeclaration(_message.Message):
+    __slots__ = ("attribute", "type")
+    ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    TYPE_FIELD_NUMBER: _ClassVar[int]
+    attribute: str
+    type: AttributeType
+    def __init__(self, attribute: _Optional[str] = ..., type: _Optional[_Union[AttributeType, str]] = ...) -> None: ...
 
 class CreateCollectionRequest(_message.Message):
-    __slots__ = ("collection", "vector_space", "request_id", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "fields", "keep_gps", "tenant", "text_attributes", "target_recall", "index")
+    __slots__ = ("collection", "vector_space", "request_id", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "fields", "keep_gps", "tenant", "text_attributes", "target_recall", "index", "languages", "synonyms", "attribute_types")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
@@ -818,6 +998,9 @@ class CreateCollectionRequest(_message.Message):
     TEXT_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     TARGET_RECALL_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    LANGUAGES_FIELD_NUMBER: _ClassVar[int]
+    SYNONYMS_FIELD_NUMBER: _ClassVar[int]
+    ATTRIBUTE_TYPES_FIELD_NUMBER: _ClassVar[int]
     collection: str
     vector_space: VectorSpace
     request_id: str
@@ -831,7 +1014,10 @@ class CreateCollectionRequest(_message.Message):
     text_attributes: _containers.RepeatedScalarFieldContainer[str]
     target_recall: float
     index: IndexType
-    def __init__(self, collection: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., index: _Optional[_Union[IndexType, str]] = ...) -> None: ...
+    languages: _containers.RepeatedScalarFieldContainer[str]
+    synonyms: _containers.RepeatedScalarFieldContainer[str]
+    attribute_types: _containers.RepeatedCompositeFieldContainer[AttributeDeclaration]
+    def __init__(self, collection: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., index: _Optional[_Union[IndexType, str]] = ..., languages: _Optional[_Iterable[str]] = ..., synonyms: _Optional[_Iterable[str]] = ..., attribute_types: _Optional[_Iterable[_Union[AttributeDeclaration, _Mapping]]] = ...) -> None: ...
 
 class CreateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -880,7 +1066,7 @@ class DeleteCollectionResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class UpdateCollectionRequest(_message.Message):
-    __slots__ = ("collection", "expiry_attribute", "image_url", "request_id", "default_field", "keep_gps", "tenant", "text_attributes", "clear_text_attributes", "target_recall")
+    __slots__ = ("collection", "expiry_attribute", "image_url", "request_id", "default_field", "keep_gps", "tenant", "text_attributes", "clear_text_attributes", "target_recall", "languages", "synonyms", "clear_synonyms", "attribute_types", "clear_attribute_types")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     EXPIRY_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     IMAGE_URL_FIELD_NUMBER: _ClassVar[int]
@@ -891,6 +1077,11 @@ class UpdateCollectionRequest(_message.Message):
     TEXT_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     CLEAR_TEXT_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     TARGET_RECALL_FIELD_NUMBER: _ClassVar[int]
+    LANGUAGES_FIELD_NUMBER: _ClassVar[int]
+    SYNONYMS_FIELD_NUMBER: _ClassVar[int]
+    CLEAR_SYNONYMS_FIELD_NUMBER: _ClassVar[int]
+    ATTRIBUTE_TYPES_FIELD_NUMBER: _ClassVar[int]
+    CLEAR_ATTRIBUTE_TYPES_FIELD_NUMBER: _ClassVar[int]
     collection: str
     expiry_attribute: str
     image_url: str
@@ -901,7 +1092,12 @@ class UpdateCollectionRequest(_message.Message):
     text_attributes: _containers.RepeatedScalarFieldContainer[str]
     clear_text_attributes: bool
     target_recall: float
-    def __init__(self, collection: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., image_url: _Optional[str] = ..., request_id: _Optional[str] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., clear_text_attributes: bool = ..., target_recall: _Optional[float] = ...) -> None: ...
+    languages: _containers.RepeatedScalarFieldContainer[str]
+    synonyms: _containers.RepeatedScalarFieldContainer[str]
+    clear_synonyms: bool
+    attribute_types: _containers.RepeatedCompositeFieldContainer[AttributeDeclaration]
+    clear_attribute_types: bool
+    def __init__(self, collection: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., image_url: _Optional[str] = ..., request_id: _Optional[str] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., clear_text_attributes: bool = ..., target_recall: _Optional[float] = ..., languages: _Optional[_Iterable[str]] = ..., synonyms: _Optional[_Iterable[str]] = ..., clear_synonyms: bool = ..., attribute_types: _Optional[_Iterable[_Union[AttributeDeclaration, _Mapping]]] = ..., clear_attribute_types: bool = ...) -> None: ...
 
 class UpdateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -1526,7 +1722,7 @@ class DeleteMatchingImagesResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., collection_uid: _Optional[int] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class Query(_message.Message):
-    __slots__ = ("image", "embedding", "image_id", "text", "targets", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "fields", "collapse_duplicates", "include_hidden", "box", "without_regions", "diversity", "text_weight", "treat_as_unseen", "parse_dates")
+    __slots__ = ("image", "embedding", "image_id", "text", "targets", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "fields", "collapse_duplicates", "include_hidden", "box", "without_regions", "diversity", "text_weight", "treat_as_unseen", "parse_dates", "keywords", "boosts", "include_total", "facets", "order_by", "max_total", "explain")
     IMAGE_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1547,6 +1743,13 @@ class Query(_message.Message):
     TEXT_WEIGHT_FIELD_NUMBER: _ClassVar[int]
     TREAT_AS_UNSEEN_FIELD_NUMBER: _ClassVar[int]
     PARSE_DATES_FIELD_NUMBER: _ClassVar[int]
+    KEYWORDS_FIELD_NUMBER: _ClassVar[int]
+    BOOSTS_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_TOTAL_FIELD_NUMBER: _ClassVar[int]
+    FACETS_FIELD_NUMBER: _ClassVar[int]
+    ORDER_BY_FIELD_NUMBER: _ClassVar[int]
+    MAX_TOTAL_FIELD_NUMBER: _ClassVar[int]
+    EXPLAIN_FIELD_NUMBER: _ClassVar[int]
     image: bytes
     embedding: Embedding
     image_id: str
@@ -1567,7 +1770,22 @@ class Query(_message.Message):
     text_weight: float
     treat_as_unseen: bool
     parse_dates: bool
-    def __init__(self, image: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., targets: _Optional[_Iterable[_Union[WeightedTarget, _Mapping]]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., fields: _Optional[_Iterable[_Union[WeightedField, _Mapping]]] = ..., collapse_duplicates: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ..., diversity: _Optional[float] = ..., text_weight: _Optional[float] = ..., treat_as_unseen: bool = ..., parse_dates: bool = ...) -> None: ...
+    keywords: str
+    boosts: _containers.RepeatedCompositeFieldContainer[Boost]
+    include_total: bool
+    facets: _containers.RepeatedCompositeFieldContainer[Facet]
+    order_by: OrderBy
+    max_total: int
+    explain: bool
+    def __init__(self, image: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., targets: _Optional[_Iterable[_Union[WeightedTarget, _Mapping]]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., fields: _Optional[_Iterable[_Union[WeightedField, _Mapping]]] = ..., collapse_duplicates: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ..., diversity: _Optional[float] = ..., text_weight: _Optional[float] = ..., treat_as_unseen: bool = ..., parse_dates: bool = ..., keywords: _Optional[str] = ..., boosts: _Optional[_Iterable[_Union[Boost, _Mapping]]] = ..., include_total: bool = ..., facets: _Optional[_Iterable[_Union[Facet, _Mapping]]] = ..., order_by: _Optional[_Union[OrderBy, _Mapping]] = ..., max_total: _Optional[int] = ..., explain: bool = ...) -> None: ...
+
+class OrderBy(_message.Message):
+    __slots__ = ("attribute", "descending")
+    ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    DESCENDING_FIELD_NUMBER: _ClassVar[int]
+    attribute: str
+    descending: bool
+    def __init__(self, attribute: _Optional[str] = ..., descending: bool = ...) -> None: ...
 
 class WeightedField(_message.Message):
     __slots__ = ("name", "weight")
@@ -1624,7 +1842,7 @@ class SearchRequest(_message.Message):
     def __init__(self, collection: _Optional[str] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., allow_partial: bool = ..., include_attributes: bool = ..., attribute_names: _Optional[_Iterable[str]] = ..., include_thumbnail: bool = ..., page_token: _Optional[str] = ...) -> None: ...
 
 class SearchResponse(_message.Message):
-    __slots__ = ("hits", "coverage", "timings", "unknown_words", "unknown_attributes", "fields", "missing_counts", "next_page_token", "truncated", "mistyped_attributes", "parsed_query")
+    __slots__ = ("hits", "coverage", "timings", "unknown_words", "unknown_attributes", "fields", "missing_counts", "next_page_token", "truncated", "mistyped_attributes", "parsed_query", "total", "facets", "steps")
     class MissingCountsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1643,6 +1861,9 @@ class SearchResponse(_message.Message):
     TRUNCATED_FIELD_NUMBER: _ClassVar[int]
     MISTYPED_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     PARSED_QUERY_FIELD_NUMBER: _ClassVar[int]
+    TOTAL_FIELD_NUMBER: _ClassVar[int]
+    FACETS_FIELD_NUMBER: _ClassVar[int]
+    STEPS_FIELD_NUMBER: _ClassVar[int]
     hits: _containers.RepeatedCompositeFieldContainer[Hit]
     coverage: Coverage
     timings: SearchTimings
@@ -1654,7 +1875,10 @@ class SearchResponse(_message.Message):
     truncated: bool
     mistyped_attributes: _containers.RepeatedScalarFieldContainer[str]
     parsed_query: ParsedQuery
-    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., coverage: _Optional[_Union[Coverage, _Mapping]] = ..., timings: _Optional[_Union[SearchTimings, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., fields: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ..., next_page_token: _Optional[str] = ..., truncated: bool = ..., mistyped_attributes: _Optional[_Iterable[str]] = ..., parsed_query: _Optional[_Union[ParsedQuery, _Mapping]] = ...) -> None: ...
+    total: Total
+    facets: _containers.RepeatedCompositeFieldContainer[FacetCounts]
+    steps: _containers.RepeatedCompositeFieldContainer[SearchStep]
+    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., coverage: _Optional[_Union[Coverage, _Mapping]] = ..., timings: _Optional[_Union[SearchTimings, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., fields: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ..., next_page_token: _Optional[str] = ..., truncated: bool = ..., mistyped_attributes: _Optional[_Iterable[str]] = ..., parsed_query: _Optional[_Union[ParsedQuery, _Mapping]] = ..., total: _Optional[_Union[Total, _Mapping]] = ..., facets: _Optional[_Iterable[_Union[FacetCounts, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[SearchStep, _Mapping]]] = ...) -> None: ...
 
 class ParsedQuery(_message.Message):
     __slots__ = ("date", "filter", "text", "negated")
@@ -1669,7 +1893,7 @@ class ParsedQuery(_message.Message):
     def __init__(self, date: _Optional[str] = ..., filter: _Optional[str] = ..., text: _Optional[str] = ..., negated: _Optional[str] = ...) -> None: ...
 
 class Hit(_message.Message):
-    __slots__ = ("id", "score", "attributes", "relevance", "file_attributes", "fields", "box", "verified", "seed_id", "scores", "thumbnail", "matches")
+    __slots__ = ("id", "score", "attributes", "relevance", "file_attributes", "fields", "box", "verified", "seed_id", "scores", "thumbnail", "matches", "explanation")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1710,6 +1934,7 @@ class Hit(_message.Message):
     SCORES_FIELD_NUMBER: _ClassVar[int]
     THUMBNAIL_FIELD_NUMBER: _ClassVar[int]
     MATCHES_FIELD_NUMBER: _ClassVar[int]
+    EXPLANATION_FIELD_NUMBER: _ClassVar[int]
     id: str
     score: float
     attributes: _containers.MessageMap[str, AttributeValue]
@@ -1722,7 +1947,8 @@ class Hit(_message.Message):
     scores: _containers.ScalarMap[str, float]
     thumbnail: bytes
     matches: _containers.RepeatedCompositeFieldContainer[TextMatch]
-    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., verified: bool = ..., seed_id: _Optional[str] = ..., scores: _Optional[_Mapping[str, float]] = ..., thumbnail: _Optional[bytes] = ..., matches: _Optional[_Iterable[_Union[TextMatch, _Mapping]]] = ...) -> None: ...
+    explanation: Explanation
+    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., verified: bool = ..., seed_id: _Optional[str] = ..., scores: _Optional[_Mapping[str, float]] = ..., thumbnail: _Optional[bytes] = ..., matches: _Optional[_Iterable[_Union[TextMatch, _Mapping]]] = ..., explanation: _Optional[_Union[Explanation, _Mapping]] = ...) -> None: ...
 
 class TextMatch(_message.Message):
     __slots__ = ("attribute", "words", "kind")

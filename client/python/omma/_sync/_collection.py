@@ -8,13 +8,15 @@ from collections.abc import Iterator, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from omma import _filters, _queries
-from omma._facets import Period, period_to_proto
+from omma._attribute_settings import AttributeType, attribute_settings_to_proto
+from omma._boosts import Boost
+from omma._facets import Facet, Period, period_to_proto
 from omma._filters import Filter
 from omma._images import Array, ImageInput, to_embedding_matrix
 from omma._proto import api_pb2 as pb
 from omma._queries import Fields, Order, Query, WeightedTarget
 from omma._settings import new_request_id
-from omma._values import check_ids, check_positive_int, check_string, to_string_list
+from omma._values import check_ids, check_positive_int, check_string
 from omma._sync._attributes import CollectionAttributes
 from omma._sync._base import MAX_PAGE_SIZE, warn_about_filter
 from omma._sync._batches import fetch_full_page, fetch_images, search_in_batches
@@ -25,7 +27,7 @@ from omma._sync._matrices import CollectionEmbeddings
 from omma._sync._subscriptions import Subscriptions
 from omma._sync._writes import CollectionWrites
 from omma.errors import NotFoundError
-from omma.results import BatchHits, CollectionInfo, Facet, Hits, Image, Images, unknown_words_message
+from omma.results import BatchHits, CollectionInfo, FacetCounts, Hits, Image, Images, unknown_words_message
 
 if TYPE_CHECKING:
     import pandas
@@ -80,12 +82,16 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         default_field: str | None = None,
         keep_gps: bool = False,
         tenant: str | None = None,
-        text_attributes: Iterable[str] | None = None,
+        text_attributes: Iterable[str] | Mapping[str, float] | None = None,
+        languages: Iterable[str] | None = None,
+        synonyms: Iterable[str | Iterable[str]] | None = None,
+        attribute_types: Mapping[str, AttributeType] | None = None,
         target_recall: float | None = None,
     ) -> CollectionInfo:
-        """Updates the settings that `Client.collection` describes. None keeps a setting, and an empty string clears it.
+        """Updates the settings that `Client.collection` describes. None keeps a setting, and an empty value clears it.
 
-        `default_field` is the field that searches use by default. `keep_gps` cannot be turned off again.
+        `default_field` is the field that searches use by default. `keep_gps` cannot be turned off again, and
+        `languages` can only be replaced. `attribute_types` does not convert the values that are already stored.
         """
         request = pb.UpdateCollectionRequest(
             collection=self.name,
@@ -94,10 +100,12 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
             default_field=default_field,
             keep_gps=keep_gps,
             tenant=tenant,
-            text_attributes=to_string_list("text_attributes=", text_attributes) if text_attributes else [],
             clear_text_attributes=text_attributes is not None,
+            clear_synonyms=synonyms is not None,
+            clear_attribute_types=attribute_types is not None,
             target_recall=target_recall,
             request_id=new_request_id(),
+            **attribute_settings_to_proto(text_attributes, languages, synonyms, attribute_types),
         )
         response = self._connection.call("CollectionService/UpdateCollection", request, pb.UpdateCollectionResponse)
         return CollectionInfo._from_proto(response.collection)
@@ -109,6 +117,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         *,
         image_id: str | None = None,
         text: str | None = None,
+        keywords: str | None = None,
         embedding: Any = None,
         box: Iterable[float] | None = None,
         more: Iterable[str] = (),
@@ -127,6 +136,12 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         without_regions: bool = False,
         text_weight: float | None = None,
         parse_dates: bool = False,
+        boosts: Iterable[Boost] = (),
+        include_total: bool = False,
+        facets: Iterable[str | Facet] = (),
+        order_by: str | None = None,
+        max_total: int | None = None,
+        explain: bool = False,
         accuracy: float | None = None,
         allow_partial: bool = False,
         attributes: bool | Iterable[str] = True,
@@ -143,6 +158,9 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         - `embedding`: an embedding of shape (n,) or (1, n);
         - `more`, `less`: IDs of stored images to use as positive and negative examples. `less` has half the weight;
         - `targets`: any of these with weights, such as `[{"image_id": "a.jpg"}, {"text": "snow", "weight": -0.5}]`.
+
+        `keywords` are matched against IDs and text attributes (BM25), but are not embedded. They work alone or with any
+        target. In `keywords` and `text`, words in quotation marks match only as a phrase, and `-word` excludes images.
 
         Options:
 
@@ -165,12 +183,22 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         - `text_weight`: the weight of keyword matches in hybrid search, 0 to 100. Default: 1. See `Hit.matches`.
         - `parse_dates`: turn a date in `text`, such as `in March 2022`, into a filter on the capture time. See
           `Hits.date_filter`.
+        - `boosts`: up to 8 boosts, such as `[omma.FilterBoost("stock > 0")]`. See `omma.Boost`.
+        - `explain`: return `Hit.explanation` and `Hits.steps`.
         - `accuracy`: trades latency for recall, from 0.1 to 100. Default: 1. A value of 2 takes up to twice as long,
           and 100 runs an exact search.
         - `allow_partial`: return partial results if some shard groups do not respond. See `Hits.complete`.
         - `attributes`: the names of the attributes to include in hits, True for all, or False for none.
         - `thumbnail`: whether to include thumbnails in hits.
         - `after`: `Hits.next_page` of the previous page of the same query. Pagination is limited to 10,000 hits.
+
+        The following options work on the *result set*: the best `max_total` hits (default: 1000, at most 10,000), after
+        `filter` and `group_by`. With them, `min_relevance` defaults to 0.5 if the model is calibrated.
+
+        - `include_total`: return the size of the result set in `Hits.total`.
+        - `facets`: count the result set by attributes, such as `["brand", omma.Facet("price", boundaries=[50, 100])]`.
+          See `Hits.facets`.
+        - `order_by`: sort by this attribute instead of by score; `-price` for descending order.
 
         Raises NotFoundError if a stored image or the collection does not exist, and PreconditionError if the model does
         not support text, or is not calibrated for `min_relevance`.
@@ -183,9 +211,15 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
             "filter": filter,
             "accuracy": accuracy,
             "diversity": diversity,
+            "boosts": boosts,
+            "include_total": include_total,
+            "facets": facets,
+            "order_by": order_by,
+            "max_total": max_total,
+            "explain": explain,
         }
         thresholds = {"min_score": min_score, "min_relevance": min_relevance}
-        text_options = {"text_weight": text_weight, "parse_dates": parse_dates}
+        text_options = {"keywords": keywords, "text_weight": text_weight, "parse_dates": parse_dates}
         grouping = {
             "group_by": group_by,
             "group_size": group_size,
@@ -237,14 +271,14 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         request_options = _queries.hit_include_options(attributes, thumbnail) | self._consistency_options()
         request = pb.BatchSearchRequest(collection=self.name, allow_partial=allow_partial, **request_options)
         results = BatchHits()
-        empty_responses = []
+        responses_with_warnings = []
 
         for _, response in search_in_batches(self._connection, request, all_queries):
             results.append(Hits._from_proto(response, self._thumbnail_loader))
-            if not response.hits:
-                empty_responses.append(response)
+            if response.unknown_attributes or response.mistyped_attributes:
+                responses_with_warnings.append(response)
 
-        warn_about_filter(*empty_responses)
+        warn_about_filter(*responses_with_warnings)
         if words := dict.fromkeys(word for hits in results for word in hits.unknown_words):
             warnings.warn(unknown_words_message(words), stacklevel=2)
         return results
@@ -295,7 +329,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         """Yields all images that match the filter, and loads them page by page.
 
         - `prefix`: only images whose ID begins with it.
-        - `order_by`: an attribute with numbers or times; `-price` for descending order. Images without it are skipped.
+        - `order_by`: the attribute to sort by; `-price` for descending order. Images without it are skipped.
           Default: by ID.
         - `order`: `newest` or `oldest` first, by the time when images were first stored. `shuffled`: a fixed
           pseudorandom order, which is useful for sampling.
@@ -354,7 +388,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
             and not (response.images or after or prefix)
             and (self._count(_filters.to_filter(filter))).image_count
         ):
-            warnings.warn(f"no image has a number or time {request.order.attribute!r} to order by", stacklevel=2)
+            warnings.warn(f"no image has an attribute {request.order.attribute!r} to order by", stacklevel=2)
 
         images = Images((Image._from_proto(image) for image in response.images), self._thumbnail_loader)
         images.next_page = response.next_page_token
@@ -375,19 +409,19 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
 
     def facet(
         self, attribute: str, *, filter: Filter | None = None, limit: int = 100, period: Period | None = None
-    ) -> Facet:
+    ) -> FacetCounts:
         """Counts the values of an attribute. Returns pairs such as `[("red", 12), ("blue", 3)]`, the most frequent
         value first.
 
         - `limit`: the maximum number of values to return, 1 to 1000.
         - `period`: group timestamps by `day`, `month` or `year`, in UTC. Each group's value is the start of its period.
 
-        Each string in a list attribute is counted separately.
+        Each member of a list attribute is counted separately.
         """
         counts = self._count(
             _filters.to_filter(filter), attributes=[attribute], max_values=limit, period=period_to_proto(period)
         )
-        facet = Facet._from_proto(counts.attributes[0])
+        facet = FacetCounts._from_proto(counts.attributes[0])
         if not facet:
             self._warn_if_unknown_attribute(attribute)
         return facet

@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import os
 from asyncio import to_thread
-from collections.abc import Generator, Sequence
+from collections.abc import Generator, Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from omma._attribute_settings import AttributeType, attribute_settings_to_proto
 from omma._info import INDEX_TYPES, QUANTIZATIONS
 from omma._pending_client import returns_pending_client
 from omma._proto import api_pb2 as pb
 from omma._server import Server
 from omma._session import Session
 from omma._settings import Consistency, Settings, new_request_id
-from omma._values import MAX_DIMENSION, check_positive_int, check_string, to_string_list
+from omma._values import MAX_DIMENSION, check_positive_int, check_string
 from omma.aio._collection import Collection
 from omma.aio._connection import Connection
 from omma.aio._fields import ensure_model, set_query_sample
@@ -160,7 +161,10 @@ class Client:
         query_sample: Any = None,
         quantization: Quantization | None = None,
         tenant: str = "",
-        text_attributes: Sequence[str] = (),
+        text_attributes: Iterable[str] | Mapping[str, float] = (),
+        languages: Iterable[str] = (),
+        synonyms: Iterable[str | Iterable[str]] = (),
+        attribute_types: Mapping[str, AttributeType] | None = None,
         target_recall: float | None = None,
     ) -> Collection:
         """Returns a collection.
@@ -185,7 +189,12 @@ class Client:
         - `quantization`: the precision of the embeddings in HNSW graphs. Default: the server's, usually `i16`.
         - `tenant`: the tenant whose quota the collection counts against. Setting it requires admin permission on all
           collections. Default: the API key's tenant.
-        - `text_attributes`: up to 8 attributes for keyword search, in addition to the ID, title, caption and keywords.
+        - `text_attributes`: up to 16 attributes for keyword search, in addition to the ID, title, caption and keywords.
+          A dict sets their weights, from 0 to 100: `{"title": 3, "brand": 1}`.
+        - `languages`: up to 4 ISO 639-1 codes for stemming and stop words, such as `["en", "de"]`, or `"none"`.
+          Default: English.
+        - `synonyms`: sets of equivalent words or phrases, such as `[["sofa", "couch"], ["tv", "television set"]]`.
+        - `attribute_types`: the types to which writes convert attributes, such as `{"price": float, "added": datetime}`.
         - `target_recall`: the recall@10 that the vector index is tuned for, 0.5 to 0.999. Default: 0.97.
 
         Without `create`, this sends no request: the first use raises NotFoundError if the collection does not exist.
@@ -232,8 +241,8 @@ class Client:
                 quantization=QUANTIZATIONS[quantization] if quantization else None,
                 index=INDEX_TYPES[index],
                 tenant=tenant,
-                text_attributes=to_string_list("text_attributes=", text_attributes) if text_attributes else [],
                 target_recall=target_recall,
+                **attribute_settings_to_proto(text_attributes, languages, synonyms, attribute_types),
             )
 
             try:

@@ -88,8 +88,8 @@ class CollectionWrites(CollectionBase):
         searches find it.
 
         - `id`: 1 to 256 bytes of UTF-8 without control characters.
-        - `attributes`: a dict of up to 64 strings, numbers, booleans, times, or lists of strings. Times without a time
-          zone are in UTC. None is skipped. Keyword arguments are always options, never attributes.
+        - `attributes`: a dict of up to 64 strings, numbers, booleans, times, or lists of strings or numbers. Times
+          without a time zone are in UTC. None is skipped. Keyword arguments are always options, never attributes.
         - `embeddings={"mine": [0.1, …]}`: embeddings that you computed, by field name. With them, `content` may be
           None.
         - `boxes=[(left, top, width, height), …]`: up to 16 parts of the image to index separately, in fractions from 0

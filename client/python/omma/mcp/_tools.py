@@ -59,8 +59,7 @@ class Tools:
             "example_attributes": {name: _truncate(examples[name]) for name in [*examples][:_MAX_ATTRIBUTES]},
         }
         if count_by:
-            facet = images.facet(count_by, filter=filter, limit=_MAX_FACET_VALUES)
-            response |= {"counts": [(_truncate(value), count) for value, count in facet], "has_more_values": facet.truncated}
+            response |= _describe_facet(images.facet(count_by, filter=filter, limit=_MAX_FACET_VALUES))
         return [response]
 
     def search_images(
@@ -70,6 +69,8 @@ class Tools:
         image_id: Annotated[str, Field(description="A stored image that the hits should look like")] = "",
         image_path: Annotated[str, Field(description="A local image file that the hits should look like")] = "",
         filter: _Filter = "",
+        order_by: Annotated[str, Field(description="Returns only matches, sorted by an attribute: price, or -price")] = "",
+        count_by: Annotated[str, Field(description="Returns only matches, and counts them by this attribute")] = "",
         limit: _Limit = 6,
         thumbnails: bool = True,
         page_token: _PageToken = "",
@@ -85,18 +86,26 @@ class Tools:
             text=text or None,
             image_id=image_id or None,
             filter=filter,
+            order_by=order_by,
+            facets=[omma.Facet(count_by, limit=_MAX_FACET_VALUES)] if count_by else [],
             k=limit,
             thumbnail=thumbnails,
             after=page_token,
         )
-        coverage = {"images_not_searched": dict(hits.missing_counts)} if hits.missing_counts else {}
-        return [{"count": len(hits), "next_page_token": hits.next_page, **coverage}, *_to_content(hits)]
+        summary: dict[str, Any] = {"count": len(hits), "next_page_token": hits.next_page}
+        if hits.missing_counts:
+            summary["images_not_searched"] = dict(hits.missing_counts)
+        if hits.total:
+            summary["total_matches"] = str(hits.total)
+        if count_by in hits.facets:
+            summary |= _describe_facet(hits.facets[count_by])
+        return [summary, *_to_content(hits)]
 
     def list_images(
         self,
         collection: str,
         filter: _Filter = "",
-        order_by: Annotated[str, Field(description="A number or time attribute. Use -taken for newest first")] = "",
+        order_by: Annotated[str, Field(description="The attribute to sort by. Use -taken for newest first")] = "",
         limit: _Limit = _MAX_IMAGES,
         thumbnails: bool = False,
         page_token: _PageToken = "",
@@ -126,6 +135,10 @@ class Tools:
 
 def _attributes(record: omma.Hit | omma.Image) -> dict[str, Any]:
     return record.file_attributes | record.fields | record.attributes
+
+
+def _describe_facet(facet: omma.results.FacetCounts) -> dict[str, Any]:
+    return {"counts": [(_truncate(value), count) for value, count in facet], "has_more_values": facet.truncated}
 
 
 def _truncate(value: Any) -> Any:
