@@ -22,7 +22,7 @@ const SUBJECTS: &str = "dog cat kettle lamp chair table guitar piano bicycle shi
 const ADJECTIVES: &str = "small large old new wooden classic modern soft heavy handmade cheap";
 
 const COLORS: &str = "black white gray red green blue yellow brown";
-const QUERIES_PER_RUN: u64 = 50;
+const QUERIES_PER_RUN: u64 = 30;
 
 /// Builds a query from the words of a title.
 type QueryBuilder = fn(&[&str]) -> String;
@@ -130,7 +130,7 @@ fn product_attributes(product: u64, title: String, rng: &mut StdRng) -> [(String
     ]
 }
 
-/// Stores `count` images, two of each product, and waits until they are indexed.
+/// Stores `count` images, two of each product, and waits until they are indexed and the servers are idle.
 async fn fill(cluster: &Cluster, omma: &Omma, seed: u64, count: u64) -> Result<()> {
     let inputs = SUBJECTS.split(' ').map(|subject| EmbedInput {
         text: subject.into(),
@@ -162,7 +162,10 @@ async fn fill(cluster: &Cluster, omma: &Omma, seed: u64, count: u64) -> Result<(
         .map(|index| client.store("c", (index * 250..index * 250 + 250).map(image).collect(), TIMEOUT));
     upserts.buffer_unordered(2).try_for_each(async |_| Ok(())).await?;
     let is_indexed = async |cluster: &Cluster, _| {
-        tokio::time::sleep(Duration::from_secs(2)).await;
+        let cpu_before = metric(cluster, "omma_process_cpu_seconds_total").await?;
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let cpu_seconds = metric(cluster, "omma_process_cpu_seconds_total").await? - cpu_before;
+        ensure!(cpu_seconds < 0.5, "background work would count as search time");
         ensure!(metric(cluster, "omma_index_unindexed_images").await? == 0.0);
         Ok(())
     };

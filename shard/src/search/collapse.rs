@@ -108,7 +108,12 @@ impl CollapsedPage<'_> {
 
     fn value(&self, doc: DocId) -> Result<Option<AttributeValue>, StateError> {
         let names = std::slice::from_ref(&self.collapse.attribute);
-        Ok(self.search.attribute_values(doc, names)?.pop())
+        Ok(self
+            .search
+            .attribute_values(&[doc], names)?
+            .into_iter()
+            .flatten()
+            .next())
     }
 
     /// Removes `examined_docs` from `scope`, and the other images that share a saturated value with them. Returns the

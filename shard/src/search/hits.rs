@@ -13,6 +13,9 @@ use super::retrieve::{Candidate, Search};
 use crate::group::state_machine::StateError;
 use crate::images::DocId;
 
+/// The number of summaries whose attributes are read before the size of the response is checked.
+const SUMMARY_BATCH_SIZE: usize = 64;
+
 /// Builds the hits of one response, and fails as soon as they exceed the maximum message size.
 pub(super) struct HitBuilder<'a> {
     search: &'a Search<'a>,
@@ -40,14 +43,19 @@ impl<'a> HitBuilder<'a> {
         candidates: Vec<Candidate>,
         attributes: &[String],
     ) -> Result<Vec<GroupHit>, StateError> {
-        let build = |candidate: Candidate| {
-            let attributes = self.search.attribute_values(candidate.doc, attributes)?;
-            self.count_bytes(GroupHit {
-                attributes,
-                ..minimal_hit(candidate)
-            })
-        };
-        candidates.into_iter().map(build).collect()
+        let docs: Vec<DocId> = candidates.iter().map(|candidate| candidate.doc).collect();
+        let mut candidates = candidates.into_iter();
+        let mut summaries = Vec::with_capacity(docs.len());
+        for batch in docs.chunks(SUMMARY_BATCH_SIZE) {
+            let values = self.search.attribute_values(batch, attributes)?;
+            for (attributes, candidate) in values.into_iter().zip(&mut candidates) {
+                summaries.push(self.count_bytes(GroupHit {
+                    attributes,
+                    ..minimal_hit(candidate)
+                })?);
+            }
+        }
+        Ok(summaries)
     }
 
     /// Builds full hits.
@@ -123,18 +131,33 @@ fn minimal_hit(candidate: Candidate) -> GroupHit {
 }
 
 impl Search<'_> {
-    /// Returns a document's value for each of `names`, from memory if possible. A missing value has no kind.
-    pub(super) fn attribute_values(&self, doc: DocId, names: &[String]) -> Result<Vec<AttributeValue>, StateError> {
-        let from_memory = |name: &String| match self.filters.doc_values.as_ref()?.value(doc, name) {
-            DocValue::Known(value) => Some(value),
-            DocValue::Unknown => None,
-        };
-        if let Some(values) = names.iter().map(from_memory).collect::<Option<Vec<_>>>() {
-            return Ok(values);
+    /// For each document, returns its value for each of `names`, from memory if possible. A missing value has no kind.
+    pub(super) fn attribute_values(
+        &self,
+        docs: &[DocId],
+        names: &[String],
+    ) -> Result<Vec<Vec<AttributeValue>>, StateError> {
+        let mut values_by_doc: Vec<_> = docs.iter().map(|_| Vec::with_capacity(names.len())).collect();
+        if let Some(doc_values) = &self.filters.doc_values {
+            let batch = doc_values.batch(docs);
+            for name in names {
+                for (values, value) in values_by_doc.iter_mut().zip(doc_values.values(&batch, name)) {
+                    if let DocValue::Known(value) = value {
+                        values.push(value);
+                    }
+                }
+            }
         }
 
-        let stored = self.snapshot.attributes(doc)?;
-        let values = names.iter().map(|name| stored.get(name).cloned().unwrap_or_default());
-        Ok(values.collect())
+        for (values, doc) in values_by_doc.iter_mut().zip(docs) {
+            if values.len() < names.len() {
+                let stored = self.snapshot.attributes(*doc)?;
+                *values = names
+                    .iter()
+                    .map(|name| stored.get(name).cloned().unwrap_or_default())
+                    .collect();
+            }
+        }
+        Ok(values_by_doc)
     }
 }

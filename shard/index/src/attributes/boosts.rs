@@ -13,7 +13,7 @@ use omma_proto::v1::Boost;
 use roaring::RoaringBitmap;
 
 use self::bit_slices::BitSlices;
-use super::doc_values::{ColumnValues, DocValue};
+use super::doc_values::{ColumnValues, DocValue, RowBatch};
 use super::{AttributeIndex, KeyLookup, Selection};
 
 /// The number of levels of a boost by a number or a timestamp. Each level costs one range query.
@@ -45,6 +45,17 @@ impl Boosts {
             return 0.0;
         }
         self.contributions(key).sum()
+    }
+
+    /// Returns the total of each record in `batch`.
+    pub fn totals(&self, batch: &RowBatch) -> Vec<f32> {
+        let mut totals = vec![0.0; batch.rows.len()];
+        for scorer in &self.scorers {
+            for (total, strength) in totals.iter_mut().zip(scorer.strength.of_batch(batch)) {
+                *total += scorer.weight * strength;
+            }
+        }
+        totals
     }
 
     /// Returns a range that contains the total of every live record.
@@ -88,6 +99,34 @@ enum Strength {
     Curve(Curve, ColumnValues),
 }
 
+impl Strength {
+    fn of_row(&self, row: u32) -> f32 {
+        match self {
+            Self::Filter(rows) => f32::from(rows.contains(row)),
+            Self::Curve(curve, values) => evaluate_curve(curve, &values.get(row)),
+        }
+    }
+
+    fn of_batch(&self, batch: &RowBatch) -> Vec<f32> {
+        match self {
+            Self::Filter(_) => batch
+                .rows
+                .iter()
+                .map(|row| row.map_or(0.0, |row| self.of_row(row)))
+                .collect(),
+            Self::Curve(curve, values) => values.map_batch(batch, |value| evaluate_curve(curve, &value)),
+        }
+    }
+}
+
+fn evaluate_curve(curve: &Curve, value: &DocValue) -> f32 {
+    match value {
+        DocValue::Known(value) => curve.strength(value) as f32,
+        // Only strings can be unknown, and they have no strength.
+        DocValue::Unknown => 0.0,
+    }
+}
+
 impl Scorer {
     fn new(weight: f32, strength: Strength, mut levels: Vec<Level>) -> Self {
         levels.retain(|level| !level.rows.is_empty());
@@ -100,16 +139,8 @@ impl Scorer {
     }
 
     fn contribution(&self, row: u32) -> f32 {
-        let strength = match &self.strength {
-            Strength::Filter(rows) => f32::from(rows.contains(row)),
-            Strength::Curve(curve, values) => match values.get(row) {
-                DocValue::Known(value) => curve.strength(&value) as f32,
-                // Only strings can be unknown, and they have no strength.
-                DocValue::Unknown => 0.0,
-            },
-        };
         // Adding 0.0 turns -0.0 into 0.0.
-        self.weight * strength + 0.0
+        self.weight * self.strength.of_row(row) + 0.0
     }
 }
 

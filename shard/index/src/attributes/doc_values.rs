@@ -20,6 +20,7 @@ use super::AttributeIndex;
 use super::column::Column;
 use super::ids::Ids;
 use super::keys::Keys;
+use crate::simd::int8::prefetch;
 
 /// The maximum total length of the strings in one doc value. A column does not store longer strings in full.
 const MAX_STRING_BYTES: usize = MAX_PREFIX_BYTES;
@@ -32,6 +33,24 @@ pub enum DocValue {
     Known(AttributeValue),
     /// The caller must read the value from the stored record.
     Unknown,
+}
+
+impl DocValue {
+    /// Decodes an entry of [`ColumnValues`].
+    fn from_entry(entry: Option<&[u8]>) -> Self {
+        match entry {
+            None => Self::Known(AttributeValue::default()),
+            Some([]) => Self::Unknown,
+            Some(entry) => AttributeValue::decode(entry).map_or(Self::Unknown, Self::Known),
+        }
+    }
+}
+
+/// Records whose values are read together, which is several times faster than one at a time. A batch is only valid for
+/// the doc values, boosts and keyword scores of the same index state.
+pub struct RowBatch {
+    /// `None` stands for an unknown key.
+    pub(super) rows: Vec<Option<u32>>,
 }
 
 /// A snapshot of the IDs and some attributes of all records. It holds no lock, and later changes of the index do not
@@ -48,13 +67,28 @@ impl DocValues {
         str::from_utf8(self.ids.get(self.keys.row_of(key)?)).ok()
     }
 
-    /// Returns a record's value of `attribute`. The value is unknown if its strings are too long, or if the snapshot
-    /// does not cover the key or the attribute.
-    pub fn value(&self, key: u64, attribute: &str) -> DocValue {
-        let column = self.columns.iter().find(|(name, _)| name == attribute);
-        match (column, self.keys.row_of(key)) {
-            (Some((_, values)), Some(row)) => values.get(row),
-            _ => DocValue::Unknown,
+    /// Looks up the records with these keys.
+    pub fn batch(&self, keys: &[u64]) -> RowBatch {
+        RowBatch {
+            rows: self.keys.rows_of(keys),
+        }
+    }
+
+    /// Returns the image ID of each record, or `None` if its key is unknown.
+    pub fn ids(&self, batch: &RowBatch) -> Vec<Option<&str>> {
+        let ids: Vec<_> = batch.rows.iter().map(|row| Some(self.ids.get((*row)?))).collect();
+        for id in ids.iter().flatten() {
+            prefetch(id);
+        }
+        ids.into_iter().map(|id| str::from_utf8(id?).ok()).collect()
+    }
+
+    /// Returns each record's value of `attribute`. A value is unknown if its strings are too long, or if the snapshot
+    /// does not cover the attribute.
+    pub fn values(&self, batch: &RowBatch, attribute: &str) -> Vec<DocValue> {
+        match self.columns.iter().find(|(name, _)| name == attribute) {
+            Some((_, values)) => values.map_batch(batch, |value| value),
+            None => vec![DocValue::Unknown; batch.rows.len()],
         }
     }
 }
@@ -144,11 +178,14 @@ impl ColumnValues {
     }
 
     pub(super) fn get(&self, row: u32) -> DocValue {
-        match self.0.get(row) {
-            None => DocValue::Known(AttributeValue::default()),
-            Some([]) => DocValue::Unknown,
-            Some(entry) => AttributeValue::decode(entry).map_or(DocValue::Unknown, DocValue::Known),
-        }
+        DocValue::from_entry(self.0.get(row))
+    }
+
+    pub(super) fn map_batch<T>(&self, batch: &RowBatch, convert: impl Fn(DocValue) -> T) -> Vec<T> {
+        let mut results = Vec::with_capacity(batch.rows.len());
+        self.0
+            .for_each(&batch.rows, |entry| results.push(convert(DocValue::from_entry(entry))));
+        results
     }
 }
 

@@ -48,7 +48,7 @@ use column::Column;
 use compact::Change;
 pub use compact::compact;
 pub use counts::FacetValue;
-pub use doc_values::{DocValue, DocValues};
+pub use doc_values::{DocValue, DocValues, RowBatch};
 use ids::Ids;
 use keys::Keys;
 pub use keywords::KeywordScores;

@@ -112,3 +112,12 @@ pub(super) fn renumber_rows(rows: &RoaringBitmap, row_map: &[Option<u32>]) -> Ro
         .filter_map(|row| row_map.get(row as usize).copied().flatten())
         .collect()
 }
+
+/// Returns the rows from 0 to `row_count - 1`.
+pub(super) fn all_rows(row_count: usize) -> RoaringBitmap {
+    let mut rows = RoaringBitmap::new();
+    rows.insert_range(0..row_count as u32);
+    // Intersecting a run container with scattered rows is many times slower than intersecting a bitset.
+    rows.remove_run_compression();
+    rows
+}

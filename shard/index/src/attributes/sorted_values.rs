@@ -172,12 +172,13 @@ impl<T: Ord + Copy> SortedValues<T> {
             bitsets
         });
 
-        // Each prefix consists of whole segments, whose bitset is precomputed, and a part of one more segment.
+        // Each prefix differs from the nearest precomputed one by at most half a segment.
         for end in [range.start, range.end] {
-            let partial_segment = &self.main[end - end % segment_len..end];
-            toggle_rows(&mut bits, partial_segment);
+            let segment_count = (end + segment_len / 2) / segment_len;
+            let boundary = self.main.len().min(segment_count * segment_len);
+            toggle_rows(&mut bits, &self.main[end.min(boundary)..end.max(boundary)]);
 
-            if let Some(whole_segments) = prefix_bitsets[..end / segment_len].last() {
+            if let Some(whole_segments) = prefix_bitsets[..segment_count].last() {
                 for (byte, prefix_byte) in bits.iter_mut().zip(whole_segments) {
                     *byte ^= prefix_byte;
                 }

@@ -200,7 +200,7 @@ impl AttributeIndex {
             }
         }
 
-        index.live_rows.insert_range(0..index.keys.len() as u32);
+        index.live_rows = super::posting::all_rows(index.keys.len());
         // `read_column` appended the values unsorted, and `merge` sorts them.
         for column in index.columns.values_mut() {
             column.integers.merge();

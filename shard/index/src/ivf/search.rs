@@ -5,6 +5,7 @@
 //! candidates if they still may reach it.
 
 use std::ops::Range;
+use std::slice;
 
 use super::IvfSegment;
 use super::bit_planes::{LaneMask, blocks};
@@ -15,6 +16,7 @@ use super::routing::{ListState, Router};
 use crate::search::{Candidate, Request, SegmentSearch, Threshold};
 use crate::segment::Segment;
 use crate::simd::fast_scan::BLOCK_SIZE;
+use crate::simd::int8::prefetch;
 
 /// The number of lists in the first round, which has no threshold yet and makes every vector a candidate.
 const FIRST_ROUND_LISTS: usize = 3;
@@ -235,7 +237,18 @@ impl<'a> IvfSearch<'a> {
     /// The second stage: scores `shortlist` with two bits per dimension, and appends the vectors that pass the filter
     /// and still may reach `threshold` to `candidates`.
     fn refine(&mut self, shortlist: &Shortlist, threshold: Threshold, candidates: &mut Vec<Candidate>) {
+        let row_at_position = &self.segment.lists.row_at_position;
+        for position in &shortlist.positions {
+            prefetch(slice::from_ref(&row_at_position[*position as usize]));
+        }
         let estimates = self.two_bit_estimates(shortlist);
+        for (position, estimate) in shortlist.positions.iter().zip(&estimates) {
+            if estimate.upper_bound(self.request.margins.rescore) >= threshold.score {
+                let row = row_at_position[*position as usize];
+                prefetch(slice::from_ref(&self.segment.keys[row as usize]));
+            }
+        }
+
         for (list, range) in shortlist.lists.iter().cloned() {
             let previous_candidate_count = candidates.len();
             let previous_rejected_count = self.rejected_count;
@@ -265,7 +278,11 @@ impl<'a> IvfSearch<'a> {
     fn allowed_key(&self, position: u32) -> Option<u64> {
         let row = self.segment.lists.row_at_position[position as usize] as usize;
         let key = self.segment.key(row);
-        (!self.segment.is_removed(row) && self.request.options.allows(key)).then_some(key)
+        let is_allowed = match self.prefilter {
+            Some(_) => self.request.options.held_out_key != Some(key),
+            None => self.request.options.allows(key),
+        };
+        (is_allowed && !self.segment.is_removed(row)).then_some(key)
     }
 }
 

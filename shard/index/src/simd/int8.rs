@@ -99,6 +99,9 @@ fn dot_i8_portable(a: &[i8], b: &[i8]) -> i32 {
     a.iter().zip(b).map(|(&a, &b)| i32::from(a) * i32::from(b)).sum()
 }
 
+/// The number of scattered items to [`prefetch`] before the first of them is read, so that their cache misses overlap.
+pub(crate) const PREFETCH_BATCH: usize = 64;
+
 /// Starts loading `data` into the CPU cache. Does nothing on processors other than x86-64.
 #[inline]
 pub(crate) fn prefetch<T>(data: &[T]) {

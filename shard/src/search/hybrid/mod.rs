@@ -11,6 +11,7 @@ mod ranking;
 
 use std::ops::Bound;
 
+use omma_index::AllowList;
 use omma_index::attributes::Selection;
 
 use self::bounds::{Prior, highest_insufficient};
@@ -18,11 +19,11 @@ use self::pass::{Depth, Pass};
 use self::ranking::Ranking;
 use super::retrieve::{Candidate, Goal, SCORE_EPSILON, Search};
 use crate::group::state_machine::StateError;
-use crate::images::{SearchScope, count_images_with_field};
+use crate::images::{DocId, SearchScope, count_images_with_field};
 
 /// The first pass searches this many of the best keyword matches, plus [`SEEDS_PER_HIT`] for each requested hit.
-const MIN_SEEDS: usize = if cfg!(test) { 40 } else { 1_500 };
-const SEEDS_PER_HIT: usize = 4;
+const MIN_SEEDS: usize = if cfg!(test) { 40 } else { 500 };
+const SEEDS_PER_HIT: usize = 2;
 
 impl Search<'_> {
     /// Returns at least the top images in `scope`, in any order.
@@ -42,6 +43,28 @@ impl Search<'_> {
 
         self.add_matches_without_embeddings(&mut ranking, scope);
         ranking.finish()
+    }
+
+    /// Returns the prior of each document.
+    fn priors(&self, docs: &[DocId]) -> Vec<Prior> {
+        let mut keyword_scores = vec![None; docs.len()];
+        let mut total_boosts = vec![0.0; docs.len()];
+        if let Some(doc_values) = &self.filters.doc_values {
+            let batch = doc_values.batch(docs);
+            if let Some((_, keywords)) = &self.filters.keywords {
+                keyword_scores = keywords.get_batch(&batch);
+            }
+            if let Some(boosts) = &self.filters.boosts {
+                total_boosts = boosts.totals(&batch);
+            }
+        }
+
+        let prior = |index: usize| Prior {
+            keyword_score: keyword_scores[index],
+            boost: total_boosts[index],
+            has_color: self.color_matches().is_none_or(|matches| matches.contains(docs[index])),
+        };
+        (0..docs.len()).map(prior).collect()
     }
 
     /// Searches the best keyword matches, which raises the threshold early. Returns a bound on all other priors.
@@ -111,7 +134,7 @@ impl Search<'_> {
         }
 
         let goal = Goal {
-            min_score: Some(ranking.threshold()),
+            min_score: Some(ranking.min_hit_score()),
             ..ranking.goal
         };
         let lacks_embeddings = |doc| {

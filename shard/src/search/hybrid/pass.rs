@@ -35,7 +35,7 @@ impl Depth {
     /// Returns the depths of successive passes.
     pub(super) fn schedule(goal: Goal) -> [Self; 3] {
         let first = Self {
-            any_image: 8 * BASE_DEPTH + 4 * goal.limit,
+            any_image: 8 * BASE_DEPTH + 2 * goal.limit,
             keyword_matches: BASE_DEPTH + goal.exact_count,
         };
         [first, Self::uniform(4 * first.any_image), Self::UNLIMITED]
@@ -105,6 +105,23 @@ impl<'a, 'search> PassCollector<'a, 'search> {
         }
     }
 
+    fn add_batch(&mut self, candidates: &[Candidate]) -> Result<(), StateError> {
+        let to_similarity = |candidate: &Candidate| Similarity {
+            estimate: self.bound.to_similarity(candidate.estimate),
+            upper_bound: self.bound.to_similarity(candidate.upper_bound) + SCORE_EPSILON,
+            standard_error: candidate.standard_error,
+        };
+        let docs: Vec<_> = candidates.iter().map(|candidate| candidate.key).collect();
+        let similarities: Vec<_> = candidates.iter().map(to_similarity).collect();
+        self.similarities
+            .extend(similarities.iter().map(|similarity| similarity.estimate));
+
+        self.ranking.add_estimates(&docs, &similarities);
+        self.ranking.raise_threshold()?;
+        self.raise_cutoff();
+        Ok(())
+    }
+
     fn raise_cutoff(&mut self) {
         let Pass { max_prior, depth } = self.pass;
         let mut cutoff_for = |prior, depth| {
@@ -131,23 +148,21 @@ impl Collector for PassCollector<'_, '_> {
         }
     }
 
-    fn collect(&mut self, candidates: Vec<Candidate>) -> Option<()> {
-        if candidates.is_empty() {
-            return Some(());
-        }
-        for candidate in candidates {
-            let estimate = self.bound.to_similarity(candidate.estimate);
-            let similarity = Similarity {
-                estimate,
-                upper_bound: self.bound.to_similarity(candidate.upper_bound) + SCORE_EPSILON,
-                standard_error: candidate.standard_error,
-            };
-            self.similarities.push(estimate);
-            self.ranking.add_estimate(candidate.key, similarity);
-        }
+    fn collect(&mut self, mut candidates: Vec<Candidate>) -> Option<()> {
+        // The best candidates raise the threshold, so that the priors of most others need not be looked up.
+        let mut batch_size = BASE_DEPTH + 2 * self.ranking.goal.limit;
+        while !candidates.is_empty() {
+            let batch_start = candidates.len().saturating_sub(batch_size);
+            candidates.select_nth_unstable_by(batch_start, |a, b| a.estimate.total_cmp(&b.estimate));
+            self.outcome = self.add_batch(&candidates.split_off(batch_start));
+            if self.outcome.is_err() {
+                return None;
+            }
 
-        self.outcome = self.ranking.rescore_best();
-        self.raise_cutoff();
-        self.outcome.is_ok().then_some(())
+            let threshold = self.threshold();
+            candidates.retain(|candidate| threshold.admits(candidate.upper_bound, candidate.standard_error));
+            batch_size *= 4;
+        }
+        Some(())
     }
 }

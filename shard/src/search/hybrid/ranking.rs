@@ -4,8 +4,7 @@
 use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
-use omma_common::topk::TopK;
-use omma_index::{AllowList, Threshold};
+use omma_index::Threshold;
 
 use super::bounds::{Prior, highest_insufficient, score_at_rank};
 use crate::group::state_machine::StateError;
@@ -16,6 +15,9 @@ use crate::search::retrieve::{Candidate, Goal, SCORE_EPSILON, Search, sort, whol
 const MIN_BATCH_SIZE: usize = 16;
 /// Bounds the reads at the default accuracy if the estimates cannot tell the candidates apart.
 const MAX_NEAR_TIES: usize = 2_000;
+/// Estimates cannot order the last summaries of a full result. An image is therefore not searched for unless its upper
+/// bound could exceed the last summary's score by this many standard errors.
+const SUMMARY_TOLERANCE: f32 = 4.0;
 
 /// What a vector index knows about the similarity of an image.
 #[derive(Debug, Clone, Copy)]
@@ -45,6 +47,13 @@ struct Estimate {
     confidence: Confidence,
 }
 
+impl Estimate {
+    /// Whether the image may become one of the exact top hits, or else a summary.
+    fn may_be_hit(&self, exact_threshold: Threshold, min_hit_score: f32) -> bool {
+        self.score >= min_hit_score || exact_threshold.admits(self.upper_bound, self.standard_error)
+    }
+}
+
 /// The candidates of one search.
 pub(super) struct Ranking<'a> {
     pub(super) search: &'a Search<'a>,
@@ -56,7 +65,9 @@ pub(super) struct Ranking<'a> {
     estimates: HashMap<DocId, Estimate>,
     /// An estimate counts as a hit from this confidence on.
     min_confidence: Confidence,
-    threshold: f32,
+    min_hit_score: f32,
+    /// The highest mean standard error of any batch of estimates.
+    standard_error: f32,
 }
 
 impl<'a> Ranking<'a> {
@@ -73,13 +84,20 @@ impl<'a> Ranking<'a> {
                 Some(_) => Confidence::Certain,
                 None => Confidence::Likely,
             },
-            threshold: goal.min_score.unwrap_or(f32::MIN),
+            min_hit_score: goal.min_score.unwrap_or(f32::MIN),
+            standard_error: 0.0,
         }
     }
 
     /// The score that an image needs to become a hit. It never falls.
+    pub(super) fn min_hit_score(&self) -> f32 {
+        self.min_hit_score
+    }
+
+    /// The score down to which the passes must search. It never falls.
     pub(super) fn threshold(&self) -> f32 {
-        self.threshold
+        let tolerance = SUMMARY_TOLERANCE * self.standard_error;
+        self.exact_threshold().score.min(self.min_hit_score + tolerance)
     }
 
     /// What an image must be able to score to become one of the exact top hits.
@@ -88,7 +106,7 @@ impl<'a> Ranking<'a> {
             self.exact
                 .get(rank)
                 .map_or(f32::MIN, Candidate::score)
-                .max(self.threshold)
+                .max(self.min_hit_score)
         };
         Threshold {
             score: score_at(self.goal.exact_count - 1),
@@ -98,7 +116,7 @@ impl<'a> Ranking<'a> {
 
     /// Whether an image with this prior and similarity would be a hit.
     pub(super) fn is_competitive(&self, prior: Prior, similarity: f32) -> bool {
-        self.reaches(prior, similarity, self.threshold)
+        self.reaches(prior, similarity, self.threshold())
     }
 
     /// Returns the similarity that an image with `prior` must exceed to reach both `score` and the query's minimum.
@@ -111,17 +129,24 @@ impl<'a> Ranking<'a> {
         self.search.meets_minimum(unboosted) && unboosted + prior.boost >= score
     }
 
-    /// Adds an image that a vector index has found, if it may become a hit. Of several vectors, the best one counts.
-    pub(super) fn add_estimate(&mut self, doc: DocId, similarity: Similarity) {
+    /// Adds the images that a vector index has found, if they may become hits.
+    pub(super) fn add_estimates(&mut self, docs: &[DocId], similarities: &[Similarity]) {
+        let total_error: f32 = similarities.iter().map(|similarity| similarity.standard_error).sum();
+        self.standard_error = self.standard_error.max(total_error / docs.len() as f32);
+
+        let exact_threshold = self.exact_threshold();
+        for ((doc, similarity), prior) in docs.iter().zip(similarities).zip(self.search.priors(docs)) {
+            if let Some(estimate) = self.estimate(prior, *similarity)
+                && estimate.may_be_hit(exact_threshold, self.min_hit_score)
+            {
+                self.insert_estimate(*doc, estimate);
+            }
+        }
+    }
+
+    /// If an image has several vectors, the best one counts.
+    fn insert_estimate(&mut self, doc: DocId, estimate: Estimate) {
         let search = self.search;
-        let prior = Prior {
-            keyword_score: search.filters.keyword_score(doc),
-            boost: search.filters.boost(doc),
-            has_color: search.color_matches().is_none_or(|matches| matches.contains(doc)),
-        };
-        let Some(estimate) = self.estimate(prior, similarity) else {
-            return;
-        };
         let is_in_other_slot = search.snapshot.has_slot_filter() && search.eligible_id(self.scope, doc).is_none();
         if is_in_other_slot || self.rescored_docs.contains(&doc) {
             return;
@@ -133,16 +158,11 @@ impl<'a> Ranking<'a> {
         best.confidence = best.confidence.max(estimate.confidence);
     }
 
-    /// Estimates the score of an image. Returns `None` if it cannot become a hit.
+    /// Estimates the score of an image. Returns `None` if it cannot reach the query's minimum.
     fn estimate(&self, prior: Prior, similarity: Similarity) -> Option<Estimate> {
         let unboosted = |similarity| prior.unboosted_score(&self.search.fusion, similarity);
         let max_unboosted = unboosted(similarity.upper_bound);
-        let upper_bound = max_unboosted + prior.boost;
-        let threshold = Threshold {
-            score: self.threshold,
-            ..self.exact_threshold()
-        };
-        if !self.search.meets_minimum(max_unboosted) || !threshold.admits(upper_bound, similarity.standard_error) {
+        if !self.search.meets_minimum(max_unboosted) {
             return None;
         }
 
@@ -158,7 +178,7 @@ impl<'a> Ranking<'a> {
         Some(Estimate {
             score: unboosted(similarity.estimate) + prior.boost,
             boost: prior.boost,
-            upper_bound,
+            upper_bound: max_unboosted + prior.boost,
             standard_error: similarity.standard_error,
             confidence,
         })
@@ -173,7 +193,7 @@ impl<'a> Ranking<'a> {
         }
         sort(&mut self.exact);
         if let Some(last) = self.exact.get(self.goal.limit - 1) {
-            self.threshold = self.threshold.max(last.score());
+            self.min_hit_score = self.min_hit_score.max(last.score());
         }
     }
 
@@ -209,15 +229,22 @@ impl<'a> Ranking<'a> {
         Ok(count)
     }
 
+    /// Returns the documents of the `count` best estimates that satisfy `predicate`, in ascending order.
     fn best_estimates(&self, count: usize, predicate: impl Fn(&Estimate) -> bool) -> Vec<DocId> {
         let matching = self.estimates.iter().filter(|(_, estimate)| predicate(estimate));
-        let mut best: TopK<(DocId, f32)> = TopK::new(count);
-        best.extend(matching.map(|(doc, estimate)| (*doc, estimate.score)));
-        best.into_sorted().into_iter().map(|(doc, _)| doc).collect()
+        let mut best: Vec<_> = matching.map(|(doc, estimate)| (*doc, estimate.score)).collect();
+        if count < best.len() {
+            best.select_nth_unstable_by(count, |(a_doc, a), (b_doc, b)| b.total_cmp(a).then(a_doc.cmp(b_doc)));
+            best.truncate(count);
+        }
+
+        let mut docs: Vec<_> = best.into_iter().map(|(doc, _)| doc).collect();
+        docs.sort_unstable();
+        docs
     }
 
     /// Raises the threshold with few reads, by rescoring the estimates that are expected among the exact top hits.
-    pub(super) fn rescore_best(&mut self) -> Result<(), StateError> {
+    pub(super) fn raise_threshold(&mut self) -> Result<(), StateError> {
         let Goal { limit, exact_count, .. } = self.goal;
         // The first half often raises the threshold so far that the second half is not needed.
         for _ in 0..2 {
@@ -230,8 +257,11 @@ impl<'a> Ranking<'a> {
         if exact_count < limit {
             // A few spare hits replace those that rescoring may still reject.
             let last_score = score_at_rank(&mut self.hit_scores(), limit + exact_count);
-            self.threshold = self.threshold.max(last_score.min(self.exact_threshold().score));
+            self.min_hit_score = self.min_hit_score.max(last_score.min(self.exact_threshold().score));
         }
+        let exact_threshold = self.exact_threshold();
+        self.estimates
+            .retain(|_, estimate| estimate.may_be_hit(exact_threshold, self.min_hit_score));
         Ok(())
     }
 
@@ -257,9 +287,12 @@ impl<'a> Ranking<'a> {
         let last_exact_hit = self.exact.get(self.goal.exact_count - 1);
         let max_score = last_exact_hit.map_or(f32::MAX, |hit| hit.score() - SCORE_EPSILON);
         let min_unboosted = self.search.query.min_unboosted_score.unwrap_or(f32::MIN);
-        for doc in self.best_estimates(self.goal.limit, |estimate| estimate.confidence >= Confidence::Likely) {
+        let docs = self.best_estimates(self.goal.limit, |estimate| estimate.confidence >= Confidence::Likely);
+        let doc_values = self.search.filters.doc_values.iter();
+        let ids = doc_values.flat_map(|values| values.ids(&values.batch(&docs)));
+        for (&doc, id) in docs.iter().zip(ids) {
             let Estimate { score, boost, .. } = self.estimates[&doc];
-            if let Some(id) = self.search.eligible_id(self.scope, doc) {
+            if let Some(id) = id {
                 self.exact.push(Candidate {
                     doc,
                     id: id.to_owned(),

@@ -75,6 +75,8 @@ fn assert_matches_records(boosts: &Boosts, query: &[Boost], records: &BTreeMap<u
         let expected: Vec<_> = query.iter().map(|boost| expected_contribution(boost, record)).collect();
         assert_eq!(boosts.contributions(*key).collect::<Vec<_>>(), expected);
         assert!(boosts.bounds().contains(&boosts.total(*key)));
+        let rows = vec![None, boosts.live.keys.row_of(*key)];
+        assert_eq!(boosts.totals(&super::RowBatch { rows }), [0.0, boosts.total(*key)]);
     }
 
     for threshold in [f32::NEG_INFINITY, -0.5, -0.1, 0.0, 0.2, 0.7, f32::INFINITY] {

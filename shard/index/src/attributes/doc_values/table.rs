@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::attributes::ALLOCATION_OVERHEAD_BYTES;
+use crate::simd::int8::{PREFETCH_BATCH, prefetch};
 
 /// The number of consecutive rows that share a chunk. A write shifts or copies at most one chunk.
 const CHUNK_ROWS: u32 = 1024;
@@ -17,9 +18,29 @@ pub(super) struct Table {
 
 impl Table {
     pub(super) fn get(&self, row: u32) -> Option<&[u8]> {
-        let (_, chunk) = &self.chunks[self.find_chunk(row).ok()?];
-        let position = chunk.find(row).ok()?;
+        let (chunk, position) = self.locate(row)?;
         Some(&chunk.bytes[chunk.byte_range(position)])
+    }
+
+    /// Calls `visit` with the entry of each row, and lets the cache misses of the lookups overlap.
+    pub(super) fn for_each(&self, rows: &[Option<u32>], mut visit: impl FnMut(Option<&[u8]>)) {
+        for batch in rows.chunks(PREFETCH_BATCH) {
+            let locations: Vec<_> = batch.iter().map(|row| self.locate((*row)?)).collect();
+            for (chunk, position) in locations.iter().flatten() {
+                prefetch(&chunk.ends[position.saturating_sub(1)..=*position]);
+            }
+            for (chunk, position) in locations.iter().flatten() {
+                prefetch(&chunk.bytes[chunk.byte_range(*position)]);
+            }
+            for location in locations {
+                visit(location.map(|(chunk, position)| &chunk.bytes[chunk.byte_range(position)]));
+            }
+        }
+    }
+
+    fn locate(&self, row: u32) -> Option<(&Chunk, usize)> {
+        let (_, chunk) = &self.chunks[self.find_chunk(row).ok()?];
+        Some((chunk, chunk.find(row).ok()?))
     }
 
     /// Adds or replaces the entry of `row`.
@@ -45,8 +66,11 @@ impl Table {
     }
 
     fn find_chunk(&self, row: u32) -> Result<usize, usize> {
-        self.chunks
-            .binary_search_by_key(&(row / CHUNK_ROWS), |(number, _)| *number)
+        let wanted = row / CHUNK_ROWS;
+        match self.chunks.get(wanted as usize) {
+            Some((number, _)) if *number == wanted => Ok(wanted as usize),
+            _ => self.chunks.binary_search_by_key(&wanted, |(number, _)| *number),
+        }
     }
 
     /// Estimates the allocated memory.

@@ -27,7 +27,7 @@ fn assert_matches_records(values: &DocValues, records: &BTreeMap<u64, Attributes
         assert_eq!(values.id(*key), Some(key.to_string().as_str()));
         for name in NAMES {
             let expected = canonicalize(record.get(name).cloned().unwrap_or_default());
-            match values.value(*key, name) {
+            match values.values(&values.batch(&[*key]), name).remove(0) {
                 DocValue::Known(value) => assert_eq!(value, expected),
                 DocValue::Unknown => assert!(expected.encoded_len() > MAX_STRING_BYTES, "{expected:?}"),
             }
@@ -96,7 +96,12 @@ fn values_are_the_same_whether_written_before_or_after_the_first_use() {
         let mut index = AttributeIndex::default();
         for key in [1, 2] {
             index.insert(key, &record);
-            assert_eq!(index.doc_values(["a"]).value(key, "a"), expected, "{key} {record:?}");
+            let values = index.doc_values(["a"]);
+            assert_eq!(
+                values.values(&values.batch(&[key]), "a")[0],
+                expected,
+                "{key} {record:?}"
+            );
         }
     }
 }

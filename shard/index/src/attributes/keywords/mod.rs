@@ -18,6 +18,7 @@ use roaring::{MultiOps, RoaringBitmap};
 use self::forward::ForwardIndex;
 pub use self::scores::KeywordScores;
 pub(super) use self::word_index::WordIndex;
+use super::posting::all_rows;
 use super::{AttributeIndex, Selection};
 
 /// The rows in which a term matches in the same way. Their scores differ only by the lengths of their texts.
@@ -49,9 +50,11 @@ impl AttributeIndex {
             statistics.fallback_frequencies.push(fallback_frequency);
         }
 
+        // Few rows are outside the scope, so subtracting them is faster than counting the others.
+        let excluded = all_rows(self.keys.len()) - scope;
         for attribute in &query.attributes {
             let words = self.columns.get(&attribute.name).map(|column| &column.texts.words);
-            let (texts, tokens) = words.map_or((0, 0), |words| words.count_texts_and_tokens(scope));
+            let (texts, tokens) = words.map_or((0, 0), |words| words.count_texts_and_tokens(&excluded));
             statistics.text_counts.push(texts);
             statistics.token_counts.push(tokens);
         }
@@ -63,11 +66,7 @@ impl AttributeIndex {
     pub fn keyword_scores(&self, query: &KeywordQuery, eligible: Option<&Selection>) -> KeywordScores {
         let scope = eligible.map_or(&self.live_rows, |selection| &selection.rows);
         let terms = query.terms.iter().map(|term| self.postings(query, term, scope));
-        KeywordScores {
-            scores: accumulator::score_rows(&Bm25::new(query), terms.collect()),
-            keys: self.keys.clone(),
-            generation: self.generation,
-        }
+        KeywordScores::new(self, accumulator::score_rows(&Bm25::new(query), terms.collect()))
     }
 
     /// Returns the records that match at least one term, regardless of their scores.

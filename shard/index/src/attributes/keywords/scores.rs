@@ -4,21 +4,42 @@ use std::ops::RangeBounds;
 
 use roaring::RoaringBitmap;
 
-use crate::AllowList;
-use crate::attributes::Selection;
 use crate::attributes::keys::Keys;
+use crate::attributes::{AttributeIndex, RowBatch, Selection};
+
+/// A lookup searches the matches among this many consecutive rows.
+const BUCKET_ROWS: usize = if cfg!(test) { 4 } else { 256 };
 
 /// A snapshot of the records that match a keyword query, with their scores. Like a [`Selection`], it holds no lock.
 #[derive(Clone)]
 pub struct KeywordScores {
     /// The matching rows in ascending order, with their scores.
-    pub(super) scores: Vec<(u32, f32)>,
-    pub(super) keys: Keys,
+    scores: Vec<(u32, f32)>,
+    /// The position in `scores` at which each bucket of rows begins, followed by the number of matches.
+    bucket_starts: Vec<u32>,
+    keys: Keys,
     /// Identifies the numbering of the rows.
-    pub(super) generation: u64,
+    generation: u64,
 }
 
 impl KeywordScores {
+    /// `scores` must be in ascending order of row.
+    pub(super) fn new(index: &AttributeIndex, scores: Vec<(u32, f32)>) -> Self {
+        let mut bucket_starts = vec![0; index.keys.len().div_ceil(BUCKET_ROWS) + 1];
+        for (end, (row, _)) in (1..).zip(&scores) {
+            bucket_starts[*row as usize / BUCKET_ROWS + 1] = end;
+        }
+        // An empty bucket ends where it begins.
+        for bucket in 1..bucket_starts.len() {
+            bucket_starts[bucket] = bucket_starts[bucket].max(bucket_starts[bucket - 1]);
+        }
+        Self {
+            scores,
+            bucket_starts,
+            keys: index.keys.clone(),
+            generation: index.generation,
+        }
+    }
     /// Returns the number of matching records.
     pub fn len(&self) -> usize {
         self.scores.len()
@@ -31,9 +52,19 @@ impl KeywordScores {
 
     /// Returns the score of a record, or `None` if it does not match.
     pub fn get(&self, key: u64) -> Option<f32> {
-        let row = self.keys.row_of(key)?;
-        let position = self.scores.binary_search_by_key(&row, |(row, _)| *row).ok()?;
-        Some(self.scores[position].1)
+        self.score_of_row(self.keys.row_of(key)?)
+    }
+
+    /// Returns the score of each record in `batch`, or `None` if it does not match.
+    pub fn get_batch(&self, batch: &RowBatch) -> Vec<Option<f32>> {
+        batch.rows.iter().map(|row| self.score_of_row((*row)?)).collect()
+    }
+
+    fn score_of_row(&self, row: u32) -> Option<f32> {
+        let &[start, end] = self.bucket_starts.get(row as usize / BUCKET_ROWS..)?.first_chunk()?;
+        let bucket = &self.scores[start as usize..end as usize];
+        let position = bucket.binary_search_by_key(&row, |(row, _)| *row).ok()?;
+        Some(bucket[position].1)
     }
 
     /// Iterates over the keys in ascending order, with their scores.
@@ -65,21 +96,5 @@ impl KeywordScores {
     pub fn nth_best(&self, n: usize) -> Option<f32> {
         let mut scores: Vec<f32> = self.scores.iter().map(|(_, score)| *score).collect();
         (n < scores.len()).then(|| *scores.select_nth_unstable_by(n, |a, b| b.total_cmp(a)).1)
-    }
-
-    /// Returns the scores of the records in `selection`, which may have been made at a different time.
-    pub fn within(&self, selection: &Selection) -> Self {
-        let is_selected = |(row, _): &(u32, f32)| {
-            if selection.generation == self.generation {
-                selection.rows.contains(*row)
-            } else {
-                selection.contains(self.keys.key(*row))
-            }
-        };
-        Self {
-            scores: self.scores.iter().copied().filter(is_selected).collect(),
-            keys: self.keys.clone(),
-            generation: self.generation,
-        }
     }
 }

@@ -86,8 +86,8 @@ fn check_query(index: &AttributeIndex, records: &[Record], query: &KeywordQuery)
         assert_eq!(scores.max_in(..third), scores.nth_best(best.len()));
         assert!(
             scores
-                .within(&best)
                 .iter()
+                .filter(|(_, score)| *score >= third)
                 .eq(index.keyword_scores(query, Some(&best)).iter())
         );
     }

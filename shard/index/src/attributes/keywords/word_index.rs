@@ -11,7 +11,7 @@ use roaring::{MultiOps, RoaringBitmap};
 use super::forward::ForwardIndex;
 use super::sequence::{self, PhrasePattern};
 use crate::attributes::dictionary::{Dictionary, Rows, union};
-use crate::simd::int8::prefetch;
+use crate::simd::int8::{PREFETCH_BATCH, prefetch};
 
 /// Lists the rows that have at least one token.
 const HAS_TEXT_KEY: [u8; 1] = [0xfd];
@@ -20,8 +20,6 @@ const HAS_TEXT_KEY: [u8; 1] = [0xfd];
 const LENGTH_MARKER: u8 = 0xfe;
 /// The key `[FREQUENCY_MARKER, word, FREQUENCY_MARKER, n]` lists the rows that have a word `n` times, for `n` above 1.
 const FREQUENCY_MARKER: u8 = 0xff;
-/// The number of token sequences that are loaded into the CPU cache together, so that their cache misses overlap.
-const PREFETCH_ROWS: usize = 64;
 /// The number of bytes to load from the start of each sequence.
 const PREFETCH_BYTES: usize = 64;
 
@@ -69,9 +67,12 @@ impl WordIndex {
         rows.unwrap_or_default()
     }
 
-    /// Returns the number of rows in `scope` that have text, and the total number of their tokens.
-    pub(super) fn count_texts_and_tokens(&self, scope: &RoaringBitmap) -> (u64, u64) {
-        let count = |key: &[u8]| self.dictionary.get(key).map_or(0, |rows| rows.intersection_len(scope));
+    /// Returns the number of rows that have text and are not `excluded`, and the total number of their tokens.
+    pub(super) fn count_texts_and_tokens(&self, excluded: &RoaringBitmap) -> (u64, u64) {
+        let count = |key: &[u8]| {
+            let rows = self.dictionary.get(key);
+            rows.map_or(0, |rows| rows.len() - rows.intersection_len(excluded))
+        };
         let texts = count(&HAS_TEXT_KEY);
         let additional_tokens: u64 = (0..u16::BITS as u8)
             .map(|bit| count(&[LENGTH_MARKER, bit]) << bit)
@@ -148,9 +149,9 @@ impl WordIndex {
         let pattern = PhrasePattern::new(phrase);
         let mut entries = candidates.iter().filter_map(|row| self.forward.get(row)).peekable();
         let mut rows = Vec::new();
-        let mut batch = Vec::with_capacity(PREFETCH_ROWS);
+        let mut batch = Vec::with_capacity(PREFETCH_BATCH);
         while entries.peek().is_some() {
-            batch.extend(entries.by_ref().take(PREFETCH_ROWS));
+            batch.extend(entries.by_ref().take(PREFETCH_BATCH));
             for entry in &batch {
                 prefetch(&entry.sequence[..entry.sequence.len().min(PREFETCH_BYTES)]);
             }
