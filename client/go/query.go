@@ -63,7 +63,7 @@ type Query struct {
 
 	// IncludeTotal returns the size of the result set in [Page.Total]. The result set consists of the best hits after
 	// Filter, MinScore, MinRelevance and GroupBy, up to MaxTotal. If neither minimum is set and the model is
-	// calibrated, MinRelevance is 0.5. Facets and OrderBy imply IncludeTotal.
+	// calibrated, MinRelevance is 0.5, except for keywords alone. Facets and OrderBy imply IncludeTotal.
 	IncludeTotal bool
 	// Facets has up to 16 facets of the result set.
 	Facets []Facet

@@ -3518,7 +3518,7 @@ export interface components {
             include_thumbnail?: boolean;
             /**
              * @description Returns the size of the result set: the best hits, up to `max_total`. With this option, `facets` or `order_by`,
-             *     `min_relevance` defaults to 0.5 if the model is calibrated.
+             *     `min_relevance` defaults to 0.5 in a calibrated semantic search.
              * @default false
              */
             include_total?: boolean;

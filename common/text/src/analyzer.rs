@@ -168,7 +168,7 @@ impl<'a> TokenizedQuery<'a> {
                 // Stemmers need the accents.
                 self.alternatives.push(Alternative {
                     positions: self.tokens.len()..self.tokens.len() + 1,
-                    text: lowercase(&clause.text[token.span.clone()]),
+                    text: lowercase(token.original),
                 });
                 self.tokens.push(Token {
                     span: clause.span.start + token.span.start..clause.span.start + token.span.end,

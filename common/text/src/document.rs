@@ -106,9 +106,16 @@ impl<'a> Document<'a> {
         }
         for token in tokens {
             if token.class == Class::Letters {
-                for key in derived_keys(&source[token.span.clone()], &token.text) {
+                for key in derived_keys(token.original, &token.text) {
                     self.keys.push(occurrence(key.into(), token.span.clone()));
                 }
+            }
+            // This lets "USB 3" match "USB 3.0".
+            if token.class == Class::Decimal
+                && let Some((integer, _)) = token.text.split_once('.')
+            {
+                let key = integer.to_owned();
+                self.keys.push(occurrence(key.into(), token.span.clone()));
             }
             self.keys.push(occurrence(token.text.clone(), token.span.clone()));
             self.tokens.push(occurrence(token.text, token.span));

@@ -65,11 +65,22 @@ impl TermExpander {
         let mut variants: Vec<_> = term.alternatives.iter().map(parse).collect();
 
         let mut stems = Vec::new();
+        let mut abbreviations = Vec::new();
         for phrase in variants.iter().chain([&exact]) {
             stems.extend(languages::stemmers(languages).filter_map(|stemmer| StemmedPhrase::new(phrase, stemmer)));
+            if let [word] = &phrase[..] {
+                abbreviations.extend(languages::inflect_abbreviation(languages, word));
+            }
         }
+        variants.extend(abbreviations.into_iter().map(|word| vec![word]));
 
         let tokens = tokenizer::split(&term.text);
+        // File names often replace a decimal point, as in "cable-1-5m.jpg".
+        if tokens.iter().any(|token| token.class == Class::Decimal) {
+            let parts = tokens.iter().flat_map(|token| token.text.split('.'));
+            variants.push(parts.map(str::to_owned).collect());
+        }
+
         let mut joined = Vec::new();
         if tokens.iter().any(|token| token.class != Class::Unspaced) {
             joined.push(spellings::remove_separators(&tokens));
@@ -104,7 +115,7 @@ impl TermExpander {
         }
     }
 
-    /// Returns the value that an integer attribute must have to match, if the term is a number.
+    /// Returns the value that an integer attribute or a list member must have to match, if the term is a number.
     pub fn integer(&self) -> Option<i64> {
         match &self.exact[..] {
             [token] => token.parse().ok(),

@@ -73,6 +73,21 @@ pub(crate) fn stemmers(languages: &[String]) -> impl Iterator<Item = Stemmer> {
     languages.iter().filter_map(|code| algorithm(code)).map(Stemmer::create)
 }
 
+/// Returns the English plural of an abbreviation such as "tv" or "cpu", or the singular of such a plural. The Snowball
+/// stemmer misses these, because it keeps the final "s" of a word without vowels, and after a "u".
+pub(crate) fn inflect_abbreviation(languages: &[String], word: &str) -> Option<String> {
+    let singular = word.strip_suffix('s').unwrap_or(word);
+    let initials = singular.strip_suffix('u').unwrap_or(singular);
+    let is_consonant = |c: char| c.is_ascii_lowercase() && !"aeiouy".contains(c);
+    let is_abbreviation = initials.len() > 1 && initials.chars().all(is_consonant) && !singular.ends_with('s');
+    if !is_abbreviation || !languages.iter().any(|code| code == "en") {
+        return None;
+    }
+
+    let ending = if word == singular { "s" } else { "" };
+    Some(format!("{singular}{ending}"))
+}
+
 /// Whether one of the languages writes compounds as one word.
 pub(crate) fn has_compounds(languages: &[String]) -> bool {
     languages

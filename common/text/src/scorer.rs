@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 
 use omma_common::attribute_keys::{ID_ATTRIBUTE, string_values};
 use omma_common::file_attributes::Attributes;
+use omma_proto::attributes::exact_integer;
 use omma_proto::internal::v1::{KeywordAttribute, KeywordQuery};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{TermScore, TextMatch, TextMatchKind};
@@ -120,8 +121,12 @@ impl<'a> Scorer<'a> {
             if attribute.name == ID_ATTRIBUTE {
                 matches.extend(self.match_document(attribute, &Document::new(id)));
             } else if let Some(value) = values.get(&attribute.name) {
-                matches.extend(match value.kind {
-                    Some(Kind::IntegerValue(integer)) => self.match_integer(attribute, integer),
+                matches.extend(match &value.kind {
+                    Some(Kind::IntegerValue(integer)) => self.match_integers(attribute, &[*integer]),
+                    Some(Kind::NumberListValue(list)) => {
+                        let integers: Vec<i64> = list.values.iter().copied().filter_map(exact_integer).collect();
+                        self.match_integers(attribute, &integers)
+                    }
                     _ => self.match_document(attribute, &Document::new(string_values(value))),
                 });
             }
@@ -153,11 +158,12 @@ impl<'a> Scorer<'a> {
         matches
     }
 
-    fn match_integer<'b>(&'b self, attribute: &'b KeywordAttribute, value: i64) -> Vec<LocatedMatch<'b>> {
+    fn match_integers<'b>(&'b self, attribute: &'b KeywordAttribute, values: &[i64]) -> Vec<LocatedMatch<'b>> {
         let terms = self.query.terms.iter().zip(&self.expanders);
         terms
-            .filter(|(_, expander)| expander.integer() == Some(value))
-            .map(|(term, _)| LocatedMatch {
+            .filter_map(|(term, expander)| Some((term, expander.integer()?)))
+            .filter(|(_, value)| values.contains(value))
+            .map(|(term, value)| LocatedMatch {
                 term_match: TermMatch {
                     term,
                     attribute,

@@ -9,7 +9,7 @@ pub(crate) const MAX_SPLITS: usize = 2;
 const MAX_SPLIT_CHARS: usize = 24;
 /// A term with fewer characters is not split.
 const MIN_SPLIT_CHARS: usize = 4;
-/// A number with this many digits is the same however they are grouped. In shorter numbers, such as 1.5 and 15, only
+/// A number with this many digits is the same however they are grouped. In shorter numbers, such as 1/5 and 15, only
 /// a thousands separator is optional.
 const MIN_REGROUPED_DIGITS: usize = 6;
 /// The widths to which numbers are padded with zeros.
@@ -26,7 +26,7 @@ fn is_optional_separator(total_digits: usize, trailing_digits: usize) -> bool {
     total_digits >= MIN_REGROUPED_DIGITS || trailing_digits == 3
 }
 
-/// Joins adjacent words, and adjacent numbers unless that changes their meaning: "KX-TG 1.5" gives "kxtg", "1" and "5".
+/// Joins adjacent words, and adjacent numbers unless that changes their meaning: "KX-TG 1/5" gives "kxtg", "1" and "5".
 pub(crate) fn remove_separators(tokens: &[Token]) -> Phrase {
     let mut phrase = Vec::new();
     for run in tokens.chunk_by(|a, b| a.class == b.class) {
@@ -34,7 +34,7 @@ pub(crate) fn remove_separators(tokens: &[Token]) -> Phrase {
         let groups = run.chunk_by(|_, next| match next.class {
             Class::Letters | Class::Hexadecimal => true,
             Class::Digits => is_optional_separator(length, next.text.len()),
-            Class::Unspaced => false,
+            Class::Decimal | Class::Unspaced => false,
         });
         phrase.extend(groups.map(concatenate));
     }
@@ -83,6 +83,10 @@ fn split_token(token: &str, start: usize, max_splits: usize, vocabulary: &impl V
 }
 
 fn can_split_at(token: &str, offset: usize) -> bool {
+    // 12.5 is not "1 2.5".
+    if token.contains('.') {
+        return false;
+    }
     if is_number(token) {
         return is_optional_separator(token.len(), token.len() - offset);
     }

@@ -7,7 +7,8 @@ use omma_common::error::ApiError;
 use omma_common::limits::{MAX_SYNONYM_BYTES, MAX_SYNONYMS_PER_SET};
 
 use crate::languages;
-use crate::tokenizer::{self, Token, exact_phrase};
+use crate::normalize::lowercase;
+use crate::tokenizer::{self, Class, Token, exact_phrase};
 
 const COMMAS: [char; 4] = [',', '，', '、', '،'];
 /// The maximum length of one word or phrase of a set.
@@ -63,9 +64,9 @@ pub(crate) fn find(sets: &[String], languages: &[String], query: &[Token]) -> Ve
             let is_member = |window: &[Word]| window.iter().zip(&words).all(|(a, b)| a.is_form_of(b, languages));
             if let Some(start) = query_words.windows(words.len()).position(is_member) {
                 let remaining = MAX_QUERY_SYNONYMS - alternatives.len();
-                alternatives.extend(members.iter().take(remaining).map(|synonym| Alternative {
+                alternatives.extend(spellings(&members).into_iter().take(remaining).map(|text| Alternative {
                     positions: start..start + member.len(),
-                    text: exact_phrase(synonym).join(" "),
+                    text,
                 }));
             }
         }
@@ -73,10 +74,25 @@ pub(crate) fn find(sets: &[String], languages: &[String], query: &[Token]) -> Ve
     alternatives
 }
 
+/// Returns the normalized members of a set, followed by its single words with their accents, which stemmers need.
+fn spellings(members: &[Vec<Token<'_>>]) -> Vec<String> {
+    let mut spellings: Vec<String> = members.iter().map(|member| exact_phrase(member).join(" ")).collect();
+    for member in members {
+        if let [word] = member.as_slice()
+            && word.class == Class::Letters
+            && !word.original.is_ascii()
+        {
+            spellings.push(lowercase(word.original));
+        }
+    }
+    spellings
+}
+
 /// A token that is stemmed at most once, however often it is compared.
 struct Word<'a> {
     text: &'a str,
-    /// One stem for each language.
+    original: &'a str,
+    /// Two stems for each language: without and with the word's accents.
     stems: OnceCell<Vec<String>>,
 }
 
@@ -84,6 +100,7 @@ impl<'a> Word<'a> {
     fn new(token: &'a Token<'_>) -> Self {
         Self {
             text: &token.text,
+            original: token.original,
             stems: OnceCell::new(),
         }
     }
@@ -99,9 +116,9 @@ impl<'a> Word<'a> {
 
     fn stems(&self, languages: &[String]) -> &[String] {
         self.stems.get_or_init(|| {
-            let stemmers = languages::stemmers(languages);
-            stemmers
-                .map(|stemmer| stemmer.stem(self.text).into_owned())
+            let accented = lowercase(self.original);
+            languages::stemmers(languages)
+                .flat_map(|stemmer| [self.text, accented.as_str()].map(|word| stemmer.stem(word).into_owned()))
                 .collect::<Vec<_>>()
         })
     }

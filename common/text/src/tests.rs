@@ -1,7 +1,7 @@
 //! Tests analysis and scoring through the crate's public interface.
 
 use omma_common::file_attributes::Attributes;
-use omma_proto::attributes::{string, strings};
+use omma_proto::attributes::{integer, numbers, string, strings};
 use omma_proto::internal::v1::{KeywordQuery, KeywordStatistics};
 use omma_proto::v1::TextMatchKind;
 use proptest::prelude::*;
@@ -15,7 +15,7 @@ fn owned(texts: &[&str]) -> Vec<String> {
 }
 
 fn analyzer(language: &str) -> QueryAnalyzer {
-    let synonyms = owned(&["sofa, couch", "tv, television set"]);
+    let synonyms = owned(&["sofa, couch", "tv, television set", "красный, багровый"]);
     QueryAnalyzer::new(&owned(&[language]), &synonyms, searched_attributes(&[], &[]))
 }
 
@@ -53,6 +53,8 @@ fn tokens_are_split_and_normalized() {
         ("हिन्दी தமிழ்நாடு ❤\u{fe0f}", "हिन्दी தமிழ்நாடு"),
         (UUID, "cd613e30 d8f1 4adf 91b7 584a4265b1f5 jpeg"),
         ("\u{ac7}a -\u{ac7}b \u{600}12", "a b 12"),
+        ("Acme×Nord 2*3 4* хлеб", "acme x nord 2 x 3 4 хлеб"),
+        ("0,5L 1½ 3.7.2019 1,000", "0.5 l 1 1 2 3 7 2019 1 000"),
         ("-- ", ""),
     ] {
         assert_eq!(tokenize(text).join(" "), tokens);
@@ -77,6 +79,15 @@ fn variants_match_in_both_directions() {
         ("en", "KX-TG6700B", "kxtg6700b"),
         ("en", "DSC00417", "dsc_417"),
         ("en", "64 GB", "64gb"),
+        ("en", "M8×10", "M8x10"),
+        ("en", "120 × 180", "120*180"),
+        ("ru", "120\u{445}180", "120x180"),
+        ("en", "0.5L", "0,5 l"),
+        ("en", "1/2", "½"),
+        ("en", "1 3/4in", "1¾in"),
+        ("en", "tv", "TVs"),
+        ("en", "PC", "pcs"),
+        ("en", "GPU", "GPUs"),
         ("en", "sofas", "couches"),
         ("en", "TV", "television sets"),
         ("en", "٤٧١١", "4711"),
@@ -87,6 +98,7 @@ fn variants_match_in_both_directions() {
         ("es", "habitación", "habitaciones"),
         ("fr", "chevaux", "cheval"),
         ("ru", "красный", "красная"),
+        ("ru", "багровой", "красная"),
     ] {
         let scores = [score(language, a, b), score(language, b, a)];
         assert!(scores.iter().all(|score| *score > 0.5), "{a}, {b}: {scores:?}");
@@ -98,6 +110,8 @@ fn words_match_inside_longer_texts() {
     let page = format!("{} kettle", "word ".repeat(3000));
     for (language, text, title) in [
         ("en", "oberdorf", "BirthdayPartyOberdorf"),
+        ("en", "usb 3", "USB 3.0"),
+        ("en", "1.5m", "cable-1-5m.jpg"),
         ("en", "417", "DSC00417"),
         ("en", "\"photosynthesis\"", "photo-\nsynthesis"),
         ("en", "\"photosynthesis\"", "photo\u{ad}\nsynthesis"),
@@ -121,6 +135,13 @@ fn different_words_do_not_match() {
         ("1.5", "15"),
         ("1.5", "1.005"),
         ("2019", "20.19"),
+        ("5l", "0.5L"),
+        ("5l", "5,5 l"),
+        ("12.5", "1 2.5"),
+        ("12", "½"),
+        ("1/2", "1.2"),
+        ("xs", "x"),
+        ("css", "cs"),
         ("A4", UUID),
         ("car", "cardigan"),
         ("stop", "women's top"),
@@ -138,6 +159,7 @@ fn different_words_do_not_match() {
 fn closer_matches_score_higher() {
     for (text, better, worse) in [
         ("M8x10", "Bolt M8x10", "Bolt M10x8"),
+        ("M8x10", "Bolt M8×10", "Bolt M10×8"),
         ("AB-12-34", "AB-12-34", "AB-34-12"),
         ("cable 1.5 m", "Cable 1.5 m", "Cable 5.1 m"),
         ("10 x 20", "Frame 10 x 20", "Frame 20 x 10"),
@@ -202,6 +224,15 @@ fn rare_terms_and_weighted_attributes_count_more() {
     .map(|(name, text)| scorer.score_image("", &attribute(name, text)).unwrap().score);
     assert!(scores.is_sorted_by(|a, b| a > b), "{scores:?}");
     assert_eq!(scorer.score_image("acme", &Attributes::new()), None);
+}
+
+#[test]
+fn an_integer_in_a_list_matches_like_a_single_integer() {
+    let query = analyzer("en").keywords("38").unwrap();
+    let score = |value| Scorer::new(&query).score_image("", &[("title".to_owned(), value)].into());
+    assert!(score(integer(38)).is_some());
+    assert_eq!(score(numbers([36.5, 38.0, 38.0])), score(integer(38)));
+    assert_eq!(score(numbers([38.5, 40.0])), None);
 }
 
 #[test]
@@ -289,7 +320,7 @@ fn invalid_settings_are_rejected() {
 proptest! {
     #[test]
     fn every_text_matches_itself(
-        text in "\\PC{0,40}|[a-eé0-2 \"'.猫ال-]{0,30}|[α-ω ]{9}|[ء-ي ]{9}",
+        text in "\\PC{0,40}|[a-eé0-2½×, \"'.猫ال-]{0,30}|[α-ω ]{9}|[ء-ي ]{9}",
         language in "ar|da|de|en|es|fi|fr|hu|it|nl|no|pt|ro|ru|sv|ta|tr",
     ) {
         let tokens = tokenize(&text);

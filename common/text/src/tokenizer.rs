@@ -1,8 +1,8 @@
 //! Splits text into tokens, in the same way for documents and queries.
 //!
 //! Text is segmented into grapheme clusters (Unicode Standard Annex #29). A token is a run of letters, a run of digits,
-//! or one cluster of a script without spaces. The annex's word boundaries are too coarse for file names and product
-//! codes: they keep `IMG_0417` and `beach.jpg` in one piece.
+//! a decimal number, or one cluster of a script without spaces. The annex's word boundaries are too coarse for file
+//! names and product codes: they keep `IMG_0417` and `beach.jpg` in one piece.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -19,6 +19,11 @@ pub const MAX_TOKEN_BYTES: usize = 48;
 /// The minimum number of hexadecimal digits that are taken for a hash.
 const MIN_HASH_DIGITS: usize = 16;
 const UUID_PATTERN: &[u8] = b"00000000-0000-0000-0000-000000000000";
+/// The maximum numbers of digits before and after a decimal separator. Longer groups may be thousands or years.
+const MAX_INTEGER_DIGITS: usize = 3;
+const MAX_DECIMAL_PLACES: usize = 2;
+/// Separates the numerator from the denominator in the normalized form of a character such as "½".
+const FRACTION_SLASH: char = '\u{2044}';
 const SOFT_HYPHEN: &str = "\u{ad}";
 /// Separates the parts of a Persian word.
 const ZERO_WIDTH_NON_JOINER: char = '\u{200c}';
@@ -28,6 +33,8 @@ const ZERO_WIDTH_NON_JOINER: char = '\u{200c}';
 pub(crate) enum Class {
     Letters,
     Digits,
+    /// A number such as 0.5 or 0,5, normalized to a decimal point.
+    Decimal,
     /// A script without spaces between words. Korean is included because it attaches particles to words.
     Unspaced,
     /// A hash, or a group of a UUID. It is not split, because its pieces would match short codes by chance.
@@ -38,6 +45,8 @@ pub(crate) enum Class {
 #[derive(Debug, Clone)]
 pub(crate) struct Token<'a> {
     pub(crate) text: Cow<'a, str>,
+    /// The token as it was written, with its case and accents.
+    pub(crate) original: &'a str,
     pub(crate) class: Class,
     /// The token's bytes in the original text.
     pub(crate) span: Range<usize>,
@@ -46,6 +55,10 @@ pub(crate) struct Token<'a> {
 impl Token<'_> {
     /// Whether `next` follows without a separator, and either both or neither are in a script without spaces.
     pub(crate) fn touches(&self, next: &Self) -> bool {
+        // The numbers in "1½" are separate, although no character is between them.
+        if self.class == Class::Digits && next.class == Class::Digits {
+            return false;
+        }
         self.span.end == next.span.start && (self.class == Class::Unspaced) == (next.class == Class::Unspaced)
     }
 }
@@ -86,14 +99,61 @@ pub(crate) fn split(text: &str) -> Vec<Token<'_>> {
         // Extended clusters would attach a digit or a space to a prefix such as the Arabic number sign.
         find_runs(text, text.grapheme_indices(false))
     };
-    runs.into_iter()
-        .map(|(class, span)| Token {
-            text: fold(&text[span.clone()]),
+
+    let mut tokens = Vec::with_capacity(runs.len());
+    for (class, span) in runs {
+        let token = Token {
+            text: if is_multiplication_sign(text, span.clone()) {
+                Cow::Borrowed("x")
+            } else {
+                fold(&text[span.clone()])
+            },
+            original: &text[span.clone()],
             class,
             span,
-        })
-        .filter(|token| !token.text.is_empty())
-        .collect()
+        };
+        match split_fraction(&token) {
+            Some(parts) => tokens.extend(parts),
+            None => tokens.push(token),
+        }
+    }
+    join_decimals(text, &mut tokens);
+    tokens.retain(|token| !token.text.is_empty());
+    tokens
+}
+
+/// Splits a character such as "½" into the tokens of "1/2". Spans must not overlap, so the second one is empty.
+fn split_fraction<'a>(token: &Token<'a>) -> Option<[Token<'a>; 2]> {
+    let (numerator, denominator) = token.text.split_once(FRACTION_SLASH)?;
+    let part = |digits: &str, start| Token {
+        text: digits.to_owned().into(),
+        span: start..token.span.end,
+        ..*token
+    };
+    Some([part(numerator, token.span.start), part(denominator, token.span.end)])
+}
+
+/// Moves each decimal number into its first token, and leaves the second one empty. Numbers with more than two groups,
+/// such as dates, are not decimal numbers.
+fn join_decimals<'a>(text: &'a str, tokens: &mut [Token<'a>]) {
+    let numbers = tokens.chunk_by_mut(|a, b| {
+        a.class == Class::Digits && b.class == Class::Digits && matches!(&text[a.span.end..b.span.start], "." | ",")
+    });
+    for number in numbers {
+        if let [integer, decimals] = number
+            && integer.text.len() <= MAX_INTEGER_DIGITS
+            && decimals.text.len() <= MAX_DECIMAL_PLACES
+        {
+            let span = integer.span.start..decimals.span.end;
+            *integer = Token {
+                text: format!("{}.{}", integer.text, decimals.text).into(),
+                original: &text[span.clone()],
+                class: Class::Decimal,
+                span,
+            };
+            decimals.text = Cow::Borrowed("");
+        }
+    }
 }
 
 /// Groups the grapheme clusters of `text`, which are given with their offsets, into the byte ranges of tokens.
@@ -102,6 +162,18 @@ fn find_runs<'a>(text: &str, graphemes: impl Iterator<Item = (usize, &'a str)>) 
     let mut previous_class = None;
     let mut hash_end = 0;
     for (start, grapheme) in graphemes.filter(|(_, grapheme)| *grapheme != SOFT_HYPHEN) {
+        let end = start + grapheme.len();
+        if is_multiplication_sign(text, start..end) {
+            runs.push((Class::Letters, start..end));
+            previous_class = None;
+            continue;
+        }
+        if grapheme.starts_with(is_fraction) {
+            runs.push((Class::Digits, start..end));
+            previous_class = None;
+            continue;
+        }
+
         let Some(mut class) = grapheme.chars().next().and_then(classify) else {
             previous_class = None;
             continue;
@@ -113,7 +185,6 @@ fn find_runs<'a>(text: &str, graphemes: impl Iterator<Item = (usize, &'a str)>) 
             class = Class::Hexadecimal;
         }
 
-        let end = start + grapheme.len();
         match runs.last_mut() {
             Some((_, span)) if previous_class == Some(class) && class != Class::Unspaced => span.end = end,
             _ => runs.push((class, start..end)),
@@ -121,6 +192,22 @@ fn find_runs<'a>(text: &str, graphemes: impl Iterator<Item = (usize, &'a str)>) 
         previous_class = (!grapheme.ends_with(ZERO_WIDTH_NON_JOINER)).then_some(class);
     }
     runs
+}
+
+fn is_fraction(c: char) -> bool {
+    matches!(c, '¼'..='¾' | '⅐'..='⅟' | '↉')
+}
+
+/// Whether `text[span]` stands for the "x" in a size such as "120x180".
+fn is_multiplication_sign(text: &str, span: Range<usize>) -> bool {
+    match &text[span.clone()] {
+        "×" => true,
+        // The asterisk, and the Cyrillic letter that looks like an x.
+        "*" | "\u{445}" | "\u{425}" => {
+            text[..span.start].ends_with(char::is_numeric) && text[span.end..].starts_with(char::is_numeric)
+        }
+        _ => false,
+    }
 }
 
 /// Returns the class of a character, or `None` for a separator or a combining mark.

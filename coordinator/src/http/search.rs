@@ -76,7 +76,7 @@ struct JsonQuery {
     #[serde(deserialize_with = "json::list_of::<_, _, MAX_BOOSTS>")]
     boosts: Vec<pb::Boost>,
     /// Returns the size of the result set: the best hits, up to `max_total`. With this option, `facets` or `order_by`,
-    /// `min_relevance` defaults to 0.5 if the model is calibrated.
+    /// `min_relevance` defaults to 0.5 in a calibrated semantic search.
     include_total: bool,
     /// Up to 16 facets of the result set. An attribute's name stands for its 10 most frequent values.
     #[serde(deserialize_with = "json::list_of::<_, _, MAX_SEARCH_FACETS>")]

@@ -58,7 +58,7 @@ impl QueryInputs {
         if query.keywords.is_empty() {
             inputs.add_keywords_from_targets(collection, text_weight);
         } else if text_weight > 0.0 || inputs.targets.is_empty() {
-            inputs.keywords = Keywords::new(collection, &query.keywords, KeywordSource::Explicit, text_weight);
+            inputs.add_keywords(collection, query.keywords.clone(), KeywordSource::Explicit, text_weight);
         }
         Ok(inputs)
     }
@@ -141,7 +141,15 @@ impl QueryInputs {
             return;
         }
 
-        let mut text = texts.join(" ");
+        let text = texts.join(" ");
+        let source = KeywordSource::Targets {
+            text_share: text_share(&self.targets),
+        };
+        self.add_keywords(collection, text, source, text_weight);
+    }
+
+    /// Uses the words of `text` as keywords. If it negates a word, the images with that word rank lower.
+    fn add_keywords(&mut self, collection: &Collection, mut text: String, source: KeywordSource, text_weight: f32) {
         // Negations are only recognized in English. In Portuguese, for example, "no" means "in the".
         let languages = &collection.entry.languages;
         if (languages.is_empty() || languages.iter().any(|code| code == "en"))
@@ -152,9 +160,6 @@ impl QueryInputs {
             text = negation.keywords;
         }
 
-        let source = KeywordSource::Targets {
-            text_share: text_share(&self.targets),
-        };
         self.keywords = Keywords::new(collection, &text, source, text_weight);
     }
 }

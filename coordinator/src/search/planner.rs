@@ -7,7 +7,7 @@
 use omma_common::duplicates;
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::all_of;
-use omma_proto::internal::v1::{Collapse, GroupQuery, ScoreScale};
+use omma_proto::internal::v1::{Collapse, GroupQuery};
 use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 use prost::Message;
@@ -23,7 +23,8 @@ use crate::router::GroupReader;
 use crate::validate::{self, QueryTarget, ResultSetOptions, filter};
 
 /// The minimum relevance of a result set if the query sets no minimum. Vector search gives every image a score, so
-/// without a minimum, totals and facets would mostly count unrelated images.
+/// without a minimum, totals and facets would mostly count unrelated images. A search without a semantic part
+/// returns only matches, so it needs no minimum.
 const DEFAULT_RESULT_SET_RELEVANCE: f32 = 0.5;
 
 /// Validates a query, encodes its targets, and builds its plan. `path` is the query's location in the request.
@@ -148,6 +149,7 @@ impl QueryOptions {
         hybrid_plan: &mut HybridPlan<'_>,
     ) -> Result<QueryStages, ApiError> {
         let is_crop = targets.iter().any(|target| target.crop.is_some());
+        let threshold = self.threshold(path, hybrid_plan)?;
         let plan = &mut hybrid_plan.plan;
         Ok(QueryStages {
             drop_hidden: DropHidden::new(self.include_hidden, self.filter.as_ref()),
@@ -157,7 +159,7 @@ impl QueryOptions {
                 hybrid_plan.with_regions,
                 is_crop,
             ),
-            threshold: self.threshold(path, plan.scale)?,
+            threshold,
             diversify: hybrid_plan
                 .primary_field
                 .and_then(|field| Diversify::new(field, self.k, self.diversity)),
@@ -165,9 +167,12 @@ impl QueryOptions {
     }
 
     /// Returns the minimum scores of the hits, or `None` if there is no minimum.
-    fn threshold(&self, path: &str, scale: Option<ScoreScale>) -> Result<Option<Threshold>, ApiError> {
+    fn threshold(&self, path: &str, hybrid_plan: &HybridPlan<'_>) -> Result<Option<Threshold>, ApiError> {
+        let scale = hybrid_plan.plan.scale;
+        let is_semantic = !hybrid_plan.encodings.is_empty();
+        let needs_minimum = is_semantic && self.result_set.is_some();
         let min_relevance = match (self.min_score, self.min_relevance) {
-            (None, None) if self.result_set.is_some() && scale.is_some() => Some(DEFAULT_RESULT_SET_RELEVANCE),
+            (None, None) if needs_minimum && scale.is_some() => Some(DEFAULT_RESULT_SET_RELEVANCE),
             (None, None) => return Ok(None),
             _ => self.min_relevance,
         };

@@ -117,6 +117,25 @@ async fn later_pages_keep_the_statistics_of_the_first_page() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_total_keeps_partial_keyword_matches_unless_a_minimum_is_set() -> Result<()> {
+    let cluster = Cluster::shared().await?;
+    let catalog = Catalog::new(&cluster, "bm25-total").await?;
+    for (text, min_relevance, expected_count) in [
+        ("teapot boots", None, 2),
+        ("teapot without silk", None, 2),
+        ("teapot boots", Some(0.9), 0),
+    ] {
+        let query = Query {
+            include_total: true,
+            min_relevance,
+            ..keywords(text, 9)
+        };
+        assert_eq!(catalog.hits(query).await?.len(), expected_count, "{text}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn keywords_and_exclusions_work_alone_and_with_an_embedding() -> Result<()> {
     let cluster = Cluster::shared().await?;
     let catalog = Catalog::new(&cluster, "bm25-syntax").await?;
@@ -132,6 +151,7 @@ async fn keywords_and_exclusions_work_alone_and_with_an_embedding() -> Result<()
         (keywords("?", 9), ""),
         (query::text("-kettles -red", 9), "57"),
         (query::text("teapot without red", 9), "54"),
+        (keywords("teapot without red", 9), "54"),
         (with_embedding("toaster"), "70"),
         (with_embedding("-kettle"), "45"),
     ] {

@@ -17,7 +17,7 @@ const HEADING: &str = "Total, facets and sorting";
 pub(super) struct ResultSetArgs {
     /// Count the matches.
     ///
-    /// With --total, --facet or --order-by, --min-relevance defaults to 0.5.
+    /// With --total, --facet or --order-by, --min-relevance defaults to 0.5, except for keywords alone.
     #[arg(long, help_heading = HEADING)]
     total: bool,
     /// Count the matches for each value of an attribute, or in numeric ranges, as in "price=50,100". May be repeated.

@@ -193,7 +193,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         - `after`: `Hits.next_page` of the previous page of the same query. Pagination is limited to 10,000 hits.
 
         The following options work on the *result set*: the best `max_total` hits (default: 1000, at most 10,000), after
-        `filter` and `group_by`. With them, `min_relevance` defaults to 0.5 if the model is calibrated.
+        `filter` and `group_by`. With them, `min_relevance` defaults to 0.5 in a calibrated semantic search.
 
         - `include_total`: return the size of the result set in `Hits.total`.
         - `facets`: count the result set by attributes, such as `["brand", omma.Facet("price", boundaries=[50, 100])]`.

@@ -30,6 +30,8 @@ const MAX_ATTRIBUTES_PER_REQUEST = 16;
 const MAX_CUSTOM_ATTRIBUTES = 11;
 const MAX_ATTRIBUTES_IN_HINT = 12;
 const MAX_VISIBLE_FACETS = 7;
+/** The smallest integer that is taken for a code instead of a quantity. The shortest barcodes have eight digits. */
+const MIN_NUMERIC_CODE = 10_000_000;
 
 /** @param {Rest.Value} value */
 const getTimestamp = (value) => /** @type {{ time?: string }} */ (value).time;
@@ -89,6 +91,32 @@ function removeAttribute(filter, name) {
 }
 
 /**
+ * Whether no two images share a value, as with a SKU or a barcode. Quantities such as prices are not identifiers,
+ * because their ranges are useful even then.
+ * @param {Rest.ValueCount[]} values
+ */
+function isIdentifier(values) {
+  /** @param {Rest.Value} value */
+  const isCode = (value) => typeof value === 'string' || (Number.isInteger(value) && Number(value) >= MIN_NUMERIC_CODE);
+  return values.length > 0 && values.every(({ value, image_count: count }) => count === 1 && isCode(value));
+}
+
+/**
+ * Selects the custom attributes to load. If there are too many, identifiers are dropped first.
+ * @param {string} collection
+ * @param {string[]} names
+ */
+async function selectCustomAttributes(collection, names) {
+  if (names.length <= MAX_CUSTOM_ATTRIBUTES) return names;
+
+  const candidates = names.slice(0, MAX_ATTRIBUTES_PER_REQUEST);
+  const counts = await countValues(collection, candidates, MAX_SUGGESTIONS).catch(() => undefined);
+  const identifiers = candidates.filter((name) => isIdentifier(counts?.[name]?.values ?? []));
+  const others = names.filter((name) => !identifiers.includes(name));
+  return [...others, ...identifiers].slice(0, MAX_CUSTOM_ATTRIBUTES);
+}
+
+/**
  * Loads the most frequent values for each facet. The facets are the collection's computed fields, and the attributes
  * found on the sample images `ids`. A facet's counts ignore the filter's conditions on that facet, so that the user can
  * still select its other values.
@@ -103,7 +131,8 @@ async function loadFacets(collection, ids, state) {
   const computedNames = collection.fields.flatMap(({ name, kind, attributes = [] }) =>
     kind === 'keywords' ? [name] : attributes.filter((item) => /\.(label|cluster)$/.test(item)),
   );
-  const customNames = [...new Set(details.flatMap((item) => Object.keys(item.custom)))].slice(0, MAX_CUSTOM_ATTRIBUTES);
+  const sampledNames = new Set(details.flatMap((item) => Object.keys(item.custom)));
+  const customNames = await selectCustomAttributes(collection.name, [...sampledNames]);
   const metadataNames = FILE_FACETS.filter((name) => details.some(({ all }) => name in all));
   const names = [
     ...new Set([
@@ -329,9 +358,8 @@ function suggestConditions({ name, values: allValues = [], inResults }, filter, 
   }
 
   const first = values[0]?.value;
-  const topCount = allValues[0]?.image_count;
   const hasNoAlternatives = values.length < 2 && !filter;
-  const looksLikeIdentifier = topCount === 1 && typeof first === 'string' && !FILE_FACETS.includes(name);
+  const looksLikeIdentifier = isIdentifier(allValues) && !FILE_FACETS.includes(name);
   if (!values.length || hasNoAlternatives || looksLikeIdentifier) return [];
 
   if (name === 'year' && typeof first === 'number') {

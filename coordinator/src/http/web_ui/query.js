@@ -247,7 +247,11 @@ export async function fetchResults(state, signal) {
 export async function fetchFacetCounts(state, facets) {
   const { hits } = state.results;
   const hasOnlyPoorMatches = hits.length > 0 && !hits.some(isGoodMatch);
-  const response = await fetchHits(state, { k: 1, facets, ...(hasOnlyPoorMatches && { min_score: -1 }) });
+  // The server has no default minimum if it searches by keywords alone.
+  const isCalibrated = hits.some(({ relevance }) => relevance !== undefined);
+  const goodMatchMinimum = isCalibrated && !state.query ? { min_relevance: MIN_GOOD_MATCH_RELEVANCE } : {};
+  const minimum = hasOnlyPoorMatches ? { min_score: -1 } : goodMatchMinimum;
+  const response = await fetchHits(state, { k: 1, facets, ...minimum });
   return response.facets ?? [];
 }
 

@@ -11,7 +11,10 @@ const CREATE_COLLECTION: &str = "(async () => {
     const images = Array.from({ length: 16 }, (_, i) => ({
         id: `${i}`,
         embedding: i < 15 ? embedding : embedding.map((value) => -value),
-        attributes: { brand: i < 4 ? 'Zenith' : 'acme', price: 10 * i, sizes: [i, 40 + i] },
+        attributes: {
+            brand: i < 4 ? 'Zenith' : 'acme', price: 10 * i, sizes: [i, 40 + i], ean: 4006381333900 + i,
+            ...Object.fromEntries(Array.from({ length: 9 }, (_, n) => [`code${n}`, `D-${i}`])),
+        },
     }));
     await createCollection('shop');
     await fetchJson('v1/collections/shop/images', jsonPost({ images }));
@@ -33,6 +36,8 @@ const FILTER_STEPS: &[(&str, &str)] = &[
         "0",
         "facet('price') === 'less than 40:3,40 to 70:4,80 to 100:3,at least 110:4'",
     ),
+    // Identifiers are not facets, and do not displace the attributes after them.
+    ("0", "!facet('ean') && !facet('code0') && facet('sizes') !== ''"),
     // One member of a list must be within the range.
     (
         "window.range = buttons('sizes')[1]; range.click()",

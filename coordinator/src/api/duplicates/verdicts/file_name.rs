@@ -70,7 +70,8 @@ impl FileName {
         let mut terms: BTreeSet<String> = text.chars().filter(|c| is_emoji(*c)).map(String::from).collect();
         let mut numbers = Vec::new();
         let mut variant_labels = BTreeSet::new();
-        for word in tokenize(&without_machine_tokens(&text)) {
+        // In a file name, "1.2" is usually two counters, and not a decimal number.
+        for word in tokenize(&without_machine_tokens(&text).replace(['.', ','], " ")) {
             if contains(COPY_WORDS, &word) {
                 is_marked_as_copy = true;
             } else if word.len() == 1 || contains(SIZE_WORDS, &word) {

@@ -11,6 +11,7 @@ mod word_index;
 #[cfg(test)]
 mod tests;
 
+use omma_proto::attributes::exact_float;
 use omma_proto::internal::v1::{KeywordQuery, KeywordStatistics, KeywordTerm};
 use omma_text::{Bm25, MatchKind, TermExpander, TermMatch, fallback_term};
 use roaring::{MultiOps, RoaringBitmap};
@@ -18,6 +19,7 @@ use roaring::{MultiOps, RoaringBitmap};
 use self::forward::ForwardIndex;
 pub use self::scores::KeywordScores;
 pub(super) use self::word_index::WordIndex;
+use super::bounds::Float;
 use super::posting::all_rows;
 use super::{AttributeIndex, Selection};
 
@@ -111,7 +113,10 @@ impl AttributeIndex {
             };
             let mut matches = column.texts.words.find_matches(&expander, scope);
             if let Some(integer) = expander.integer() {
-                let rows = column.integers.in_range(self.keys.len(), |value| value.cmp(&integer));
+                let mut rows = column.integers.in_range(self.keys.len(), |value| value.cmp(&integer));
+                if let Some(number) = exact_float(integer) {
+                    rows |= column.number_lists.in_range(|member| member.cmp(&Float(number)));
+                }
                 *matches.entry((MatchKind::Exact, 1)).or_default() |= rows & scope;
             }
 

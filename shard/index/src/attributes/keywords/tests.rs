@@ -2,7 +2,7 @@
 
 use omma_common::file_attributes::Attributes;
 use omma_common::filter::has_words;
-use omma_proto::attributes::{integer, string, strings};
+use omma_proto::attributes::{integer, numbers, string, strings};
 use omma_text::{QueryAnalyzer, Scorer, apply_statistics, merge_statistics, searched_attributes};
 use parking_lot::RwLock;
 use proptest::prelude::*;
@@ -139,6 +139,20 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn integers_in_lists_are_searched() {
+    let steps = [numbers([36.5, 38.0, 38.0]), numbers([38.5]), integer(38)].map(|value| {
+        let attributes = Attributes::from([("title".to_owned(), value)]);
+        ("shoe".to_owned(), attributes, Attributes::new(), 2)
+    });
+    let (index, records) = build(steps.into());
+    let query = QueryAnalyzer::default().keywords("38").unwrap();
+    let query = with_statistics(query, std::slice::from_ref(&index));
+
+    assert_eq!(query.terms[0].document_frequency, 2);
+    check_query(&index, &records, &query);
 }
 
 #[test]
