@@ -10,7 +10,7 @@ use clap_complete::Shell;
 use crate::args::GlobalArgs;
 use crate::commands::{
     Context, alias, certs, cluster, collection, delete, duplicates, embed, get, index, jobs, keys, learn, list, model,
-    recommend, search, serve, status, subscription, update,
+    python, recommend, search, serve, status, subscription, update,
 };
 use crate::exit::{CliError, EXIT_CODES};
 use crate::output::{Output, print_line};
@@ -138,6 +138,15 @@ pub(crate) enum Command {
     Update(Box<update::UpdateArgs>),
     /// Delete images by ID or by filter
     Delete(delete::DeleteArgs),
+    /// Import Parquet files into a collection (needs the Python package)
+    #[command(disable_help_flag = true)]
+    Import(python::PythonArgs),
+    /// Export a collection to Parquet files (needs the Python package)
+    #[command(disable_help_flag = true)]
+    Export(python::PythonArgs),
+    /// Copy data from Qdrant or pgvector into a collection (needs the Python package)
+    #[command(disable_help_flag = true)]
+    Migrate(python::PythonArgs),
     /// Back up a collection, or all collections and aliases, to a folder or an object store
     Backup(backup::BackupArgs),
     /// Restore the collections and aliases of a backup
@@ -222,6 +231,9 @@ pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
         Command::Get(args) => get::run(&context, args).await,
         Command::Update(args) => update::run(&context, *args).await,
         Command::Delete(args) => delete::run(&context, args).await,
+        Command::Import(args) => python::run(&context.global, "import", &args),
+        Command::Export(args) => python::run(&context.global, "export", &args),
+        Command::Migrate(args) => python::run(&context.global, "migrate", &args),
         Command::Backup(args) => backup::run(&context, args).await,
         Command::Restore(args) => backup::run_restore(&context, args).await,
         Command::Status => status::run(&context).await,

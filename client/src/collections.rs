@@ -5,6 +5,8 @@
 //!
 //! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
+use std::time::Duration;
+
 use omma_proto::v1::{
     AttributeDeclaration, Collection, CreateCollectionRequest, DeleteCollectionRequest, Field, GetCollectionRequest,
     IndexType, ListCollectionsRequest, Quantization, UpdateCollectionRequest, VectorSpace,
@@ -48,6 +50,8 @@ pub struct CollectionOptions {
     pub attribute_types: Vec<AttributeDeclaration>,
     /// The target recall@10 of approximate search, from 0.5 to 0.999. Defaults to 0.97.
     pub target_recall: Option<f64>,
+    /// How long the external version of a deleted image is remembered. Defaults to 7 days.
+    pub tombstone_retention: Option<Duration>,
 }
 
 /// Changes to a collection's settings. Settings that are `None` stay unchanged.
@@ -73,6 +77,13 @@ pub struct CollectionChanges {
     pub attribute_types: Option<Vec<AttributeDeclaration>>,
     /// See [`CollectionOptions::target_recall`].
     pub target_recall: Option<f64>,
+    /// See [`CollectionOptions::tombstone_retention`].
+    pub tombstone_retention: Option<Duration>,
+}
+
+fn retention_to_proto(retention: Duration) -> Result<prost_types::Duration, ClientError> {
+    prost_types::Duration::try_from(retention)
+        .map_err(|error| ClientError::invalid_argument(format!("the tombstone retention is too long: {error}")))
 }
 
 impl Omma {
@@ -121,6 +132,7 @@ impl Omma {
             synonyms: options.synonyms,
             attribute_types: options.attribute_types,
             target_recall: options.target_recall,
+            tombstone_retention: options.tombstone_retention.map(retention_to_proto).transpose()?,
         };
         let send = |request| async move { self.collection_service().create_collection(request).await };
         let response = self.call("CreateCollection", request, send).await?;
@@ -182,6 +194,7 @@ impl Omma {
             synonyms,
             attribute_types,
             target_recall,
+            tombstone_retention,
         } = changes;
         let request = UpdateCollectionRequest {
             collection: name.to_owned(),
@@ -199,6 +212,7 @@ impl Omma {
             attribute_types: attribute_types.unwrap_or_default(),
             languages: languages.unwrap_or_default(),
             target_recall,
+            tombstone_retention: tombstone_retention.map(retention_to_proto).transpose()?,
             request_id: new_request_id(),
         };
         let send = |request| async move { self.collection_service().update_collection(request).await };

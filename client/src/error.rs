@@ -95,6 +95,10 @@ impl ClientError {
 
     /// Returns a suggestion for how to fix the error, if there is one.
     pub fn advice(&self) -> Option<&'static str> {
+        // The message about a precomputed embedding that does not match its image already says what to do.
+        if self.metadata("similarity").is_some() {
+            return None;
+        }
         self.0.advice
     }
 

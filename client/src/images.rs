@@ -31,8 +31,19 @@ pub fn image_from_embedding(id: impl Into<String>, values: Vec<f32>) -> NewImage
     }
 }
 
-/// Adds a precomputed embedding for `field` to `image`. If `image` also contains an image file, `field` must not be one
-/// that the server computes with a model.
+/// Creates a [`NewImage`] from an image file and its precomputed embedding for the collection's first vector field.
+///
+/// The server makes the thumbnail, and runs the model only on a sample of each request or ingest. Embeddings of another
+/// model fail with `VectorSpaceMismatch`.
+pub fn image_from_content_and_embedding(
+    id: impl Into<String>,
+    content: impl Into<Bytes>,
+    values: Vec<f32>,
+) -> NewImage {
+    with_embedding(image_from_content(id, content), "", values)
+}
+
+/// Adds a precomputed embedding for `field` to `image`. An empty name stands for the collection's first vector field.
 pub fn with_embedding(mut image: NewImage, field: impl Into<String>, values: Vec<f32>) -> NewImage {
     image.embeddings.insert(field.into(), Embedding { values });
     image
@@ -102,8 +113,18 @@ impl UpsertOutcome {
     }
 }
 
+/// The result of [`Omma::delete_versioned`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DeleteOutcome {
+    /// The number of images that existed and were deleted.
+    pub deleted_count: u32,
+    /// The number of deletions that were ignored, because the ID already has the same or a greater external version.
+    pub stale_count: u32,
+}
+
 impl Omma {
-    /// Upserts 1 to 256 images, and returns their outcomes in the same order.
+    /// Upserts 1 to 256 images, and returns their outcomes in the same order. Images with the same ID are written in
+    /// order. An image with an outdated [`NewImage::external_version`] has the effect [`WriteEffect::Stale`].
     ///
     /// Transient errors are retried. If an image's write is still unconfirmed after the last retry, its outcome is an
     /// error that has a [`ClientError::retry_after`].
@@ -185,7 +206,11 @@ impl Omma {
     /// # Errors
     /// Fails with `CollectionNotFound` if the collection does not exist.
     pub async fn delete_images(&self, collection: &str, ids: Vec<String>) -> Result<u32, ClientError> {
-        self.delete(collection, ids, BTreeMap::new()).await
+        let request = DeleteImagesRequest {
+            ids,
+            ..DeleteImagesRequest::default()
+        };
+        Ok(self.delete(collection, request).await?.deleted_count)
     }
 
     /// Deletes up to 1000 images unless they have changed, and returns how many were deleted. `etags` maps each image
@@ -198,28 +223,48 @@ impl Omma {
         collection: &str,
         etags: BTreeMap<String, String>,
     ) -> Result<u32, ClientError> {
-        self.delete(collection, etags.keys().cloned().collect(), etags).await
+        let request = DeleteImagesRequest {
+            ids: etags.keys().cloned().collect(),
+            if_match: etags,
+            ..DeleteImagesRequest::default()
+        };
+        Ok(self.delete(collection, request).await?.deleted_count)
     }
 
-    async fn delete(
+    /// Deletes up to 1000 images unless they have the same or a greater [`Image::external_version`]. `versions` maps
+    /// each image ID to the version of its deletion.
+    ///
+    /// Each version is remembered for the collection's tombstone retention, even if the image does not exist. An older
+    /// upsert that arrives in that time is stale.
+    ///
+    /// # Errors
+    /// Fails with `CollectionNotFound` if the collection does not exist, and with `InvalidArgument` if a version
+    /// exceeds `i64::MAX`.
+    pub async fn delete_versioned(
         &self,
         collection: &str,
-        ids: Vec<String>,
-        if_match: BTreeMap<String, String>,
-    ) -> Result<u32, ClientError> {
-        let collection = collection.to_owned();
-        let request_id = new_request_id();
+        versions: BTreeMap<String, u64>,
+    ) -> Result<DeleteOutcome, ClientError> {
         let request = DeleteImagesRequest {
-            collection,
-            ids,
-            if_match,
-            request_id,
-            // A nonzero UID would make the server check that the name still refers to that collection. 0 skips this.
-            collection_uid: 0,
+            ids: versions.keys().cloned().collect(),
+            external_versions: versions,
+            ..DeleteImagesRequest::default()
+        };
+        self.delete(collection, request).await
+    }
+
+    async fn delete(&self, collection: &str, request: DeleteImagesRequest) -> Result<DeleteOutcome, ClientError> {
+        let request = DeleteImagesRequest {
+            collection: collection.to_owned(),
+            request_id: new_request_id(),
+            ..request
         };
         let send = |request| async move { self.image_service().delete_images(request).await };
         let response = self.call("DeleteImages", request, send).await?;
         self.record_session_token(response.session_token.as_ref());
-        Ok(response.deleted_count)
+        Ok(DeleteOutcome {
+            deleted_count: response.deleted_count,
+            stale_count: response.stale_count,
+        })
     }
 }

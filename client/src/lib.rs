@@ -52,7 +52,8 @@ pub use collections::{CollectionChanges, CollectionOptions};
 pub use connect::Builder;
 pub use error::{ClientError, FieldProblem, Origin};
 pub use images::{
-    ReadOptions, UpsertOutcome, embedding_update, image_from_content, image_from_embedding, with_embedding,
+    DeleteOutcome, ReadOptions, UpsertOutcome, embedding_update, image_from_content, image_from_content_and_embedding,
+    image_from_embedding, with_embedding,
 };
 pub use ingest::{IngestOptions, IngestOutcome};
 pub use list::ListOptions;

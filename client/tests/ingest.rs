@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use omma_client::proto::{NewImage, WriteEffect};
-use omma_client::{IngestOptions, IngestOutcome, Omma, image_from_content};
+use omma_client::{IngestOptions, IngestOutcome, Omma, image_from_content, image_from_embedding};
 use omma_common::error::Reason;
-use support::{FakeServer, Faults};
+use support::{DIMENSION, FakeServer, Faults};
 
 fn images(count: u32) -> Vec<NewImage> {
     (0..count)
@@ -105,6 +105,32 @@ async fn a_broken_stream_loses_nothing_and_keeps_request_ids() {
         100,
         "and no two images share one"
     );
+}
+
+#[tokio::test]
+async fn embeddings_are_batched_and_reported_once_despite_retries() {
+    let (server, omma) = start(Faults {
+        overloaded: 1,
+        break_stream_after: vec![2],
+        ..Faults::default()
+    })
+    .await;
+    // Every second image succeeds at its first attempt, so that batches are only partly rejected.
+    for n in (0..600).step_by(2) {
+        server.state.lock().attempts.insert(n.to_string(), 1);
+    }
+    let source = (0..600).map(|n| image_from_embedding(n.to_string(), vec![1.0; DIMENSION]));
+    let (mut outcomes, error) = ingest(&omma, source.collect(), IngestOptions::default()).await;
+    assert_eq!((outcomes.len(), error), (600, None));
+
+    outcomes.sort_by_key(|outcome| outcome.position);
+    for (position, outcome) in outcomes.into_iter().enumerate() {
+        assert_eq!(outcome.id, position.to_string());
+        assert_eq!(outcome.result.unwrap(), WriteEffect::Created);
+    }
+    let state = server.state.lock();
+    let request_ids: BTreeSet<_> = state.arrivals.iter().map(|(_, request_id)| request_id).collect();
+    assert!(request_ids.len() <= 5, "{} messages", request_ids.len());
 }
 
 #[tokio::test]

@@ -58,7 +58,7 @@ macro_rules! reasons {
 reasons! {
     /// A field of the request is invalid. The `BadRequest` detail says which.
     InvalidArgument = "INVALID_ARGUMENT", InvalidArgument, None;
-    /// An embedding has the wrong dimension, contains NaN or infinity, or has a norm of zero.
+    /// An embedding has the wrong dimension, contains NaN or infinity, has a norm of zero, or does not match its image.
     InvalidEmbedding = "INVALID_EMBEDDING", InvalidArgument, None;
     /// The file is not an image in a known format, or it is corrupt.
     InvalidImage = "INVALID_IMAGE", InvalidArgument, None;
@@ -112,7 +112,7 @@ reasons! {
     JobNotFound = "JOB_NOT_FOUND", NotFound, None;
     /// The job is done or cancelled.
     JobEnded = "JOB_ENDED", FailedPrecondition, None;
-    /// The field has no model that can embed the image or text, or a node was started with the wrong model.
+    /// The field cannot embed the image or text, an embedding is from another model, or a node has the wrong model.
     VectorSpaceMismatch = "VECTOR_SPACE_MISMATCH", FailedPrecondition, None;
     /// The query uses relevance, but the scores of the collection's model are not calibrated.
     NotCalibrated = "NOT_CALIBRATED", FailedPrecondition, None;

@@ -5,7 +5,7 @@
 //! | Data model | [`ids`], [`schema`], [`file_attributes`], [`embeddings`], [`vector`], [`boxes`], [`duplicates`] |
 //! | Search | [`plan`], [`filter`], [`topk`] |
 //! | Cluster | [`slot`], [`session`], [`tenant`], [`models`] |
-//! | Requests | [`error`], [`limits`], [`deadline`], [`retry`], [`rpc_span`] |
+//! | Requests | [`error`], [`limits`], [`deadline`], [`retry`], [`rpc_span`], [`ingest_batch`] |
 //! | Process | [`shutdown`], [`log_limit`], [`panics`], [`cache`] |
 //!
 //! The features `tls` and `fetch` enable the modules of the same name, and `trace` enables `telemetry`. The feature
@@ -41,6 +41,7 @@ pub mod fetch;
 pub mod file_attributes;
 pub mod filter;
 pub mod ids;
+pub mod ingest_batch;
 pub mod limits;
 pub mod log_limit;
 #[cfg(feature = "server")]

@@ -10,6 +10,8 @@
 //!
 //! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
+use std::time::Duration;
+
 /// The maximum length of an image ID.
 pub const MAX_ID_BYTES: usize = 256;
 /// The maximum length of a collection name.
@@ -130,6 +132,12 @@ pub const MAX_TEXT_ATTRIBUTE_NAME_BYTES: usize = 64;
 pub const TARGET_RECALL_RANGE: std::ops::RangeInclusive<f64> = 0.5..=0.999;
 /// The default target recall of a collection.
 pub const DEFAULT_TARGET_RECALL: f64 = 0.97;
+/// The greatest external version of an image. It fits into a signed 64-bit integer, as in Elasticsearch.
+pub const MAX_EXTERNAL_VERSION: u64 = (1 << 63) - 1;
+/// How long a collection keeps the external version of a deleted image by default. Kafka keeps events for as long.
+pub const DEFAULT_TOMBSTONE_RETENTION: Duration = Duration::from_hours(7 * 24);
+/// The longest time for which a collection can keep the external version of a deleted image.
+pub const MAX_TOMBSTONE_RETENTION: Duration = Duration::from_hours(365 * 24);
 /// The highest value of a query's `accuracy`, which scales the work of a search. This value selects an exact search.
 pub const EXACT_ACCURACY: f32 = 100.0;
 /// The maximum nesting depth of a filter.

@@ -203,10 +203,10 @@ pub struct Limits {
     /// Cluster-wide quotas.
     #[command(flatten)]
     pub quotas: QuotaArgs,
-    /// Maximum number of unacknowledged images per ingest stream.
-    #[arg(long, value_name = "IMAGES", default_value_t = 64, value_parser = parse_with_floor(1_usize))]
+    /// Maximum number of unacknowledged messages per ingest stream.
+    #[arg(long, value_name = "MESSAGES", default_value_t = 64, value_parser = parse_with_floor(1_usize))]
     pub ingest_window: usize,
-    /// Maximum total size of unacknowledged images per ingest stream. A single image may exceed it.
+    /// Maximum total size of unacknowledged images per ingest stream. A single message may exceed it.
     #[arg(long, value_name = "BYTES", default_value_t = 64 << 20)]
     pub ingest_bytes: usize,
     /// Memory budget for requests in flight, including the responses of shard nodes. One client can use up to half of
@@ -292,14 +292,15 @@ mod tests {
     /// Every limit has a unit, is on by default, and is listed in docs/reference/limits.md.
     #[test]
     fn every_limit_has_a_unit_and_a_default_and_is_documented() {
-        const SIZE_UNITS: [&str; 4] = ["BYTES", "MIB", "SECONDS", "HITS"];
-        const COUNT_UNITS: [&str; 12] = [
+        const SIZE_UNITS: [&str; 5] = ["BYTES", "KIB", "MIB", "SECONDS", "HITS"];
+        const COUNT_UNITS: [&str; 13] = [
             "REQUESTS",
             "CONNECTIONS",
+            "MESSAGES",
             "IMAGES",
             "QUERIES",
             "ATTRIBUTES",
-            "STRINGS",
+            "VALUES",
             "COLLECTIONS",
             "ALIASES",
             "JOBS",

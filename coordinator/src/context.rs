@@ -67,6 +67,8 @@ pub(crate) struct Context {
     /// The identity that the request is charged to when resources are shared fairly: the caller's tenant if it has
     /// one, and otherwise its API key or network address.
     pub(crate) client: ClientId,
+    /// A random number by which shard nodes recognize the writes of the same request or ingest stream.
+    pub(crate) load_id: u64,
     pub(crate) deadline: Deadline,
     pub(crate) memory: RequestMemory,
     /// Counts the request against `--max-requests` until the last clone is dropped.
@@ -91,6 +93,7 @@ impl Context {
             coordinator,
             caller,
             client,
+            load_id: rand::random(),
             deadline,
             memory,
             _permit: permit,
@@ -179,9 +182,7 @@ impl Context {
         let scope = match error.reason {
             // The name may now refer to another collection, so resolve it again.
             Reason::CollectionNotFound => scope,
-            // Only the fields or the declared attribute types may be stale.
-            Reason::FieldNotFound | Reason::ModelNotReady | Reason::VectorSpaceMismatch => same_collection,
-            _ if error.metadata.iter().any(|(key, _)| *key == DECLARED_TYPE_KEY) => same_collection,
+            _ if suggests_stale_schema(&error) => same_collection,
             _ => return Err(error),
         };
 
@@ -229,6 +230,15 @@ impl Context {
             tokio::time::sleep(delay.min(self.deadline.remaining() / 2)).await;
         }
     }
+}
+
+/// Returns whether `error` may have occurred because a cached collection has outdated fields or attribute types.
+pub(crate) fn suggests_stale_schema(error: &ApiError) -> bool {
+    let concerns_field = matches!(
+        error.reason,
+        Reason::FieldNotFound | Reason::ModelNotReady | Reason::VectorSpaceMismatch
+    );
+    concerns_field || error.metadata.iter().any(|(key, _)| *key == DECLARED_TYPE_KEY)
 }
 
 fn find_collection<'a>(map: &'a ClusterMap, scope: Scope<'_>) -> Option<&'a Arc<Collection>> {

@@ -184,9 +184,14 @@ pub(crate) const SLOTS_MOVED_KEY: &str = "slots_moved";
 /// If a retried write fails with a transient error, an earlier attempt may still have been applied. After a permanent
 /// error, no attempt can have been applied, because they all sent the same invalid request.
 pub(crate) fn is_transient(error: &ApiError) -> bool {
+    is_transient_code(error.reason.code())
+}
+
+/// Returns whether `code` reports an error that a retry of the same request may not have.
+pub(crate) fn is_transient_code(code: Code) -> bool {
     !matches!(
-        error.reason.code(),
-        Code::InvalidArgument | Code::FailedPrecondition | Code::NotFound
+        code,
+        Code::Ok | Code::InvalidArgument | Code::FailedPrecondition | Code::NotFound
     )
 }
 

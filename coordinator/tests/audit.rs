@@ -131,7 +131,7 @@ async fn ingest(channel: &Channel, header: &str, collections: &[&str]) -> Option
         pb::IngestImagesRequest {
             collection: (*collection).to_owned(),
             sequence: sequence as u64,
-            image: Some(image(embedding)),
+            images: vec![image(embedding)],
             ..Default::default()
         }
     };

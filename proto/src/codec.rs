@@ -282,7 +282,7 @@ mod tests {
             check(name, &request[..MAX_FIELDS]).unwrap();
         }
         let image = pb::IngestImagesRequest {
-            image: Some(pb::NewImage::default()),
+            images: vec![pb::NewImage::default()],
             ..Default::default()
         };
         check("IngestImagesRequest", &image.encode_to_vec()).unwrap();

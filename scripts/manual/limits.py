@@ -153,8 +153,11 @@ def render_page():
             if path == SHARED_LIMITS:
                 missing.discard(name)
 
-            value = evaluate_constant(path, name) / (BYTE_UNITS | TIME_UNITS).get(unit, 1)
-            default = LEADING_NUMBER.sub(f"{value:,.10g}", default)
+            value = evaluate_constant(path, name)
+            unit_size = (BYTE_UNITS | TIME_UNITS).get(unit, 1)
+            # Format whole numbers as integers, because a float would round those above 2^53.
+            number = f"{value / unit_size:,.10g}" if value % unit_size else f"{int(value // unit_size):,}"
+            default = LEADING_NUMBER.sub(number, default)
         else:
             sys.exit(f'"{limit}" in {PAGE} names no flag or constant: write "fixed <!-- path/file.rs: NAME -->"')
         lines.append(f"| {limit} | {default} | {unit} | {setting} | {effect} |")

@@ -6,19 +6,36 @@ import os
 import re
 import socket
 import subprocess
+import sys
+from pathlib import Path
 
 OMMA = os.environ["OMMA_BINARY"]
 # Drop variables such as OMMA_ENDPOINT, so that the manual's commands never reach a real cluster.
 ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith("OMMA_") or k in ("OMMA_CACHE", "OMMA_ONNXRUNTIME")}
+# Lets commands such as `omma import` find the Python package and its dependencies.
+PYTHON_ENVIRONMENT = {"PATH": str(Path(sys.executable).parent), "PYTHONPATH": str(Path(__file__).resolve().parents[2] / "client/python")}
 
 
 @functools.cache
 def help_text(*command):
-    # Use an empty environment, because the help prints the values of environment variables.
-    return subprocess.check_output([OMMA, *command, "--help"], text=True, env={})
+    # Use a minimal environment, because the help prints the values of environment variables.
+    return subprocess.check_output([OMMA, *command, "--help"], text=True, env=PYTHON_ENVIRONMENT)
+
+
+def is_python_command(*command):
+    """Returns whether a command's help comes from argparse instead of clap."""
+    return help_text(*command).startswith("usage:")
+
+
+def summary(*command):
+    """Returns the line with which the parent command's help describes a command."""
+    return re.search(rf"^  {command[-1]}\s+(.*)", help_text(*command[:-1]), re.MULTILINE)[1]
 
 
 def subcommands(*command):
+    if is_python_command(*command):
+        # argparse indents subcommands by four spaces.
+        return re.findall(r"^ {4}([a-z]+)\b", help_text(*command), re.MULTILINE)
     # The top-level help has one section for each topic, such as "Image commands".
     section = "".join(re.findall(r"^(?:Commands|\w+ commands):\n((?:  .*\n)+)", help_text(*command), re.MULTILINE))
     return command_names(section)

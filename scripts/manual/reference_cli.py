@@ -4,7 +4,7 @@ import re
 import textwrap
 
 from pages import link, prose, table
-from program import command_names, commands, help_text
+from program import command_names, commands, help_text, is_python_command, summary
 
 HEADING = re.compile(r"\n\n([A-Z][^\n]*):\n")
 # An option or an argument, and the more deeply indented text below it.
@@ -29,13 +29,16 @@ def describe(command, global_options):
     head, *sections = HEADING.split(help_text(*command))
     description, _, usage = head.partition("Usage: ")
     yield f"{'###' if len(command) > 1 else '##'} {' '.join(['omma', *command])}"
+    if is_python_command(*command):
+        yield f"```text\n{help_text(*command)}```"
+        return
     yield from map(prose, description.split("\n\n"))
     yield "```text\n" + "\n".join(line.strip() for line in usage.splitlines()) + "\n```"
     for heading, body in zip(sections[::2], sections[1::2]):
         if heading.lower().endswith("commands"):
             yield f"**{heading}**"
             children = [(*command, name) for name in command_names(body)]
-            rows = [[link(" ".join(["omma", *child])), prose(help_text(*child).splitlines()[0])] for child in children]
+            rows = [[link(" ".join(["omma", *child])), prose(summary(*child))] for child in children]
             yield table(["command", "purpose"], rows)
         elif OPTION.match(body):
             yield from (definition(*option) for option in parse_options(body) if option not in global_options and "--help" not in option[0])

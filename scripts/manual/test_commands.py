@@ -16,7 +16,7 @@ from pathlib import Path
 import home
 import pytest
 from pages import DOCS, ROOT, blocks, chapters
-from program import ENVIRONMENT, OMMA, server
+from program import ENVIRONMENT, OMMA, PYTHON_ENVIRONMENT, server
 
 REAL_MODELS = bool(os.environ.get("CHECK_REAL_MODELS"))
 # Set by scripts/check-stubs, which installs the tools for the gRPC stubs page.
@@ -56,7 +56,8 @@ def run(script, folder):
     environment = ENVIRONMENT | {
         "HOME": str(folder),
         "XDG_DATA_HOME": str(folder / ".local/share"),
-        "PATH": f"{Path(OMMA).parent}:{os.environ['PATH']}",
+        "PATH": f"{Path(OMMA).parent}:{PYTHON_ENVIRONMENT['PATH']}:{os.environ['PATH']}",
+        "PYTHONPATH": PYTHON_ENVIRONMENT["PYTHONPATH"],
         "OMMA_CACHE": str(folder.parent / "cache"),
     }
     command = ["bash", "-c", f'source "$0"\n{script}', Path(__file__).with_name("directives.sh")]

@@ -17,7 +17,6 @@ from .table import print_header, print_row
 # The number of queries for measuring recall and cost. Each timed query runs only once, to avoid cache hits.
 RECALL_QUERIES = 500
 TIMED_QUERIES = 2_000
-# A stream writes one Raft entry per vector, which would cost more than indexing it.
 BULK_LOAD_FLAGS = ["--batch", 256, "--timeout", "10m"]
 SIZES = (100_000, 300_000, 1_000_000, 2_000_000, 3_000_000, 5_000_000, 10_000_000)
 OTHER_SEARCHES = {
@@ -250,11 +249,31 @@ def measure_single_writes(count, dimension, _memory, shard_flags):
         print(f"\nfdatasync latency: {statistics.mean(syncs) * 1e3:.2f} ms")
 
 
+def measure_ingest(count, dimension, _memory, shard_flags):
+    """Loads three new nodes through an ingest stream, and with batches of 256. The CPU time includes indexing."""
+    # A stream keeps up to four batches in flight.
+    methods = {"batches of 256": ["--batch", 256, "--clients", 4], "ingest stream": ["--clients", 1]}
+    data = ["--count", count, "--dimension", dimension, "--settle", f"{INDEXING_TIMEOUT}s"]
+    round_count = 3
+    cpu_ms = collections.defaultdict(list)
+    print_header("method", "CPU ms per vector", "vectors per second")
+    for _ in range(round_count):
+        for method, flags in methods.items():
+            with Cluster(nodes=3, shard_flags=shard_flags) as cluster:
+                report = cluster.bench("ingest", *data, *flags)
+            cpu_ms[method].append(report["server_cpu_ms_per_item"])
+            print_row(method, f"{cpu_ms[method][-1]:.3f}", f"{report['images_per_second']:,.0f}")
+
+    ratio = statistics.median(cpu_ms["ingest stream"]) / statistics.median(cpu_ms["batches of 256"])
+    print(f"\nThe stream takes {ratio:.2f} times the CPU time of batches.")
+
+
 BENCHMARKS = {
     "growth": measure_growth,
     "churn": measure_churn,
     "full": measure_memory_limit,
     "groups": measure_shard_groups,
     "tiny": measure_tiny_collections,
+    "ingest": measure_ingest,
     "writes": measure_single_writes,
 }

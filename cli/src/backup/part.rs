@@ -21,7 +21,7 @@ const MAX_PART_BYTES: u64 = 256 << 20;
 pub(crate) struct Part {
     /// File name, in the same folder as the manifest.
     pub(crate) file: String,
-    /// The number of images in the file.
+    /// The number of images in the file, including the tombstones of deleted images.
     pub(crate) images: u64,
     /// The size of the file.
     pub(crate) bytes: u64,

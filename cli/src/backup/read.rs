@@ -137,7 +137,6 @@ impl GroupCopier<'_> {
             for image in &page.images {
                 let encoded = image.encode_to_vec();
                 digest.add(&encoded);
-                copied_count += 1;
                 let name = || layout::new_part_name(&self.store.location, group_id, parts.len());
                 let part = match writer {
                     Some(part) => part,
@@ -145,7 +144,9 @@ impl GroupCopier<'_> {
                 };
                 part.add(&encoded).await?;
             }
-            self.bar.inc(page.images.len() as u64);
+            let page_image_count = page.images.iter().filter(|image| !image.is_tombstone).count() as u64;
+            copied_count += page_image_count;
+            self.bar.inc(page_image_count);
             page_token = page.next_page_token;
             let is_full = writer
                 .as_ref()

@@ -92,6 +92,9 @@ fn describe_image(image: &Image) -> String {
     if image.content_digest.is_empty() {
         summary.push("embedding only".to_owned());
     }
+    if let Some(version) = image.external_version {
+        summary.push(format!("external version {version}"));
+    }
     if let Some(time) = image.create_time {
         summary.push(format!("added {} UTC", format_time(time)));
     }

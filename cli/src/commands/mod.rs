@@ -22,6 +22,7 @@ mod model_advice;
 mod model_test;
 mod nothing_found;
 mod parsed_query;
+pub(crate) mod python;
 mod query_args;
 pub(crate) mod recommend;
 pub(crate) mod search;

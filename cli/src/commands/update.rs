@@ -48,6 +48,9 @@ pub(crate) struct UpdateArgs {
         conflicts_with_all = ["filter", "all"]
     )]
     if_match: Option<String>,
+    /// Version of this change in the source system. Images with the same or a greater version are skipped as stale.
+    #[arg(long, value_name = "N", conflicts_with_all = ["filter", "all"])]
+    external_version: Option<u64>,
     #[command(flatten)]
     collection_arg: CollectionArg,
 }
@@ -82,10 +85,12 @@ async fn update_by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Resu
         remove: args.remove.clone(),
         condition: args.condition.clone(),
         if_match: args.if_match.clone().unwrap_or_default(),
+        external_version: args.external_version,
         ..attribute_update(id, args.set.clone())
     };
     let mut updated_count = 0u64;
     let mut unchanged_count = 0u64;
+    let mut stale_count = 0u64;
     let mut failures = Vec::new();
     for outcome in omma
         .update_attributes(&args.collection_arg.collection, args.ids.iter().map(update).collect())
@@ -93,6 +98,7 @@ async fn update_by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Resu
     {
         match outcome.result {
             Ok(WriteEffect::Unchanged) => unchanged_count += 1,
+            Ok(WriteEffect::Stale) => stale_count += 1,
             Ok(_) => updated_count += 1,
             Err(error) => {
                 print_note(sanitize_for_terminal(&format!("failed: {}: {error}", outcome.id)));
@@ -101,20 +107,22 @@ async fn update_by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Resu
         }
     }
 
-    let unchanged_note = if unchanged_count > 0 {
-        format!("; {unchanged_count} unchanged")
-    } else {
-        String::new()
+    let mut summary = format!("Updated {}", format_count(updated_count, "image", "images"));
+    if unchanged_count > 0 {
+        summary += &format!("; {unchanged_count} unchanged");
+    }
+    if stale_count > 0 {
+        summary += &format!("; {stale_count} skipped as stale");
+    }
+    let render_json = || {
+        json!({
+            "updated_count": updated_count,
+            "unchanged_count": unchanged_count,
+            "stale_count": stale_count,
+            "failed": failures,
+        })
     };
-    context.output.print_result(
-        || json!({ "updated_count": updated_count, "unchanged_count": unchanged_count, "failed": failures }),
-        || {
-            format!(
-                "Updated {}{unchanged_note}.",
-                format_count(updated_count, "image", "images")
-            )
-        },
-    )?;
+    context.output.print_result(render_json, || format!("{summary}."))?;
     if failures.is_empty() {
         Ok(())
     } else {

@@ -166,7 +166,7 @@ impl PassResults {
 
         match result {
             Ok(WriteEffect::Unchanged) if self.reuploaded_ids.contains(&id) => self.reencoded_count += 1,
-            Ok(WriteEffect::Unchanged) => self.unchanged_count += 1,
+            Ok(WriteEffect::Unchanged | WriteEffect::Stale) => self.unchanged_count += 1,
             Ok(WriteEffect::Updated) if self.reencode_ids.contains(&id) => self.reencoded_count += 1,
             Ok(WriteEffect::Updated) if self.attribute_update_ids.contains(&id) => self.updated.add(&id),
             Ok(WriteEffect::Updated) => self.replaced.add(&id),

@@ -1,6 +1,6 @@
 //! The background task that sends images over the ingest stream, and reconnects when it breaks.
 //!
-//! The *window* holds the images that have been sent but not acknowledged yet.
+//! The *window* holds the images that have been taken from the caller but not acknowledged yet.
 
 use std::time::Duration;
 
@@ -10,15 +10,15 @@ use omma_common::deadline::MESSAGE_TIMEOUT_HEADER;
 use omma_common::error::Reason;
 use omma_common::retry::Backoff;
 use omma_common::rpc_span::RpcSpan;
-use omma_proto::v1::{IngestImagesRequest, IngestImagesResponse, NewImage, WriteEffect, WriteResult};
+use omma_proto::v1::{IngestImagesRequest, IngestImagesResponse, NewImage, WriteResult};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tracing::Instrument;
 
-use super::window::{PendingImage, Window};
+use super::window::{PendingMessage, Window};
 use super::{IngestOptions, IngestOutcome};
-use crate::call::{Omma, new_request_id};
+use crate::call::Omma;
 use crate::error::{ClientError, Origin, TransportFailure};
 use crate::images::UpsertOutcome;
 use crate::retry::min_retry_delay;
@@ -33,7 +33,6 @@ const MAX_RESEND_DOUBLINGS: u32 = 5;
 /// The state of one bulk ingestion, which outlives the individual gRPC streams.
 pub(super) struct Driver {
     omma: Omma,
-    collection: String,
     options: IngestOptions,
     window: Window,
     outcomes: mpsc::Sender<Result<IngestOutcome, ClientError>>,
@@ -53,10 +52,9 @@ impl Driver {
         options: IngestOptions,
         outcomes: mpsc::Sender<Result<IngestOutcome, ClientError>>,
     ) -> Self {
-        let window = Window::new(options.window_images, options.window_bytes);
+        let window = Window::new(collection, options.window_images, options.window_bytes);
         Self {
             omma,
-            collection,
             options,
             window,
             outcomes,
@@ -96,22 +94,21 @@ impl Driver {
         }
     }
 
-    fn enqueue(&mut self, image: NewImage) -> IngestImagesRequest {
-        let now = Instant::now();
+    fn enqueue(&mut self, image: NewImage) {
         if self.window.is_empty() {
-            self.last_activity = now;
+            self.last_activity = Instant::now();
         }
-        self.window.push(&self.collection, image, new_request_id(), now)
+        self.window.push(image);
     }
 
     /// Opens a stream, resends all pending images, and then sends new ones. Returns when every image has a response, or
     /// when the outcome receiver is dropped. Fails if the stream breaks.
     async fn run_stream(&mut self, images: &mut BoxStream<'static, NewImage>) -> Result<(), ClientError> {
-        // The channel has room for the whole window. Each image is in it at most once, so sending never waits.
+        // The channel has room for the whole window. Each message is in it at most once, so sending never waits.
         let (requests, outgoing) = mpsc::channel(self.options.window_images.max(1));
         // Ignore send errors. They mean that the stream has broken, and reading the next response then fails too.
         let send = |request: IngestImagesRequest| drop(requests.try_send(request));
-        for request in self.window.requests_to_resend() {
+        for request in self.window.requests_for_new_stream(Instant::now()) {
             send(request);
         }
 
@@ -126,7 +123,17 @@ impl Driver {
         let mut responses = result.map_err(|_| self.timeout_error())??.into_inner();
 
         while !(self.has_source_ended && self.window.is_empty()) {
+            for request in self.window.advance(Instant::now()) {
+                send(request);
+            }
+            if self.has_source_ended
+                && let Some(request) = self.window.flush(Instant::now())
+            {
+                send(request);
+            }
+
             let deadline = self.last_activity + self.options.response_timeout;
+            let flush_at = self.window.flush_time();
             let retry_at = self.window.next_retry_time();
             tokio::select! {
                 biased;
@@ -135,15 +142,20 @@ impl Driver {
                     Some(response) => self.handle_response(response).await,
                     None => return Err(ClientError::transport(TransportFailure::Broken, "the server ended the stream")),
                 },
-                () = tokio::time::sleep_until(retry_at.unwrap_or(deadline)), if retry_at.is_some() => {
+                () = wait_until(retry_at) => {
                     for request in self.window.take_due_retries(Instant::now()) {
                         send(request);
                     }
                 }
                 image = images.next(), if !self.has_source_ended && self.window.has_room() => match image {
-                    Some(image) => send(self.enqueue(image)),
+                    Some(image) => self.enqueue(image),
                     None => self.has_source_ended = true,
                 },
+                () = wait_until(flush_at) => {
+                    if let Some(request) = self.window.flush(Instant::now()) {
+                        send(request);
+                    }
+                }
                 () = tokio::time::sleep_until(deadline), if !self.window.is_empty() => return Err(self.timeout_error()),
             }
         }
@@ -154,61 +166,33 @@ impl Driver {
         Ok(())
     }
 
-    /// Delivers an image's outcome, or schedules a retry if its error is transient.
+    /// Delivers the final outcomes in a response. The message stays in the window if some of its images need a retry.
     async fn handle_response(&mut self, response: IngestImagesResponse) {
-        let now = Instant::now();
-        self.last_activity = now;
         self.failed_stream_count = 0;
         self.backoff = reconnect_backoff();
         // Keep writing to the same collection, even if its name is an alias that is switched during the ingestion.
         self.window.pin_collection(response.collection_uid);
 
-        let Some(pending) = self.window.get_mut(response.sequence) else {
-            return;
-        };
-        let details = response.result.clone().unwrap_or_default();
-        let outcome = match response.result {
-            Some(result) => UpsertOutcome::from_result(result).result,
-            None => Err(ClientError::missing_in_response("result for an image")),
-        };
-
-        let age = now.saturating_duration_since(pending.first_sent_at);
-        if let Err(error) = &outcome
-            && (self.options.retry_when_full || !matches!(error.reason(), Some(Reason::DiskFull | Reason::MemoryFull)))
-            && let Some(delay) = resend_delay(error, pending.rejection_count, age, self.options.response_timeout)
-        {
-            pending.rejection_count += 1;
-            pending.retry_at = Some(now + delay);
-            return;
-        }
-
         self.omma.record_session_token(response.session_token.as_ref());
-        if let Some(pending) = self.window.remove(response.sequence) {
-            self.deliver(pending, outcome, details).await;
-        }
-    }
 
-    async fn deliver(&self, pending: PendingImage, result: Result<WriteEffect, ClientError>, details: WriteResult) {
-        // Sequence numbers start at 1.
-        let position = pending.request.sequence - 1;
-        let id = pending.request.image.map(|image| image.id).unwrap_or_default();
-        // Fails only if the receiver is gone, which ends the ingest.
-        let _ = self
-            .outcomes
-            .send(Ok(IngestOutcome {
-                position,
-                id,
-                result,
-                dropped_fields: details.dropped_fields,
-                warnings: details.warnings,
-            }))
-            .await;
+        if let Some(pending) = self.window.get_mut(response.sequence) {
+            let outcomes = take_final_outcomes(pending, &response, &self.options, Instant::now());
+            if pending.unfinished.is_empty() {
+                self.window.remove(response.sequence);
+            }
+            for outcome in outcomes {
+                // Fails only if the receiver is gone, which ends the ingest.
+                let _ = self.outcomes.send(Ok(outcome)).await;
+            }
+        }
+        self.last_activity = Instant::now();
     }
 
     /// Reports `error` as the outcome of every pending image, and then as the final item of the stream.
-    async fn give_up(mut self, error: ClientError) {
-        for pending in self.window.drain() {
-            self.deliver(pending, Err(error.clone()), WriteResult::default()).await;
+    async fn give_up(self, error: ClientError) {
+        for (position, id) in self.window.into_unfinished() {
+            let outcome = failed_outcome(position, id, error.clone());
+            let _ = self.outcomes.send(Ok(outcome)).await;
         }
         let _ = self.outcomes.send(Err(error)).await;
     }
@@ -218,6 +202,68 @@ impl Driver {
         let timeout = self.options.response_timeout;
         let message = format!("no response for {timeout:?}, with {pending_count} images pending");
         ClientError::transport(TransportFailure::Unresponsive, message)
+    }
+}
+
+/// Waits until `time`, or forever if it is `None`. Skips the timer for a past time, because timers round up to 1 ms.
+async fn wait_until(time: Option<Instant>) {
+    match time {
+        Some(time) if time <= Instant::now() => {}
+        Some(time) => tokio::time::sleep_until(time).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Returns the outcomes that `response` has made final, and schedules a retry if images have transient errors. The
+/// retry repeats the whole message, but the server skips the images that it has already stored.
+fn take_final_outcomes(
+    pending: &mut PendingMessage,
+    response: &IngestImagesResponse,
+    options: &IngestOptions,
+    now: Instant,
+) -> Vec<IngestOutcome> {
+    let age = now.saturating_duration_since(pending.first_sent_at);
+    let mut outcomes = Vec::new();
+    for (position, id) in std::mem::take(&mut pending.unfinished) {
+        let outcome = match response.results.get((position - response.sequence) as usize) {
+            Some(result) => outcome_from_result(position, id, result.clone()),
+            None => failed_outcome(position, id, ClientError::missing_in_response("result for an image")),
+        };
+        if let Err(error) = &outcome.result
+            && (options.retry_when_full || !matches!(error.reason(), Some(Reason::DiskFull | Reason::MemoryFull)))
+            && let Some(delay) = resend_delay(error, pending.rejection_count, age, options.response_timeout)
+        {
+            pending.retry_at = pending.retry_at.max(Some(now + delay));
+            pending.unfinished.insert(position, outcome.id);
+        } else {
+            outcomes.push(outcome);
+        }
+    }
+
+    if !pending.unfinished.is_empty() {
+        pending.rejection_count += 1;
+    }
+    outcomes
+}
+
+fn outcome_from_result(position: u64, id: String, result: WriteResult) -> IngestOutcome {
+    let outcome = UpsertOutcome::from_result(result);
+    IngestOutcome {
+        position,
+        id,
+        result: outcome.result,
+        dropped_fields: outcome.dropped_fields,
+        warnings: outcome.warnings,
+    }
+}
+
+fn failed_outcome(position: u64, id: String, error: ClientError) -> IngestOutcome {
+    IngestOutcome {
+        position,
+        id,
+        result: Err(error),
+        dropped_fields: Vec::new(),
+        warnings: Vec::new(),
     }
 }
 

@@ -3,7 +3,7 @@
 //! One task owns the bidirectional gRPC stream. As in TCP, a *window* limits the images that have been sent but not
 //! acknowledged. The task only takes images from the caller's stream (the *source*) while the window has room, so
 //! memory stays bounded even if the cluster is slow. If the gRPC stream breaks, the task reconnects and resends the
-//! pending images with their original request IDs, so that each write takes effect once.
+//! pending messages with their original request IDs, so that each write takes effect once.
 
 mod driver;
 mod window;
@@ -24,13 +24,14 @@ use driver::Driver;
 /// Flow control and retry settings for [`Omma::ingest`].
 #[derive(Debug, Clone)]
 pub struct IngestOptions {
-    /// The maximum number of images in flight.
+    /// The maximum number of images in flight. At most 256 of them are image files.
     pub window_images: usize,
     /// The approximate maximum number of bytes in flight. The total can exceed it by the size of one image.
     pub window_bytes: usize,
     /// The maximum number of consecutive reconnection attempts without any response.
     pub reconnects: u32,
-    /// The time that the server may spend on each image. If you raise it, also raise `response_timeout`.
+    /// The time that the server may spend on each image file or batch of embeddings. If you raise it, also raise
+    /// `response_timeout`.
     pub image_timeout: Duration,
     /// The time without a response after which the stream is considered broken. It also limits how long one image is
     /// retried after transient errors.
@@ -42,7 +43,7 @@ pub struct IngestOptions {
 impl Default for IngestOptions {
     fn default() -> Self {
         Self {
-            window_images: 256,
+            window_images: 1024,
             window_bytes: 32 << 20,
             reconnects: 20,
             image_timeout: Duration::from_secs(DEFAULT_DEADLINE_SECONDS),
@@ -69,7 +70,7 @@ pub struct IngestOutcome {
 
 impl Omma {
     /// Stores a stream of images. The outcomes come in any order, one for each image taken from the source. A bad image
-    /// only affects its own outcome.
+    /// only affects its own outcome. Images with the same ID are written in order. Embeddings are batched automatically.
     ///
     /// If the connection cannot be restored, every pending image gets that error as its outcome. The error is then
     /// yielded as the last item, and the rest of the source is not read. Dropping the returned stream stops the

@@ -312,7 +312,7 @@ impl ImageService for Shared {
                 if shared.lock().check_stall() {
                     return responses.closed().await;
                 }
-                let response = ingest_one(&shared, &collection, request);
+                let response = ingest_message(&shared, &collection, request);
                 if break_after == Some(response_count) {
                     // The image may have been stored, but its response is lost.
                     let _ = responses.send(Err(Status::unknown("h2 protocol error"))).await;
@@ -435,20 +435,30 @@ impl ImageService for Shared {
     }
 }
 
-fn ingest_one(shared: &Shared, collection: &str, request: IngestImagesRequest) -> IngestImagesResponse {
+fn ingest_message(shared: &Shared, collection: &str, request: IngestImagesRequest) -> IngestImagesResponse {
     let mut state = shared.lock();
-    let image = request.image.unwrap_or_default();
     for image in std::mem::take(&mut state.faults.concurrent_writes) {
         upsert_one(&mut state, collection, image, "");
     }
 
-    state.arrivals.push((image.id.clone(), request.request_id.clone()));
+    let ingest = |image| ingest_image(&mut state, collection, image, &request.request_id);
+    let results = request.images.into_iter().map(ingest).collect();
+    IngestImagesResponse {
+        sequence: request.sequence,
+        results,
+        session_token: token(&state),
+        ..Default::default()
+    }
+}
+
+fn ingest_image(state: &mut State, collection: &str, image: NewImage, request_id: &str) -> WriteResult {
+    state.arrivals.push((image.id.clone(), request_id.to_owned()));
     let attempts = *state
         .attempts
         .entry(image.id.clone())
         .and_modify(|attempts| *attempts += 1)
         .or_insert(1);
-    let result = if state.faults.disk_full {
+    if state.faults.disk_full {
         write_result(
             image.id,
             Err(ApiError::new(Reason::DiskFull, "the disk is nearly full")),
@@ -456,13 +466,6 @@ fn ingest_one(shared: &Shared, collection: &str, request: IngestImagesRequest) -
     } else if attempts <= state.faults.overloaded {
         write_result(image.id, Err(ApiError::new(Reason::Overloaded, "the queue is full")))
     } else {
-        upsert_one(&mut state, collection, image, &request.request_id)
-    };
-
-    IngestImagesResponse {
-        sequence: request.sequence,
-        result: Some(result),
-        session_token: token(&state),
-        ..Default::default()
+        upsert_one(state, collection, image, request_id)
     }
 }

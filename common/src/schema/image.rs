@@ -81,6 +81,7 @@ impl ImageSelection {
             content_digest: image.content_digest.to_vec(),
             create_time: Some(micros_to_timestamp(image.create_micros)),
             etag: image.etag,
+            external_version: image.external_version,
             needs_content: image.needs_content,
         }
     }

@@ -149,7 +149,7 @@ pub fn incompatible_settings(actual: &Collection, expected: &Collection) -> Vec<
 }
 
 /// Returns the name and the value of each setting that must match for a restore.
-fn describe_settings(collection: &Collection) -> [(&'static str, String); 12] {
+fn describe_settings(collection: &Collection) -> [(&'static str, String); 13] {
     // The pattern is exhaustive, so that a new setting does not compile until it is considered here.
     let Collection {
         quantization: _,
@@ -177,6 +177,7 @@ fn describe_settings(collection: &Collection) -> [(&'static str, String); 12] {
         // The recall target does not affect the stored data.
         target_recall: _,
         recalls: _,
+        tombstone_retention,
     } = collection;
 
     let fields: Vec<String> = Schema::from(collection).user_fields().map(describe_field).collect();
@@ -188,6 +189,8 @@ fn describe_settings(collection: &Collection) -> [(&'static str, String); 12] {
         .iter()
         .map(|declaration| (&declaration.attribute, declaration.r#type()))
         .collect();
+    let default_retention = crate::limits::DEFAULT_TOMBSTONE_RETENTION.as_secs() as i64;
+    let retention_seconds = tombstone_retention.map_or(default_retention, |retention| retention.seconds);
     // The synonyms themselves may be too long for an error message.
     let digest = blake3::hash(format!("{synonyms:?}").as_bytes()).to_string();
     [
@@ -203,6 +206,7 @@ fn describe_settings(collection: &Collection) -> [(&'static str, String); 12] {
         ("synonyms", format!("{} sets (digest {digest:.12})", synonyms.len())),
         ("attribute_types", format!("{types:?}")),
         ("expiry_attribute", format!("{expiry_attribute:?}")),
+        ("tombstone_retention", format!("{retention_seconds} s")),
     ]
 }
 

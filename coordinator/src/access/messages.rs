@@ -142,7 +142,7 @@ impl BodyAdmission {
         };
 
         // These permits are held until the handler returns, which for a stream can take arbitrarily long. The handler
-        // of the ingest stream therefore acquires its own permits for each image.
+        // of the ingest stream therefore acquires its own permits for each message.
         if field_count > MAX_FIELDS_WITHOUT_PERMITS && !self.is_stream() {
             self.memory.set_field_permits(
                 self.limiters

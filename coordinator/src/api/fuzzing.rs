@@ -100,7 +100,7 @@ mod tests {
             id: "a".into(),
             values,
             content_digest: vec![7; 32],
-            create_time: None,
+            ..Default::default()
         };
         let vector_space = Some(pb::VectorSpace {
             id: "s".into(),
@@ -124,7 +124,7 @@ mod tests {
         });
         seed!(IngestImagesRequest {
             collection: collection.clone(),
-            image: Some(image),
+            images: vec![image],
             ..Default::default()
         });
         seed!(BatchGetImagesRequest {

@@ -28,8 +28,12 @@ use super::form::{Form, FormFile, UPLOAD_FILE_PART};
 use super::gateway::RestCall;
 use super::request::{COMMON_PARAMETERS, NO_FIELD_PATH_PREFIX, RestRequest, repeated_parameter_error};
 use super::response::{RestResult, cached_response, json_response};
+use super::versions::{self, VersionParameter};
 
-/// An image to store, given as an image file or as precomputed embeddings.
+/// The key in `embeddings` that stands for the field that the collection was created with.
+const FIRST_FIELD: &str = "";
+
+/// An image to store, given as an image file, as precomputed embeddings, or as both.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct NewImage {
@@ -40,7 +44,7 @@ pub(super) struct NewImage {
     content: Option<String>,
     /// An embedding for the field that the collection was created with.
     embedding: Option<Vec<f32>>,
-    /// Embeddings by field name. If `content` is set, only client-supplied fields are allowed.
+    /// Embeddings by field name. If `content` is set, the models of these fields only check a sample of the images.
     #[serde(deserialize_with = "json::map")]
     embeddings: BTreeMap<String, Vec<f32>>,
     /// The names of the client-supplied fields to update. If set, the rest of the stored image is left unchanged.
@@ -63,6 +67,9 @@ pub(super) struct NewImage {
     if_match: Option<String>,
     /// Stores the image only if no image with this ID exists.
     if_absent: bool,
+    /// The image's version in the source system. The write is ignored as stale unless it is greater than the stored one.
+    /// Also accepted as a query parameter or form field.
+    external_version: Option<u64>,
     /// Returns the image's existing duplicates. Also accepted as a query parameter or form field.
     find_duplicates: bool,
     /// Up to 16 bounding boxes of objects, which get their own embeddings. They replace the default grid of regions.
@@ -80,18 +87,19 @@ pub(super) fn decode_base64(text: &str, path: &str) -> Result<Bytes, ApiError> {
 
 impl NewImage {
     /// Converts the image to its protobuf form. `path` is the prefix of field paths in errors, such as `images[0].`.
-    pub(super) fn into_proto(self, path: &str) -> Result<pb::NewImage, ApiError> {
-        let data = match (self.content, self.embedding) {
-            (Some(content), None) => Some(Data::Content(decode_base64(&content, &format!("{path}content"))?)),
-            (None, Some(values)) => Some(Data::Embedding(pb::Embedding { values })),
-            (None, None) => None,
-            _ => {
-                return Err(ApiError::invalid_field(
-                    format!("{path}embedding"),
-                    "cannot be combined with content",
-                ));
-            }
+    pub(super) fn into_proto(mut self, path: &str) -> Result<pb::NewImage, ApiError> {
+        let data = match self.content {
+            Some(content) => Some(Data::Content(decode_base64(&content, &format!("{path}content"))?)),
+            None => self
+                .embedding
+                .take()
+                .map(|values| Data::Embedding(pb::Embedding { values })),
         };
+        if let Some(values) = self.embedding
+            && self.embeddings.insert(FIRST_FIELD.to_owned(), values).is_some()
+        {
+            return Err(ApiError::invalid_field(format!("{path}embedding"), "is given twice"));
+        }
         let if_match = match self.if_match {
             Some(etag) => conditions::parse_etag(&format!("{path}if_match"), &etag)?,
             None => String::new(),
@@ -105,6 +113,7 @@ impl NewImage {
             reencode: self.reencode,
             if_match,
             if_absent: self.if_absent,
+            external_version: self.external_version,
             embeddings: embeddings_to_proto(self.embeddings),
             update_mask: self.update_mask,
             find_duplicates: self.find_duplicates,
@@ -142,13 +151,14 @@ fn parse_attribute(text: &str) -> pb::AttributeValue {
 }
 
 /// The write options that a client might mistakenly pass as query parameters or form fields.
-const WRITE_OPTIONS: [&str; 15] = [
+const WRITE_OPTIONS: [&str; 16] = [
     "attributes",
     "boxes",
     "rename_token",
     "condition",
     "drop_content",
     "embeddings",
+    "external_version",
     "file_attributes",
     "find_duplicates",
     "if_absent",
@@ -175,12 +185,12 @@ fn check_not_an_option(name: &str) -> Result<(), ApiError> {
     let Some(option) = option else { return Ok(()) };
 
     let advice = match option {
-        "condition" => "only PATCH takes a condition; make a PUT conditional with the header If-Match",
+        "condition" => "only PATCH takes a condition; for a PUT, use external_version or the header If-Match",
         "remove_others" => "a PUT always replaces all attributes",
         "if_match" | "if_absent" | "if_none_match" => "use the header If-Match or If-None-Match",
         "request_id" => "use the header Idempotency-Key",
         "attributes" | "embeddings" => "use this exact spelling, and send a JSON object",
-        "find_duplicates" => "use this exact spelling",
+        "external_version" | "find_duplicates" => "use this exact spelling",
         _ => "send it in a JSON body",
     };
     let message = format!(
@@ -192,8 +202,8 @@ fn check_not_an_option(name: &str) -> Result<(), ApiError> {
 
 /// Adds query parameters or form fields to `image` as attributes, without overwriting existing ones.
 ///
-/// A repeated name becomes a list of strings. `attributes`, `embeddings` and `find_duplicates` have the same meaning as
-/// in a JSON body.
+/// A repeated name becomes a list of strings. `attributes`, `embedding`, `embeddings`, `external_version` and
+/// `find_duplicates` have the same meaning as in a JSON body.
 fn add_attributes<'a>(
     image: &mut pb::NewImage,
     parameters: impl IntoIterator<Item = &'a (String, String)>,
@@ -203,6 +213,12 @@ fn add_attributes<'a>(
         let invalid_json = |e| ApiError::invalid_field(name, format!("is not valid JSON for {name}: {e}"));
         let is_json_object = text.trim_start().starts_with('{');
         match (name.as_str(), is_json_object) {
+            ("external_version", _) => {
+                let version = text
+                    .parse()
+                    .map_err(|_| ApiError::invalid_field(name, "must be an integer from 0 to 2^63 - 1"))?;
+                versions::set(&mut image.external_version, version)?;
+            }
             ("find_duplicates", _) => {
                 image.find_duplicates = text
                     .parse()
@@ -214,10 +230,13 @@ fn add_attributes<'a>(
                     image.attributes.entry(name).or_insert(value);
                 }
             }
-            ("embeddings", true) if !image.embeddings.is_empty() => return Err(repeated_parameter_error(name)),
+            ("embedding", _) => {
+                let values = serde_json::from_str(text).map_err(invalid_json)?;
+                add_embeddings(image, name, BTreeMap::from([(FIRST_FIELD.to_owned(), values)]))?;
+            }
             ("embeddings", true) => {
-                image.embeddings =
-                    embeddings_to_proto(serde_json::from_str::<Embeddings>(text).map_err(invalid_json)?.0);
+                let Embeddings(embeddings) = serde_json::from_str(text).map_err(invalid_json)?;
+                add_embeddings(image, name, embeddings)?;
             }
             _ => {
                 check_not_an_option(name)?;
@@ -232,6 +251,20 @@ fn add_attributes<'a>(
             values => strings(values.iter().copied()),
         };
         image.attributes.entry(name.to_owned()).or_insert(value);
+    }
+    Ok(())
+}
+
+/// Adds the embeddings from a query parameter or form field to `image`. Fails if a field already has one.
+fn add_embeddings(
+    image: &mut pb::NewImage,
+    parameter: &str,
+    embeddings: BTreeMap<String, Vec<f32>>,
+) -> Result<(), ApiError> {
+    for (field, embedding) in embeddings_to_proto(embeddings) {
+        if image.embeddings.insert(field, embedding).is_some() {
+            return Err(repeated_parameter_error(parameter));
+        }
     }
     Ok(())
 }
@@ -286,6 +319,7 @@ fn images_from_form(form: &Form) -> Result<Vec<pb::NewImage>, ApiError> {
     let image = |file: &FormFile| pb::NewImage {
         attributes: template.attributes.clone(),
         find_duplicates: template.find_duplicates,
+        external_version: template.external_version,
         ..image_from_file(&file.name, file.data.clone())
     };
     Ok(form.files.iter().map(image).collect())
@@ -304,6 +338,7 @@ pub(crate) fn upsert_endpoint() -> Endpoint {
         .with_description("Stores one image, replacing any existing image with the same ID.");
     Endpoint {
         has_attributes_in_query: true,
+        extra_parameters: Some(VersionParameter::json_schema),
         file_part: UPLOAD_FILE_PART,
         body: BodyKind::ImageFile(SchemaGenerator::subschema_for::<NewImage>),
         ..endpoint
@@ -412,9 +447,13 @@ async fn serve_thumbnail(call: RestCall) -> RestResult {
 }
 
 pub(crate) fn delete_endpoint() -> Endpoint {
-    Endpoint::new::<pb::DeleteImagesResponse>(|call| Box::pin(serve_delete(call)))
+    let endpoint = Endpoint::new::<pb::DeleteImagesResponse>(|call| Box::pin(serve_delete(call)))
         .with_operation_id("DeleteImage")
-        .with_description("Deletes one image.")
+        .with_description("Deletes one image.");
+    Endpoint {
+        extra_parameters: Some(VersionParameter::json_schema),
+        ..endpoint
+    }
 }
 
 async fn serve_delete(call: RestCall) -> RestResult {
@@ -424,14 +463,19 @@ async fn serve_delete(call: RestCall) -> RestResult {
         if let Some(etag) = conditions::if_match(&request.headers)? {
             if_match.insert(request.image_id(), etag);
         }
+        let mut external_versions = BTreeMap::new();
+        if let Some(version) = versions::from_query(request)? {
+            external_versions.insert(request.image_id(), version);
+        }
         Ok(pb::DeleteImagesRequest {
             ids: vec![request.image_id()],
+            external_versions,
             if_match,
             ..request.parse_parameters()?
         })
     };
     let response: pb::DeleteImagesResponse = call.call_rpc(build_message).await?;
-    if is_conditional && response.deleted_count == 0 {
+    if is_conditional && response.deleted_count == 0 && response.stale_count == 0 {
         return Err(ApiError::new(Reason::ImageChanged, "another client has changed or deleted the image").into());
     }
     Ok(json_response(&response))
@@ -488,6 +532,20 @@ mod tests {
                 assert_eq!(attribute_names("attributes", &attributes_json).unwrap(), [name]);
             }
         }
+    }
+
+    #[test]
+    fn an_embedding_beside_a_file_is_the_same_in_json_and_in_a_form() {
+        let json = r#"{"id": "a", "content": "eA==", "embedding": [1], "embeddings": {"b": [2]}}"#;
+        let from_json = serde_json::from_str::<NewImage>(json).unwrap().into_proto("").unwrap();
+        assert_eq!(from_json.embeddings[FIRST_FIELD].values, [1.0]);
+
+        let fields = [("embedding", "[1]"), ("embeddings", r#"{"b": [2]}"#)];
+        let fields = fields.map(|(name, text)| (name.to_owned(), text.to_owned()));
+        let mut from_form = image_from_file("a", Bytes::from_static(b"x"));
+        add_attributes(&mut from_form, &fields).unwrap();
+        assert_eq!(from_form, from_json);
+        assert!(add_attributes(&mut from_form, &fields).is_err());
     }
 
     #[test]

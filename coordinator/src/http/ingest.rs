@@ -1,5 +1,7 @@
 //! The streaming ingest route. The request is NDJSON with one image per line. The response has one line for each image,
 //! in order of completion.
+//!
+//! Consecutive lines with embeddings share a gRPC message, whose sequence number is the number of its first line.
 
 use axum::body::Body;
 use axum::http::header;
@@ -9,12 +11,14 @@ use futures::{StreamExt, stream};
 use omma_common::error::ApiError;
 use omma_common::fair::QuotaGuard;
 use omma_common::ids::check_request_id;
+use omma_common::ingest_batch::{IngestBatch, MAX_LINGER};
 use omma_proto::json::Failure;
 use omma_proto::v1 as pb;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::endpoint::{BodyKind, Endpoint};
@@ -30,14 +34,20 @@ const ERROR_QUEUE_CAPACITY: usize = 16;
 /// The length of a line's request ID.
 const REQUEST_ID_HEX_DIGITS: usize = 32;
 
-/// Reads an NDJSON body, and converts each line to an ingest request.
+/// Reads an NDJSON body, and converts its lines to ingest requests.
 struct LineReader {
     gateway: Gateway,
     client: ClientId,
     body: Body,
     /// Bytes that have been received but not yet returned as a line.
     buffer: BytesMut,
-    /// The memory reservation for `buffer`.
+    /// The images of the next request.
+    batch: IngestBatch,
+    /// The image of the current line, if it did not fit into the previous batch.
+    leftover_image: Option<pb::NewImage>,
+    /// The number of requests that have no response yet.
+    in_flight_count: watch::Sender<usize>,
+    /// The memory reservation for `buffer` and `batch`.
     memory: Option<QuotaGuard>,
     line_number: u64,
     is_eof: bool,
@@ -69,15 +79,20 @@ struct IngestResult {
 impl IngestResult {
     fn from_error(error: impl Into<RestError>) -> Self {
         Self {
-            // The gRPC request nests the image in a field `image`, but an input line is the image itself. Remove that
-            // prefix from the field paths in the error.
+            // The RPC's field paths begin with `image`, but an input line is the image itself.
             error: Some(error.into().to_json_without_prefix("image.")),
             ..Self::default()
         }
     }
 
-    fn from_response(response: pb::IngestImagesResponse) -> Self {
-        let result = response.result.unwrap_or_default();
+    fn from_response(response: pb::IngestImagesResponse) -> Vec<Self> {
+        (response.sequence..)
+            .zip(response.results)
+            .map(|(line, result)| Self::from_result(line, result, response.session_token.clone()))
+            .collect()
+    }
+
+    fn from_result(line: u64, result: pb::WriteResult, session_token: Option<pb::SessionToken>) -> Self {
         let success = Self {
             effect: Some(result.effect()),
             duplicates: result.duplicates,
@@ -85,9 +100,9 @@ impl IngestResult {
         };
         let outcome = result.error.map_or(success, Self::from_error);
         Self {
-            line: Some(response.sequence),
+            line: Some(line),
             id: Some(result.id),
-            session_token: response.session_token,
+            session_token,
             ..outcome
         }
     }
@@ -100,7 +115,7 @@ struct LineId {
 }
 
 impl LineReader {
-    /// Returns the next non-empty line, or `None` at the end of the body.
+    /// Returns the next non-empty line, or `None` at the end of the body. Cancelling it loses no data.
     async fn next_line(&mut self) -> Result<Option<BytesMut>, ApiError> {
         let mut scanned_bytes = 0;
         loop {
@@ -128,17 +143,65 @@ impl LineReader {
                 Some(data) => {
                     // Release the old reservation first, so that the buffered bytes are not counted twice.
                     self.memory = None;
-                    self.memory = Some(self.gateway.reserve_memory(self.client, scanned_bytes + data.len())?);
+                    let bytes = self.batch.bytes() + scanned_bytes + data.len();
+                    self.memory = Some(self.gateway.reserve_memory(self.client, bytes)?);
                     self.buffer.extend_from_slice(&data);
                 }
             }
         }
     }
 
-    /// Returns the request for the next valid line. Reports and skips invalid lines. A read error ends the stream.
-    async fn next_image(&mut self) -> Option<pb::IngestImagesRequest> {
+    /// Returns the request for the next batch of lines, or `None` at the end of the body.
+    async fn next_request(&mut self) -> Option<pb::IngestImagesRequest> {
+        let first_image = match self.leftover_image.take() {
+            Some(image) => image,
+            None => self.next_image(std::future::pending::<()>()).await?,
+        };
+        let first_line = self.line_number;
+        self.batch.push(first_image);
+        // A retry is only recognized if it consists of the same messages, but batches depend on when lines arrive.
+        // Lines are therefore not batched if the client has sent an idempotency key.
+        if self.template.request_id.is_empty() {
+            self.fill_batch(first_line).await;
+        }
+
+        self.in_flight_count.send_modify(|count| *count += 1);
+        Some(pb::IngestImagesRequest {
+            sequence: first_line,
+            images: self.batch.take(),
+            request_id: line_request_id(&self.template.request_id, first_line),
+            ..self.template.clone()
+        })
+    }
+
+    /// Adds the following lines to the batch. Only waits for more of them while an earlier request is in flight.
+    async fn fill_batch(&mut self, first_line: u64) {
+        let flush_at = Instant::now() + MAX_LINGER;
+        while !self.batch.is_full() {
+            let should_flush = timeout_at(flush_at, wait_for_zero(self.in_flight_count.subscribe()));
+            let Some(image) = self.next_image(should_flush).await else {
+                return;
+            };
+            let is_consecutive = self.line_number == first_line + self.batch.len() as u64;
+            if !is_consecutive || !self.batch.accepts(&image) {
+                self.leftover_image = Some(image);
+                return;
+            }
+            self.batch.push(image);
+        }
+    }
+
+    /// Returns the image of the next valid line, or `None` if the body ends or `stop_waiting` completes first. Reports
+    /// and skips invalid lines. A read error ends the body.
+    async fn next_image(&mut self, stop_waiting: impl Future) -> Option<pb::NewImage> {
+        tokio::pin!(stop_waiting);
         loop {
-            let parse_result = match self.next_line().await.transpose()? {
+            let line = tokio::select! {
+                biased;
+                line = self.next_line() => line,
+                _ = &mut stop_waiting => return None,
+            };
+            let parse_result = match line.transpose()? {
                 Ok(line) => {
                     self.gateway
                         .run_parser(self.client, line.len(), move || parse_line(&line))
@@ -150,22 +213,14 @@ impl LineReader {
             let line_result = match parse_result {
                 Ok(line_result) => line_result,
                 Err(error) => {
+                    self.is_eof = true;
+                    self.buffer.clear();
                     let _ = self.error_sender.send(IngestResult::from_error(error)).await;
                     return None;
                 }
             };
             let (id, error) = match line_result {
-                Ok(image) => {
-                    let sequence = self.line_number;
-                    let image = Some(image);
-                    let request_id = line_request_id(&self.template.request_id, sequence);
-                    return Some(pb::IngestImagesRequest {
-                        sequence,
-                        image,
-                        request_id,
-                        ..self.template.clone()
-                    });
-                }
+                Ok(image) => return Some(image),
                 Err((id, error)) => (id, IngestResult::from_error(error)),
             };
 
@@ -180,6 +235,11 @@ impl LineReader {
                 .ok()?;
         }
     }
+}
+
+async fn wait_for_zero(mut count: watch::Receiver<usize>) {
+    // This cannot fail, because the `LineReader` holds a sender.
+    let _ = count.wait_for(|count| *count == 0).await;
 }
 
 /// Parses one line. On failure, returns the image ID (empty if it cannot be read) and the error.
@@ -207,6 +267,11 @@ fn line_request_id(key: &str, line: u64) -> String {
 pub(crate) fn ingest_endpoint() -> Endpoint {
     let endpoint = Endpoint::new::<IngestResult>(|call| Box::pin(serve(call)));
     Endpoint {
+        description: Some(
+            "Upserts a stream of images, one on each line. Each is acknowledged when it is durable, in any order. Images \
+             with the same ID are written in order. An invalid image gets an error, but does not end the stream. \
+             Embeddings are written in batches, unless the request has an Idempotency-Key.",
+        ),
         has_fields_in_query: true,
         body: BodyKind::Ndjson(SchemaGenerator::subschema_for::<NewImage>),
         ..endpoint
@@ -226,26 +291,35 @@ async fn serve(call: RestCall) -> RestResult {
     check_request_id(&template.request_id).map_err(|error| ApiError::invalid_field("Idempotency-Key", error))?;
 
     let (error_sender, error_receiver) = mpsc::channel(ERROR_QUEUE_CAPACITY);
+    let in_flight_count = watch::Sender::new(0);
     let reader = LineReader {
         gateway: gateway.clone(),
         client: gateway.client_id(&rest_request.headers, connection.as_ref()),
         body,
         buffer: BytesMut::new(),
+        batch: IngestBatch::default(),
+        leftover_image: None,
+        in_flight_count: in_flight_count.clone(),
         memory: None,
         line_number: 0,
         is_eof: false,
         template,
         error_sender,
     };
-    let images = stream::unfold(reader, |mut reader| async move {
-        reader.next_image().await.map(|image| (image, reader))
+    let requests = stream::unfold(reader, |mut reader| async move {
+        reader.next_request().await.map(|request| (request, reader))
     });
 
     let responses = gateway
-        .stream_rpc(rpc, &rest_request.headers, connection, images)
+        .stream_rpc(rpc, &rest_request.headers, connection, requests)
         .await?;
-    let responses =
-        responses.map(|response| response.map_or_else(IngestResult::from_error, IngestResult::from_response));
+    let responses = responses.flat_map(move |response| match response {
+        Ok(response) => {
+            in_flight_count.send_modify(|count| *count -= 1);
+            stream::iter(IngestResult::from_response(response))
+        }
+        Err(status) => stream::iter(vec![IngestResult::from_error(status)]),
+    });
     let lines = stream::select(responses, ReceiverStream::new(error_receiver));
     let lines = lines.map(|line| Ok::<_, ApiError>(format!("{}\n", json!(line))));
     let headers = [

@@ -30,6 +30,7 @@ mod serve;
 #[cfg(test)]
 mod tests;
 pub(crate) mod update;
+mod versions;
 mod web_ui;
 
 pub(crate) use endpoint::{Endpoint, Route};

@@ -2,7 +2,7 @@
 
 use omma_common::error::ApiError;
 use omma_proto::v1 as pb;
-use schemars::SchemaGenerator;
+use schemars::{JsonSchema, SchemaGenerator};
 
 use super::conditions;
 use super::endpoint::{BodyKind, Endpoint};
@@ -10,12 +10,14 @@ use super::gateway::RestCall;
 use super::images::{UpsertImageResponse, single_write_response};
 use super::request::RestRequest;
 use super::response::RestResult;
+use super::versions::{self, VersionParameter};
 
 pub(crate) fn update_endpoint() -> Endpoint {
     let endpoint = Endpoint::new::<UpsertImageResponse>(|call| Box::pin(serve(call)))
         .with_operation_id("UpdateImage")
         .with_description("Sets and removes attributes of one image.");
     Endpoint {
+        extra_parameters: Some(VersionParameter::json_schema),
         body: BodyKind::Json(SchemaGenerator::subschema_for::<pb::AttributeUpdate>),
         ..endpoint
     }
@@ -33,6 +35,9 @@ async fn serve(call: RestCall) -> RestResult {
         }
         update.id = request.image_id();
         conditions::apply_if_match(&mut update.if_match, &request.headers)?;
+        if let Some(version) = versions::from_query(request)? {
+            versions::set(&mut update.external_version, version)?;
+        }
         Ok(pb::UpdateAttributesRequest {
             updates: vec![update],
             ..request.parse_parameters()?

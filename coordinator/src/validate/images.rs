@@ -3,7 +3,7 @@
 //! An image's `data` is either its content (the bytes of the image file), or one unnamed embedding, which belongs to
 //! the collection's `embedding_field`. The client can also supply `embeddings` by field name.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::InvalidName;
@@ -16,27 +16,18 @@ use omma_proto::v1::new_image::Data;
 use super::attributes::{check_file_attributes, check_user_attributes};
 use super::values::check_rename_token;
 use super::{
-    NamedLimit, bytes_at_most, check_entry_count, check_has_model, collect_errors, image_id, list_length,
-    map_name_error, resource_name,
+    NamedLimit, bytes_at_most, check_entry_count, check_has_model, collect_errors, external_version, image_id,
+    list_length, map_name_error, resource_name,
 };
 use crate::cluster_map::Collection;
 use crate::config::Limits;
 
 pub(super) const MAX_ETAG_BYTES: usize = 64;
 
-/// Checks each image of an upsert, and that the IDs are unique. Normalizes the embeddings in place.
+/// Checks each image of an upsert, and normalizes the embeddings in place.
 pub(crate) fn images(images: &mut [NewImage], collection: &Collection, limits: &Limits) -> Result<(), ApiError> {
-    let mut index_by_id = HashMap::with_capacity(images.len());
-    collect_errors(images.iter_mut().enumerate().map(|(i, new_image)| {
-        image(&format!("images[{i}]"), new_image, collection, limits)?;
-        match index_by_id.insert(new_image.id.clone(), i) {
-            None => Ok(()),
-            Some(first_index) => Err(ApiError::invalid_field(
-                format!("images[{i}].id"),
-                format!("is the same as images[{first_index}].id"),
-            )),
-        }
-    }))
+    let images = images.iter_mut().enumerate();
+    collect_errors(images.map(|(i, new_image)| image(&format!("images[{i}]"), new_image, collection, limits)))
 }
 
 /// Checks the number of images in an upsert.
@@ -62,6 +53,7 @@ pub(crate) fn image(
     }
     check_boxes(&format!("{path}.boxes"), image, collection)?;
 
+    external_version(&format!("{path}.external_version"), image.external_version)?;
     bytes_at_most(
         &format!("{path}.if_match"),
         image.if_match.len(),
@@ -75,6 +67,7 @@ pub(crate) fn image(
         ));
     }
 
+    resolve_empty_field_name(&format!("{path}.embedding"), image, collection)?;
     check_named_embeddings(&format!("{path}.embeddings"), image, collection)?;
     check_update_mask(&format!("{path}.update_mask"), image, collection)?;
     // A rename token carries stored values over from an image's old ID to its new ID.
@@ -89,7 +82,11 @@ pub(crate) fn image(
         Some(Data::Content(bytes)) => {
             let content_path = format!("{path}.content");
             image_file(&content_path, bytes, limits)?;
-            check_has_model(&content_path, collection.schema().user_fields())
+            // A file that comes with an embedding needs no model: it provides the thumbnail and the file metadata.
+            if image.embeddings.is_empty() {
+                check_has_model(&content_path, collection.schema().user_fields())?;
+            }
+            Ok(())
         }
         Some(Data::Embedding(supplied_embedding)) => {
             let embedding_path = format!("{path}.embedding");
@@ -129,6 +126,24 @@ fn check_boxes(path: &str, image: &NewImage, collection: &Collection) -> Result<
     }
 }
 
+/// Moves the embedding with the empty name to the collection's `embedding_field`. The empty name lets a client send an
+/// embedding together with content without looking up that field.
+fn resolve_empty_field_name(path: &str, image: &mut NewImage, collection: &Collection) -> Result<(), ApiError> {
+    if !image.embeddings.contains_key("") {
+        return Ok(());
+    }
+
+    let name = collection.default_embedding_field(path)?.name.clone();
+    if image.embeddings.contains_key(&name) {
+        let problem = format!("is given twice: embeddings also has an entry for its field {name:?}");
+        return Err(ApiError::invalid_field(path, problem));
+    }
+    if let Some(unnamed_embedding) = image.embeddings.remove("") {
+        image.embeddings.insert(name, unnamed_embedding);
+    }
+    Ok(())
+}
+
 /// Checks and normalizes the embeddings that are keyed by field name.
 fn check_named_embeddings(path: &str, image: &mut NewImage, collection: &Collection) -> Result<(), ApiError> {
     check_entry_count(
@@ -147,12 +162,6 @@ fn check_named_embeddings(path: &str, image: &mut NewImage, collection: &Collect
             return Err(ApiError::invalid_field(
                 path,
                 format!("is computed from the field {:?}: leave it out", input.name),
-            ));
-        }
-        if field.has_model() && matches!(image.data, Some(Data::Content(_))) {
-            return Err(ApiError::invalid_field(
-                path,
-                "is computed from the image file by the field's model: leave it out",
             ));
         }
         embedding(&path, &mut supplied_embedding.values, field)?;
@@ -312,6 +321,23 @@ mod tests {
     }
 
     #[test]
+    fn content_can_have_one_embedding_for_its_model() {
+        let resolved_names = |names: &[&str]| {
+            let entry = |name: &&str| ((*name).to_owned(), Embedding { values: vec![1.0, 0.0] });
+            let mut image = NewImage {
+                id: "a".into(),
+                data: Some(Data::Content(Bytes::from_static(b"file"))),
+                embeddings: names.iter().map(entry).collect(),
+                ..Default::default()
+            };
+            check(&mut image).map(|()| image.embeddings.into_keys().collect::<Vec<_>>())
+        };
+        assert_eq!(resolved_names(&["default"]).unwrap(), ["default"]);
+        assert_eq!(resolved_names(&[""]).unwrap(), ["default"]);
+        assert!(resolved_names(&["", "default"]).is_err());
+    }
+
+    #[test]
     fn ids_cannot_have_control_characters() {
         for id in ["Ωμμα", "e\u{301}", "👁️‍🗨️", "\u{202e}abc", &"x".repeat(256)] {
             check(&mut image_with_embedding(id, &[1.0, 0.0])).unwrap();
@@ -358,8 +384,7 @@ mod tests {
         ];
         let error = images(&mut batch, &collection(2), &limits()).unwrap_err();
         let fields: Vec<_> = error.fields.iter().map(|field| field.0.as_str()).collect();
-        assert_eq!(fields, ["images[1].id", "images[2].id", "images[3].embedding"]);
-        assert!(error.fields[1].1.contains("images[0].id"));
+        assert_eq!(fields, ["images[1].id", "images[3].embedding"]);
         let mut invalid_images: Vec<_> = (0..200).map(|_| image_with_embedding("", &[])).collect();
         assert_eq!(
             images(&mut invalid_images, &collection(2), &limits())

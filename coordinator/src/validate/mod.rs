@@ -19,6 +19,7 @@ mod settings;
 mod targets;
 pub(crate) mod updates;
 mod values;
+mod versions;
 
 use std::any::Any;
 
@@ -38,6 +39,7 @@ pub(crate) use self::result_set::{ResultSetOptions, result_set};
 pub(crate) use self::settings::{attribute_types, languages, text_attributes};
 pub(crate) use self::targets::{QueryTarget, targets};
 pub(crate) use self::values::backup_image;
+pub(crate) use self::versions::{external_version, external_versions, tombstone_retention};
 use crate::config::Limits;
 
 /// The maximum number of invalid fields that one error reports.

@@ -3,8 +3,6 @@
 //! An update may have a condition: a filter that the image must match for the update to apply. Besides the user's own
 //! attributes, an update can set file attributes, which hold metadata of the image file.
 
-use std::collections::HashMap;
-
 use omma_common::duplicates::hidden::mentions_hidden;
 use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_common::error::ApiError;
@@ -17,8 +15,8 @@ use prost::Message;
 use super::attributes::{check_file_attributes, check_reserved_name, check_user_attributes};
 use super::images::MAX_ETAG_BYTES;
 use super::{
-    NamedLimit, attribute_name, bytes_at_most, check_entry_count, check_limit, collect_errors, filter, image_id,
-    list_length,
+    NamedLimit, attribute_name, bytes_at_most, check_entry_count, check_limit, collect_errors, external_version,
+    filter, image_id, list_length,
 };
 use crate::cluster_map::Collection;
 use crate::config::Limits;
@@ -64,15 +62,8 @@ pub(crate) fn validate(
     )?;
 
     let mut updates = Vec::with_capacity(raw_updates.len());
-    let mut index_by_id = HashMap::with_capacity(raw_updates.len());
     collect_errors(raw_updates.iter().enumerate().map(|(i, update)| {
-        let result = match index_by_id.insert(&update.id, i) {
-            Some(earlier_index) => Err(ApiError::invalid_field(
-                "id",
-                format!("is the same as updates[{earlier_index}].id"),
-            )),
-            None => validate_update(update, collection, limits).map(|update| updates.push(update)),
-        };
+        let result = validate_update(update, collection, limits).map(|update| updates.push(update));
         // Add `updates[i].` to the paths only after a failure. Formatting that prefix in advance for every update would
         // cost more than the validation.
         result.map_err(|mut error| {
@@ -94,6 +85,7 @@ fn validate_update(
     limits: &Limits,
 ) -> Result<AttributeUpdate, ApiError> {
     image_id("id", &update.id)?;
+    external_version("external_version", update.external_version)?;
     bytes_at_most("if_match", update.if_match.len(), "etag bytes", MAX_ETAG_BYTES)?;
     check_file_attributes("file_attributes", &update.file_attributes)?;
     // The `BOXES` attribute lists the regions of the image that get their own embeddings. Computing these requires the
@@ -155,6 +147,7 @@ pub(crate) fn check_changes(
         remove,
         remove_others,
         file_attributes,
+        external_version: version,
         ..
     } = update;
     check_user_attributes("set", set, collection, limits)?;
@@ -177,7 +170,7 @@ pub(crate) fn check_changes(
         }
     }
 
-    if set.is_empty() && remove.is_empty() && !*remove_others && file_attributes.is_empty() {
+    if set.is_empty() && remove.is_empty() && !*remove_others && file_attributes.is_empty() && version.is_none() {
         return Err(ApiError::invalid_field("set", "or remove must name an attribute"));
     }
     Ok(())

@@ -19,7 +19,7 @@ use prost::Message;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 
 use super::attributes::{check_attributes, check_file_attributes};
-use super::{NamedLimit, bytes_at_most, check_entry_count, image_id, resource_name};
+use super::{NamedLimit, bytes_at_most, check_entry_count, external_version, image_id, resource_name};
 use crate::cluster_map::Collection;
 use crate::config::Limits;
 
@@ -46,6 +46,7 @@ pub(crate) fn backup_image(
     limits: &Limits,
 ) -> Result<UpsertRecord, ApiError> {
     image_id(&format!("{path}.id"), &image.id)?;
+    external_version(&format!("{path}.external_version"), image.external_version)?;
     let digest_len = image.content_digest.len();
     let digest_path = format!("{path}.content_digest");
     bytes_at_most(&digest_path, digest_len, "digest bytes", blake3::OUT_LEN)?;
@@ -96,8 +97,18 @@ pub(crate) fn backup_image(
         }
     }
 
+    let has_image_data = !values.is_empty() || digest_len > 0 || image.create_time.is_some();
+    if image.is_tombstone && (has_image_data || image.external_version.is_none()) {
+        return Err(ApiError::invalid_field(
+            format!("{path}.is_tombstone"),
+            "requires id and external_version, and allows no other field",
+        ));
+    }
+
     Ok(UpsertRecord {
         id: image.id.clone(),
+        external_version: image.external_version,
+        is_tombstone: image.is_tombstone,
         values,
         content_digest: Bytes::copy_from_slice(&image.content_digest),
         create_micros: image.create_time.map_or(0, |time| timestamp_to_micros(time).max(0)),
@@ -370,6 +381,15 @@ mod tests {
         };
         let too_many_attributes = (0..65).map(|n| (n.to_string(), boolean(true))).collect();
         for invalid_image in [
+            BackupImage {
+                external_version: Some(1 << 63),
+                ..valid_image.clone()
+            },
+            BackupImage {
+                external_version: Some(1),
+                is_tombstone: true,
+                ..valid_image.clone()
+            },
             BackupImage {
                 id: String::new(),
                 ..valid_image.clone()

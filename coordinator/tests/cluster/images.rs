@@ -230,7 +230,6 @@ async fn invalid_requests_are_rejected_and_store_nothing() {
     let valid_image = || embedding_image("a", [1.0; 4]);
     let cases = [
         invalid_argument(vec![]),
-        invalid_argument(vec![valid_image(), valid_image()]),
         invalid_argument(vec![valid_image(), embedding_image("", [1.0; 4])]),
         invalid_argument(vec![embedding_image("a\n", [1.0; 4])]),
         invalid_argument(vec![pb::NewImage {

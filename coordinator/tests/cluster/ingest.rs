@@ -19,7 +19,7 @@ fn ingest_request(collection: &str, sequence: u64, image: pb::NewImage) -> pb::I
     pb::IngestImagesRequest {
         collection: collection.into(),
         sequence,
-        image: Some(image),
+        images: vec![image],
         request_id: String::new(),
         ..Default::default()
     }
@@ -33,10 +33,7 @@ async fn every_image_gets_a_response_despite_invalid_images_and_half_close() {
         3 => ingest_request("", i, embedding_image("", [1.0; 4])),
         5 => ingest_request("", i, file_image("broken", b"x")),
         7 => ingest_request("", i, embedding_image("nan", [f32::NAN; 4])),
-        9 => pb::IngestImagesRequest {
-            sequence: i,
-            ..Default::default()
-        },
+        9 => ingest_request("", i, pb::NewImage::default()),
         _ => ingest_request("", i, embedding_image(&format!("v{i}"), [1.0, i as f32, 0.0, 0.0])),
     }));
 
@@ -50,7 +47,7 @@ async fn every_image_gets_a_response_despite_invalid_images_and_half_close() {
     let mut sequences = BTreeSet::new();
     while let Some(response) = responses.message().await.unwrap() {
         let is_invalid = matches!(response.sequence % 10, 3 | 5 | 7 | 9);
-        let result = response.result.unwrap();
+        let result = &response.results[0];
         let code = result.error.as_ref().map_or(0, |e| e.code);
         assert_eq!(
             code,
@@ -69,6 +66,34 @@ async fn every_image_gets_a_response_despite_invalid_images_and_half_close() {
         cluster.state.lock().records.values().map(|r| r.len()).sum::<usize>(),
         60
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_batch_is_one_write_per_group_and_its_invalid_images_fail_alone() {
+    let (cluster, mut clients) = start_with_collection().await;
+    let mut images: Vec<_> = (0..20)
+        .map(|i| embedding_image(&cluster.id_in_group(1, i), [1.0; 4]))
+        .collect();
+    images[3] = embedding_image("", [1.0; 4]);
+    images[7] = embedding_image("nan", [f32::NAN; 4]);
+    let requests = [images.clone(), Vec::new()].map(|images| pb::IngestImagesRequest {
+        collection: "c".into(),
+        images,
+        ..Default::default()
+    });
+
+    let responses = clients.images.ingest_images(tokio_stream::iter(requests)).await;
+    let mut responses = responses.unwrap().into_inner();
+    let results = responses.message().await.unwrap().unwrap().results;
+    assert_eq!(results.len(), images.len());
+    for (i, result) in results.iter().enumerate() {
+        assert_eq!(result.id, images[i].id);
+        assert_eq!(result.error.is_some(), matches!(i, 3 | 7), "{result:?}");
+    }
+    assert_eq!(cluster.control(1).upserts.load(Ordering::SeqCst), 1);
+
+    // A message without images ends the stream.
+    assert_eq!(responses.message().await.unwrap_err().code(), Code::InvalidArgument);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -121,7 +146,7 @@ async fn images_with_the_same_id_are_written_in_order() {
         .into_inner();
     let mut order = vec![];
     while let Some(response) = responses.message().await.unwrap() {
-        assert_eq!(response.result.unwrap().error.is_some(), response.sequence == 11);
+        assert_eq!(response.results[0].error.is_some(), response.sequence == 11);
         order.push(response.sequence);
     }
 
@@ -168,7 +193,7 @@ async fn in_flight_images_are_limited_by_size() {
         .into_inner();
     let mut count = 0;
     while let Some(response) = responses.message().await.unwrap() {
-        assert!(response.result.unwrap().error.is_none());
+        assert!(response.results[0].error.is_none());
         count += 1;
     }
     assert_eq!(count, 20);
@@ -198,7 +223,7 @@ async fn a_stream_without_a_collection_or_with_an_unknown_one_ends() {
             .into_inner();
         let error = loop {
             match responses.message().await {
-                Ok(Some(response)) => assert!(response.result.unwrap().error.is_some()),
+                Ok(Some(response)) => assert!(response.results[0].error.is_some()),
                 Ok(None) => panic!("ended without an error: {name:?}"),
                 Err(error) => break error,
             }
@@ -267,17 +292,8 @@ async fn shutdown_finishes_all_images_that_were_read() {
 
     cluster.trigger.take().unwrap().fire();
     for _ in 0..5 {
-        assert!(
-            responses
-                .message()
-                .await
-                .unwrap()
-                .unwrap()
-                .result
-                .unwrap()
-                .error
-                .is_none()
-        );
+        let response = responses.message().await.unwrap().unwrap();
+        assert!(response.results[0].error.is_none());
     }
     assert_eq!(
         reason_of(&responses.message().await.unwrap_err()),

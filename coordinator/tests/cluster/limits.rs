@@ -31,11 +31,10 @@ fn other_client(cluster: &Cluster) -> Clients {
 }
 
 fn ingest_request(sequence: u64, id: &str) -> pb::IngestImagesRequest {
-    let image = Some(embedding_image(id, [1.0; 4]));
     pb::IngestImagesRequest {
         collection: "c".into(),
         sequence,
-        image,
+        images: vec![embedding_image(id, [1.0; 4])],
         request_id: String::new(),
         ..Default::default()
     }
@@ -162,7 +161,7 @@ async fn a_stream_reads_one_image_at_a_time_while_memory_is_short() {
         .into_inner();
     let mut count = 0;
     while let Some(response) = responses.message().await.unwrap() {
-        assert!(response.result.unwrap().error.is_none());
+        assert!(response.results[0].error.is_none());
         count += 1;
     }
     assert_eq!(

@@ -77,6 +77,7 @@ impl ShardService for FakeNode {
         let collection_uid = header.collection_uid;
         Ok(Response::new(node::DeleteImagesResponse {
             deleted_count,
+            stale_count: 0,
             applied_index: *applied_index,
             collection_uid,
         }))

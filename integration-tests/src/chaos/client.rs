@@ -97,7 +97,7 @@ fn effect(effect: WriteEffect) -> Option<Effect> {
         WriteEffect::Created => Some(Effect::Created),
         WriteEffect::Updated => Some(Effect::Updated),
         WriteEffect::Unchanged => Some(Effect::Unchanged),
-        WriteEffect::Unspecified => None,
+        WriteEffect::Unspecified | WriteEffect::Stale => None,
     }
 }
 

@@ -110,6 +110,9 @@ pub async fn check_searches_on_any_replica(
 
 /// Runs a keyword search at level ANY, and returns the IDs of the images that fully match the title of `value`.
 async fn search_by_title(client: &Client, collection: &str, value: u64) -> Result<Vec<String>> {
+    /// A title with all words of the query scores about 0.8, and one with half of them about 0.2.
+    const MIN_FULL_MATCH_SCORE: f32 = 0.7;
+
     let query = Some(omma_client::query::text(values::title(value), K));
     let request = SearchRequest {
         collection: collection.to_owned(),
@@ -132,7 +135,7 @@ async fn search_by_title(client: &Client, collection: &str, value: u64) -> Resul
         .await?
         .hits
         .into_iter()
-        .filter(|hit| hit.score == 1.0)
+        .filter(|hit| hit.score >= MIN_FULL_MATCH_SCORE)
         .map(|hit| hit.id)
         .collect())
 }

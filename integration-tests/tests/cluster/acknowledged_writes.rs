@@ -72,7 +72,7 @@ async fn stream_and_search(client: Client, seed: u64, writer: u64) -> Result<u64
         .context("the stream stalled")?
     {
         let response = response?;
-        let result = response.result.context("a response without a result")?;
+        let result = response.results.first().context("a response without a result")?;
         ensure!(
             result.error.as_ref().is_none_or(|error| error.code == 0),
             "rejected: {result:?}"
@@ -102,7 +102,7 @@ async fn send(sender: mpsc::Sender<IngestImagesRequest>, writer: u64, vectors: V
         let request = IngestImagesRequest {
             collection: COLLECTION.to_owned(),
             sequence: i as u64,
-            image: Some(vector_image(&format!("w{writer}-{i}"), vector)),
+            images: vec![vector_image(&format!("w{writer}-{i}"), vector)],
             request_id: request_id(),
             ..Default::default()
         };

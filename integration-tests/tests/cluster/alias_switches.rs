@@ -63,7 +63,7 @@ async fn a_stream_keeps_its_collection_without_a_uid() -> Result<()> {
     let (omma, [first, second]) = prepare("switch-bare").await?;
     let request = |id| pb::IngestImagesRequest {
         collection: "switch-bare".into(),
-        image: Some(image(id)),
+        images: vec![image(id)],
         ..Default::default()
     };
     let (requests, source) = mpsc::channel(1);
@@ -90,7 +90,7 @@ async fn a_replayed_stream_keeps_its_collection() -> Result<()> {
     let mut send = async |ids: &[&str]| {
         let request = |id: &&str| pb::IngestImagesRequest {
             collection: "switch-again".into(),
-            image: Some(image(id)),
+            images: vec![image(id)],
             request_id: format!("request-{id}"),
             ..Default::default()
         };

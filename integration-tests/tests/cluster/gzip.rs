@@ -23,7 +23,7 @@ async fn compressed_requests_are_accepted_up_to_the_message_limit() -> Result<()
 
     let messages = ["b", "c"].map(|id| IngestImagesRequest {
         collection: "gzip".into(),
-        image: Some(vector_image(id, vec![0.0, 1.0])),
+        images: vec![vector_image(id, vec![0.0, 1.0])],
         ..Default::default()
     });
     let mut responses = images

@@ -8,6 +8,7 @@ mod models;
 mod pagination;
 mod search;
 mod uploads;
+mod versions;
 mod web_ui;
 
 use std::time::Duration;
@@ -70,6 +71,7 @@ async fn images_can_be_stored_and_searched_over_http() -> Result<()> {
     uploads::check(&rest).await.with_context(|| process.log_tail(2_000))?;
     cluster::check(&rest).await?;
     errors::check(&rest).await?;
+    versions::check(&rest).await?;
     web_ui::check(&rest).await?;
     models::check(&rest).await.with_context(|| process.log_tail(2_000))?;
     crate::nginx::check(port, &run_folder).await?;

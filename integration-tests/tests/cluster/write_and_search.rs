@@ -321,14 +321,11 @@ async fn an_ingest_stream_responds_to_every_image_and_survives_invalid_ones() ->
     for i in 0..valid_count {
         // Only the first message names the collection.
         let collection = if i == 0 { "stream".to_owned() } else { String::new() };
-        let image = Some(image_with_content(
-            &format!("s{i}"),
-            jpeg(&draw(400 + i, 240, 180), 85)?,
-        ));
+        let image = image_with_content(&format!("s{i}"), jpeg(&draw(400 + i, 240, 180), 85)?);
         requests.push(IngestImagesRequest {
             collection,
             sequence: i,
-            image,
+            images: vec![image],
             request_id: request_id(),
             ..Default::default()
         });
@@ -336,7 +333,7 @@ async fn an_ingest_stream_responds_to_every_image_and_survives_invalid_ones() ->
             let bad = image_with_content(&format!("bad{i}"), bytes::Bytes::from_static(b"this is no picture"));
             let request = IngestImagesRequest {
                 sequence: 1000 + i,
-                image: Some(bad),
+                images: vec![bad],
                 ..Default::default()
             };
             requests.push(request);
@@ -353,7 +350,7 @@ async fn an_ingest_stream_responds_to_every_image_and_survives_invalid_ones() ->
     let mut tokens = Vec::new();
     while let Some(response) = responses.next().await {
         let response = response?;
-        let result = response.result.context("an answer without a result")?;
+        let result = response.results.first().context("a response without a result")?;
         if response.sequence >= 1000 {
             Rejection::from_item(result.error.as_ref())?.check(Reason::InvalidImage, "")?;
         } else {

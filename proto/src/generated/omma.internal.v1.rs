@@ -1257,6 +1257,8 @@ pub struct UpdateCollection {
     pub synonyms: ::core::option::Option<super::super::v1::StringList>,
     #[prost(message, optional, tag = "11")]
     pub attribute_types: ::core::option::Option<AttributeDeclarations>,
+    #[prost(message, optional, tag = "12")]
+    pub tombstone_retention: ::core::option::Option<::prost_types::Duration>,
 }
 impl ::prost::Name for UpdateCollection {
     const NAME: &'static str = "UpdateCollection";
@@ -2068,6 +2070,9 @@ pub struct StoredRecord {
     /// When the image was first stored, in microseconds since 1970.
     #[prost(int64, tag = "3")]
     pub create_micros: i64,
+    /// See omma.v1.Image.external_version.
+    #[prost(uint64, optional, tag = "4")]
+    pub external_version: ::core::option::Option<u64>,
 }
 impl ::prost::Name for StoredRecord {
     const NAME: &'static str = "StoredRecord";
@@ -2077,6 +2082,30 @@ impl ::prost::Name for StoredRecord {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.StoredRecord".into()
+    }
+}
+/// The external version of a deleted image. An ID never has both a record and a tombstone.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Tombstone {
+    /// Log index × 4096 + position of the write that stored the tombstone in this group.
+    #[prost(uint64, tag = "1")]
+    pub key: u64,
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub external_version: u64,
+    /// The start of the retention period, in microseconds since 1970.
+    #[prost(int64, tag = "4")]
+    pub create_micros: i64,
+}
+impl ::prost::Name for Tombstone {
+    const NAME: &'static str = "Tombstone";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.Tombstone".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.Tombstone".into()
     }
 }
 /// A collection in one replica.
@@ -2109,6 +2138,12 @@ pub struct StoredCollection {
     /// The highest indexing cost (`stored::indexing_cost`) of any filterable value that the collection has had here.
     #[prost(uint64, tag = "10")]
     pub max_indexing_cost: u64,
+    /// The sum of the digests of its tombstones, in the same format as digest.
+    #[prost(bytes = "bytes", tag = "11")]
+    pub tombstones_digest: ::prost::bytes::Bytes,
+    /// Size of its tombstones, with their keys.
+    #[prost(uint64, tag = "12")]
+    pub tombstone_bytes: u64,
 }
 impl ::prost::Name for StoredCollection {
     const NAME: &'static str = "StoredCollection";
@@ -2351,8 +2386,8 @@ impl ::prost::Name for StoredSlotMove {
 /// The progress of a slot import. All indexes refer to the source group's Raft log.
 ///
 /// The import runs in passes, and each pass copies the changes between two log indexes. A pass goes through the
-/// collections in order. For each one, it first copies updates and deletions, and then newly created images. Finally,
-/// it copies the stored outcomes of requests.
+/// collections in order. For each one, it first copies updates and deletions, and then new images and tombstones.
+/// Finally, it copies the stored outcomes of requests.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SlotCursor {
     /// All changes up to this index are imported.
@@ -2608,7 +2643,7 @@ impl ::prost::Name for StoredPosting {
 /// A snapshot is a sequence of these items, each preceded by its length as a varint.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotItem {
-    #[prost(oneof = "snapshot_item::Item", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "snapshot_item::Item", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub item: ::core::option::Option<snapshot_item::Item>,
 }
 /// Nested message and enum types in `SnapshotItem`.
@@ -2629,6 +2664,8 @@ pub mod snapshot_item {
         Change(super::SnapshotChange),
         #[prost(message, tag = "6")]
         Event(super::SnapshotEvent),
+        #[prost(message, tag = "7")]
+        Tombstone(super::SnapshotTombstone),
     }
 }
 impl ::prost::Name for SnapshotItem {
@@ -2699,6 +2736,23 @@ impl ::prost::Name for SnapshotEvent {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.SnapshotEvent".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SnapshotTombstone {
+    #[prost(uint64, tag = "1")]
+    pub collection_uid: u64,
+    #[prost(message, optional, tag = "2")]
+    pub tombstone: ::core::option::Option<Tombstone>,
+}
+impl ::prost::Name for SnapshotTombstone {
+    const NAME: &'static str = "SnapshotTombstone";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.SnapshotTombstone".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.SnapshotTombstone".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2858,7 +2912,10 @@ pub struct ImageCommand {
     /// The namespace in which request_id is unique. See GroupRequestHeader.request_scope.
     #[prost(fixed64, tag = "100")]
     pub request_scope: u64,
-    #[prost(oneof = "image_command::Command", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(
+        oneof = "image_command::Command",
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13"
+    )]
     pub command: ::core::option::Option<image_command::Command>,
 }
 /// Nested message and enum types in `ImageCommand`.
@@ -2885,6 +2942,8 @@ pub mod image_command {
         ImportEvents(super::ImportEvents),
         #[prost(message, tag = "12")]
         SetFields(super::SetFields),
+        #[prost(message, tag = "13")]
+        ExpireTombstones(super::ExpireTombstones),
     }
 }
 impl ::prost::Name for ImageCommand {
@@ -2972,7 +3031,7 @@ pub struct UpsertRecord {
     /// The duplicates to report to the client. They are stored with the outcome.
     #[prost(message, repeated, tag = "10")]
     pub duplicates: ::prost::alloc::vec::Vec<super::super::v1::Duplicate>,
-    /// An alternative to values: a partial update of the attributes. Its ID, etag and condition are not used.
+    /// An alternative to values: a partial update of the attributes. Its ID and its preconditions are not used.
     #[prost(message, optional, tag = "11")]
     pub update: ::core::option::Option<super::super::v1::AttributeUpdate>,
     /// The proposer evaluated the update's condition on the values in expected_versions, and found it to be false.
@@ -2984,6 +3043,16 @@ pub struct UpsertRecord {
     /// See omma.v1.WriteResult.duplicates_incomplete.
     #[prost(bool, tag = "14")]
     pub duplicates_incomplete: bool,
+    /// See omma.v1.NewImage.external_version. With UPSERT_MODE_RESTORE, it replaces the stored version unconditionally.
+    #[prost(uint64, optional, tag = "15")]
+    pub external_version: ::core::option::Option<u64>,
+    /// The proposer saw that external_version is stale, and did not finish the record. The record is stale even if a
+    /// tombstone has expired since.
+    #[prost(bool, tag = "16")]
+    pub is_stale: bool,
+    /// With UPSERT_MODE_RESTORE: the record is a Tombstone, and has only id, external_version and create_micros.
+    #[prost(bool, tag = "17")]
+    pub is_tombstone: bool,
 }
 impl ::prost::Name for UpsertRecord {
     const NAME: &'static str = "UpsertRecord";
@@ -3063,6 +3132,18 @@ pub struct DeleteRecords {
     /// See UpsertRecords.is_partial.
     #[prost(bool, tag = "4")]
     pub is_partial: bool,
+    /// See omma.v1.DeleteImagesRequest.external_versions.
+    #[prost(btree_map = "string, uint64", tag = "5")]
+    pub external_versions: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+    /// The proposer's clock, in microseconds since the Unix epoch. It becomes the creation time of tombstones.
+    #[prost(int64, tag = "6")]
+    pub write_micros: i64,
+    /// Set together with external_versions, because a tombstone may be the collection's first data in this group.
+    #[prost(message, optional, tag = "7")]
+    pub schema: ::core::option::Option<StoredSchema>,
 }
 impl ::prost::Name for DeleteRecords {
     const NAME: &'static str = "DeleteRecords";
@@ -3072,6 +3153,23 @@ impl ::prost::Name for DeleteRecords {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.DeleteRecords".into()
+    }
+}
+/// Removes tombstones whose retention period has ended.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExpireTombstones {
+    /// See Tombstone.key. A tombstone that was replaced in the meantime has a new key, and is therefore kept.
+    #[prost(uint64, repeated, tag = "1")]
+    pub keys: ::prost::alloc::vec::Vec<u64>,
+}
+impl ::prost::Name for ExpireTombstones {
+    const NAME: &'static str = "ExpireTombstones";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ExpireTombstones".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ExpireTombstones".into()
     }
 }
 /// Drops the collection. Its UID is rejected from then on.
@@ -3144,7 +3242,7 @@ impl ::prost::Name for ImportRecords {
         "/omma.internal.v1.ImportRecords".into()
     }
 }
-/// Deletes images whose slots have moved to another group. IDs in other slots are ignored.
+/// Deletes images and tombstones whose slots have moved to another group. IDs in other slots are ignored.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PurgeRecords {
     #[prost(string, repeated, tag = "1")]
@@ -3200,6 +3298,7 @@ impl ::prost::Name for ImportEvents {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImageOutcome {
     /// The effect of each upserted record, or of each value of SetFields. UNSPECIFIED if a precondition failed.
+    /// For each ID of a delete: UPDATED if an image was deleted, and otherwise STALE or UNCHANGED.
     #[prost(enumeration = "super::super::v1::WriteEffect", repeated, tag = "1")]
     pub effects: ::prost::alloc::vec::Vec<i32>,
     /// For a delete: number of images that existed.
@@ -3208,9 +3307,6 @@ pub struct ImageOutcome {
     /// Set if the command had no effect.
     #[prost(enumeration = "ImageRejection", tag = "3")]
     pub rejection: i32,
-    /// For a delete: whether each ID existed.
-    #[prost(bool, repeated, tag = "4")]
-    pub existed: ::prost::alloc::vec::Vec<bool>,
     /// For a client's delete: the collection of the first attempt, because an alias may resolve differently on a retry.
     #[prost(uint64, tag = "5")]
     pub collection_uid: u64,
@@ -7729,6 +7825,9 @@ pub struct UpsertImagesRequest {
     pub updates: ::prost::alloc::vec::Vec<super::super::v1::AttributeUpdate>,
     #[prost(message, optional, tag = "7")]
     pub limits: ::core::option::Option<AttributeLimits>,
+    /// Identifies the client's request or ingest stream. The precomputed embeddings of each are sampled separately.
+    #[prost(fixed64, tag = "8")]
+    pub load_id: u64,
 }
 impl ::prost::Name for UpsertImagesRequest {
     const NAME: &'static str = "UpsertImagesRequest";
@@ -7814,6 +7913,12 @@ pub struct DeleteImagesRequest {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// See omma.v1.DeleteImagesRequest.external_versions.
+    #[prost(btree_map = "string, uint64", tag = "5")]
+    pub external_versions: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
 }
 impl ::prost::Name for DeleteImagesRequest {
     const NAME: &'static str = "DeleteImagesRequest";
@@ -7834,6 +7939,8 @@ pub struct DeleteImagesResponse {
     /// See ImageOutcome.collection_uid.
     #[prost(uint64, tag = "3")]
     pub collection_uid: u64,
+    #[prost(uint32, tag = "4")]
+    pub stale_count: u32,
 }
 impl ::prost::Name for DeleteImagesResponse {
     const NAME: &'static str = "DeleteImagesResponse";
@@ -7903,6 +8010,8 @@ pub struct GroupImage {
     /// By field ID.
     #[prost(btree_map = "uint32, bytes", tag = "6")]
     pub values: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
+    #[prost(uint64, optional, tag = "7")]
+    pub external_version: ::core::option::Option<u64>,
 }
 impl ::prost::Name for GroupImage {
     const NAME: &'static str = "GroupImage";
@@ -8687,7 +8796,7 @@ impl ::prost::Name for ReadGroupBackupRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadGroupBackupResponse {
-    /// Ordered by document ID.
+    /// Ordered by document ID. The key of a tombstone counts as its document ID.
     #[prost(message, repeated, tag = "1")]
     pub images: ::prost::alloc::vec::Vec<super::super::v1::BackupImage>,
     /// The document ID of the last image, or 0 if no more follow.

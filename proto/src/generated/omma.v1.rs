@@ -187,6 +187,10 @@ pub struct Image {
     #[prost(message, repeated, tag = "12")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub lines: ::prost::alloc::vec::Vec<TextLine>,
+    /// The version of the latest write that had one: see NewImage.external_version. It does not affect the etag.
+    #[prost(uint64, optional, tag = "13")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external_version: ::core::option::Option<u64>,
 }
 impl ::prost::Name for Image {
     const NAME: &'static str = "Image";
@@ -5651,6 +5655,12 @@ pub struct Collection {
     #[serde(with = "crate::json::TypesByName")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub attribute_types: ::prost::alloc::vec::Vec<AttributeDeclaration>,
+    /// How long the external version of a deleted image is kept, from 1 second to 365 days. Until then, an older write
+    /// cannot recreate the image: see NewImage.external_version. Absent: 7 days.
+    #[prost(message, optional, tag = "25")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tombstone_retention: ::core::option::Option<::prost_types::Duration>,
 }
 impl ::prost::Name for Collection {
     const NAME: &'static str = "Collection";
@@ -5750,6 +5760,10 @@ pub struct CreateCollectionRequest {
     #[prost(message, repeated, tag = "16")]
     #[serde(with = "crate::json::TypesByName")]
     pub attribute_types: ::prost::alloc::vec::Vec<AttributeDeclaration>,
+    /// See Collection.tombstone_retention.
+    #[prost(message, optional, tag = "17")]
+    #[serde(with = "crate::json::Seconds")]
+    pub tombstone_retention: ::core::option::Option<::prost_types::Duration>,
 }
 impl ::prost::Name for CreateCollectionRequest {
     const NAME: &'static str = "CreateCollectionRequest";
@@ -5949,6 +5963,10 @@ pub struct UpdateCollectionRequest {
     /// Clears Collection.attribute_types before attribute_types is applied.
     #[prost(bool, tag = "15")]
     pub clear_attribute_types: bool,
+    /// See Collection.tombstone_retention. It also applies to existing tombstones. Absent: unchanged.
+    #[prost(message, optional, tag = "16")]
+    #[serde(with = "crate::json::Seconds")]
+    pub tombstone_retention: ::core::option::Option<::prost_types::Duration>,
 }
 impl ::prost::Name for UpdateCollectionRequest {
     const NAME: &'static str = "UpdateCollectionRequest";
@@ -9193,7 +9211,8 @@ pub struct NewImage {
         AttributeValue,
     >,
     /// Recomputes the embeddings and the thumbnail even if the same file is already stored under this ID, for example
-    /// after an upgrade. Client-supplied embeddings, boxes and file attributes are kept. Ignored unless content is set.
+    /// after an upgrade. Boxes, file attributes and the embeddings of fields without a model are kept. Embeddings in this
+    /// message are used instead of being recomputed. Ignored unless content is set.
     #[prost(bool, tag = "5")]
     pub reencode: bool,
     /// Optimistic concurrency control: only stores the image if its current Image.etag has this value. Otherwise it fails
@@ -9203,9 +9222,12 @@ pub struct NewImage {
     /// Only stores the image if its ID does not exist or has expired. Otherwise it fails with IMAGE_CHANGED.
     #[prost(bool, tag = "7")]
     pub if_absent: bool,
-    /// Precomputed embeddings, by field name. If content is also set, they are only allowed for fields whose source is
-    /// "supplied". A stored embedding that is omitted here is kept if the upsert has the same file as before, or adds the
-    /// image's first file.
+    /// Precomputed embeddings, by field name. The empty name stands for Collection.embedding_field. A stored embedding
+    /// that is omitted here is kept if the upsert has the same file as before, or adds the image's first file.
+    ///
+    /// If content is also set, the models of these fields only run on a sample of each request or stream. An image whose
+    /// embedding differs from the model's fails with INVALID_EMBEDDING, or with VECTOR_SPACE_MISMATCH if the embedding
+    /// seems to come from another model.
     #[prost(btree_map = "string, message", tag = "8")]
     pub embeddings: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -9241,6 +9263,12 @@ pub struct NewImage {
     /// its digest and everything else that was computed from the file. Otherwise the upsert fails with IMAGE_HAS_CONTENT.
     #[prost(bool, tag = "14")]
     pub drop_content: bool,
+    /// The image's version in the source system, from 0 to 2^63 - 1, such as a row version or a Kafka offset. The write
+    /// only applies if this is greater than Image.external_version, or than the version of the ID's tombstone (see
+    /// Collection.tombstone_retention). Otherwise its effect is STALE, regardless of any other precondition. A write
+    /// without a version is never stale, and keeps the stored version.
+    #[prost(uint64, optional, tag = "15")]
+    pub external_version: ::core::option::Option<u64>,
     #[prost(oneof = "new_image::Data", tags = "2, 3")]
     pub data: ::core::option::Option<new_image::Data>,
 }
@@ -9319,7 +9347,8 @@ impl ::prost::Name for WriteResult {
 pub struct UpsertImagesRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// 1 to 256 images with distinct IDs.
+    /// 1 to 256 images. Images with the same ID are written one after another, in this order. If one of them fails with a
+    /// transient error, so do the later ones, so that a retry keeps the order.
     #[prost(message, repeated, tag = "2")]
     #[serde(skip)]
     pub images: ::prost::alloc::vec::Vec<NewImage>,
@@ -9376,11 +9405,14 @@ pub struct IngestImagesRequest {
     /// A number chosen by the client, which the response echoes.
     #[prost(uint64, tag = "2")]
     pub sequence: u64,
-    #[prost(message, optional, tag = "3")]
+    /// 1 to 256 images; any other number ends the stream. Send embeddings in batches, which costs the cluster far less.
+    /// Send each image file in its own message, because the images of a message share one deadline.
+    #[prost(message, repeated, tag = "3")]
     #[serde(skip)]
-    pub image: ::core::option::Option<NewImage>,
-    /// See UpsertImagesRequest.request_id. It covers this image only. If a stream to an alias begins with the same request
-    /// ID as an earlier stream, it writes to the same collection as that stream.
+    pub images: ::prost::alloc::vec::Vec<NewImage>,
+    /// See UpsertImagesRequest.request_id. It covers this message only. If some images fail with a transient error, resend
+    /// the message to resume it. If a stream to an alias begins with the same request ID as an earlier stream, it writes to
+    /// the same collection as that stream.
     #[prost(string, tag = "4")]
     pub request_id: ::prost::alloc::string::String,
     /// Pins a sequence of requests to one collection, even if its name or alias is reassigned. Set it to the
@@ -9406,9 +9438,9 @@ pub struct IngestImagesResponse {
     /// The sequence number of the request.
     #[prost(uint64, tag = "1")]
     pub sequence: u64,
-    #[prost(message, optional, tag = "2")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub result: ::core::option::Option<WriteResult>,
+    /// One result for each image, in the order of the request. Field paths in an error begin with "image", without an index.
+    #[prost(message, repeated, tag = "2")]
+    pub results: ::prost::alloc::vec::Vec<WriteResult>,
     #[prost(message, optional, tag = "3")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_token: ::core::option::Option<SessionToken>,
@@ -9466,6 +9498,10 @@ pub struct AttributeUpdate {
         ::prost::alloc::string::String,
         AttributeValue,
     >,
+    /// See NewImage.external_version. An update that fails does not advance the version.
+    #[prost(uint64, optional, tag = "8")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external_version: ::core::option::Option<u64>,
 }
 impl ::prost::Name for AttributeUpdate {
     const NAME: &'static str = "AttributeUpdate";
@@ -9484,7 +9520,7 @@ impl ::prost::Name for AttributeUpdate {
 pub struct UpdateAttributesRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// 1 to 1000 updates with different IDs. Their conditions may have 256 KiB in total.
+    /// 1 to 1000 updates. Their conditions may have 256 KiB in total. IDs may repeat: see UpsertImagesRequest.images.
     #[prost(message, repeated, tag = "2")]
     #[serde(deserialize_with = "crate::json::list")]
     pub updates: ::prost::alloc::vec::Vec<AttributeUpdate>,
@@ -9509,7 +9545,7 @@ impl ::prost::Name for UpdateAttributesRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateAttributesResponse {
-    /// In the order of the request. Each has the effect UPDATED or UNCHANGED, or an error.
+    /// In the order of the request. Each has the effect UPDATED, UNCHANGED or STALE, or an error.
     #[prost(message, repeated, tag = "1")]
     pub results: ::prost::alloc::vec::Vec<WriteResult>,
     #[prost(message, optional, tag = "2")]
@@ -9715,7 +9751,7 @@ impl ::prost::Name for BatchGetImagesResponse {
 pub struct DeleteImagesRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// 1 to 1000.
+    /// 1 to 1000. An ID that is repeated counts once.
     #[prost(string, repeated, tag = "2")]
     #[serde(deserialize_with = "crate::json::list")]
     pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -9731,6 +9767,14 @@ pub struct DeleteImagesRequest {
     pub if_match: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
+    >,
+    /// Optional versions of the deletions, by ID: see NewImage.external_version. A deletion with a version leaves a
+    /// tombstone even if the image does not exist, so that an older upsert that arrives later is stale.
+    #[prost(btree_map = "string, uint64", tag = "6")]
+    #[serde(deserialize_with = "crate::json::map")]
+    pub external_versions: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
     >,
 }
 impl ::prost::Name for DeleteImagesRequest {
@@ -9756,6 +9800,9 @@ pub struct DeleteImagesResponse {
     /// The Collection.uid that the request resolved to.
     #[prost(uint64, tag = "3")]
     pub collection_uid: u64,
+    /// Number of deletions that were ignored, because the ID already has the same or a greater external version.
+    #[prost(uint32, tag = "4")]
+    pub stale_count: u32,
 }
 impl ::prost::Name for DeleteImagesResponse {
     const NAME: &'static str = "DeleteImagesResponse";
@@ -10067,8 +10114,10 @@ pub enum WriteEffect {
     Created = 1,
     /// The image with this ID was replaced, or updated.
     Updated = 2,
-    /// The same content and attributes were already stored.
+    /// The same content and attributes were already stored. The external version still advances.
     Unchanged = 3,
+    /// The write was ignored, because the ID already has the same or a greater external version.
+    Stale = 4,
 }
 impl WriteEffect {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -10081,6 +10130,7 @@ impl WriteEffect {
             Self::Created => "WRITE_EFFECT_CREATED",
             Self::Updated => "WRITE_EFFECT_UPDATED",
             Self::Unchanged => "WRITE_EFFECT_UNCHANGED",
+            Self::Stale => "WRITE_EFFECT_STALE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -10090,6 +10140,7 @@ impl WriteEffect {
             "WRITE_EFFECT_CREATED" => Some(Self::Created),
             "WRITE_EFFECT_UPDATED" => Some(Self::Updated),
             "WRITE_EFFECT_UNCHANGED" => Some(Self::Unchanged),
+            "WRITE_EFFECT_STALE" => Some(Self::Stale),
             _ => None,
         }
     }
@@ -10253,10 +10304,11 @@ pub mod image_service_client {
                 .insert(GrpcMethod::new("omma.v1.ImageService", "UpsertImages"));
             self.inner.unary(req, path, codec).await
         }
-        /// Upserts a stream of images. Each is acknowledged when it is durable, in any order. Images with the same ID are
-        /// written in the order in which they were sent. An invalid image gets an error, but does not end the stream. The
-        /// server applies backpressure while too many images are in flight. It ends the stream with UNAVAILABLE if it shuts
-        /// down or the connection is too old. In that case, resend the unacknowledged images on a new stream.
+        /// Upserts a stream of batches. Each message gets one response when its images are durable, in any order. Images with
+        /// the same ID are written in the order in which they were sent. An invalid image gets an error, but affects neither
+        /// its batch nor the stream. The server applies backpressure while too many messages are in flight. It ends the stream
+        /// with UNAVAILABLE if it shuts down or the connection is too old. In that case, resend the unacknowledged messages
+        /// unchanged on a new stream.
         pub async fn ingest_images(
             &mut self,
             request: impl tonic::IntoStreamingRequest<
@@ -10519,10 +10571,11 @@ pub mod image_service_server {
             >
             + std::marker::Send
             + 'static;
-        /// Upserts a stream of images. Each is acknowledged when it is durable, in any order. Images with the same ID are
-        /// written in the order in which they were sent. An invalid image gets an error, but does not end the stream. The
-        /// server applies backpressure while too many images are in flight. It ends the stream with UNAVAILABLE if it shuts
-        /// down or the connection is too old. In that case, resend the unacknowledged images on a new stream.
+        /// Upserts a stream of batches. Each message gets one response when its images are durable, in any order. Images with
+        /// the same ID are written in the order in which they were sent. An invalid image gets an error, but affects neither
+        /// its batch nor the stream. The server applies backpressure while too many messages are in flight. It ends the stream
+        /// with UNAVAILABLE if it shuts down or the connection is too old. In that case, resend the unacknowledged messages
+        /// unchanged on a new stream.
         async fn ingest_images(
             &self,
             request: tonic::Request<tonic::Streaming<super::IngestImagesRequest>>,
@@ -13228,7 +13281,7 @@ impl ::prost::Name for BackupSubscription {
         "/omma.v1.BackupSubscription".into()
     }
 }
-/// A complete stored image.
+/// A complete stored image, or the tombstone of a deleted one.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(serde::Deserialize)]
@@ -13251,6 +13304,14 @@ pub struct BackupImage {
     #[prost(message, repeated, tag = "4")]
     #[serde(deserialize_with = "crate::json::list")]
     pub values: ::prost::alloc::vec::Vec<BackupValue>,
+    /// See Image.external_version.
+    #[prost(uint64, optional, tag = "5")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external_version: ::core::option::Option<u64>,
+    /// The image was deleted, and only id and external_version are set. Restoring a tombstone deletes any image with its
+    /// ID, and restarts its retention period: see Collection.tombstone_retention.
+    #[prost(bool, tag = "6")]
+    pub is_tombstone: bool,
 }
 impl ::prost::Name for BackupImage {
     const NAME: &'static str = "BackupImage";
@@ -13345,6 +13406,7 @@ pub struct GroupBackup {
     pub group_id: u32,
     #[prost(uint64, tag = "2")]
     pub applied_index: u64,
+    /// Excludes tombstones.
     #[prost(uint64, tag = "3")]
     pub image_count: u64,
     /// Identifies the snapshot.
@@ -13481,6 +13543,7 @@ impl ::prost::Name for RestoreImagesRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestoreImagesResponse {
+    /// Excludes tombstones.
     #[prost(uint32, tag = "1")]
     pub restored_count: u32,
 }

@@ -152,6 +152,8 @@ mod tests {
                 value: vec![0, 0, 128, 191].into(),
             }],
             content_digest: vec![7, 255],
+            external_version: Some(0),
+            is_tombstone: false,
             create_time: Some(prost_types::Timestamp {
                 seconds: 5,
                 nanos: 1000,

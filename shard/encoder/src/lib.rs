@@ -93,6 +93,7 @@ pub use pipeline::remote_encoders::RemoteEncoderHandle;
 pub use pipeline::speed::Speed;
 pub use pipeline::{EncodedImage, EncoderCounters};
 pub use prepare::crop_mode::CropMode;
+pub use prepare::single_color::is_single_color;
 pub use text::words::{MAX_TEXT_BYTES, TextEmbedding, common_words};
 pub use transformer::{Precision, check_architecture};
 

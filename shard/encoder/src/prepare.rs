@@ -5,5 +5,5 @@ pub(crate) mod crop_mode;
 pub(crate) mod decoder;
 pub(crate) mod named_colors;
 pub(crate) mod preprocess;
-mod single_color;
+pub(crate) mod single_color;
 mod thumbnail;

@@ -18,6 +18,8 @@ const IMAGE_COST: usize = 8;
 /// The cost of storing and hashing one event. An upsert generates an event for each subscription (stored query) that
 /// the image matches. `UpsertRecord::matches` lists these subscriptions.
 const EVENT_COST: usize = 2;
+/// The cost of the keys of a deleted image's tombstone.
+const TOMBSTONE_COST: usize = 2;
 const KIB: usize = 1024;
 
 /// Returns the cost of a command whose encoded size is `command_bytes`.
@@ -37,6 +39,7 @@ pub(crate) fn estimate(
         Some(Command::Upsert(upsert)) => upsert.records.iter().map(record_cost).sum(),
         Some(Command::Delete(delete)) => (IMAGE_COST + image_bytes / KIB) * delete.ids.len(),
         Some(Command::DeleteEvents(events)) => EVENT_COST * (events.expired.len() + events.orphaned.len()),
+        Some(Command::ExpireTombstones(expired)) => TOMBSTONE_COST * expired.keys.len(),
         _ => 0,
     };
     COMMAND_COST + store_cost + command_bytes / KIB

@@ -44,8 +44,13 @@ impl PreparedImages {
                 }
             }
 
-            let wants_duplicates = &wants_duplicates[batch.records.len()..][..records.len()];
-            let search = find_duplicates(builder, &records, wants_duplicates);
+            // A stale record is not stored, and has no embedding to search with.
+            let wants_duplicates: Vec<bool> = records
+                .iter()
+                .zip(&wants_duplicates[batch.records.len()..])
+                .map(|(record, is_requested)| *is_requested && record.as_ref().is_ok_and(|record| !record.is_stale))
+                .collect();
+            let search = find_duplicates(builder, &records, &wants_duplicates);
             match builder.deadline.run("searching for duplicates", search).await.flatten() {
                 Ok(duplicates) => batch.duplicates.extend(duplicates),
                 Err(error) if is_transient(error.reason) || builder.deadline.has_passed() => {
@@ -55,7 +60,7 @@ impl PreparedImages {
                     } else {
                         ApiError::new(Reason::DeadlineExceeded, error.message)
                     };
-                    for (record, is_requested) in records.iter_mut().zip(wants_duplicates) {
+                    for (record, is_requested) in records.iter_mut().zip(&wants_duplicates) {
                         if *is_requested && record.is_ok() {
                             *record = Err(error.clone());
                         }

@@ -3,6 +3,7 @@
 mod access;
 mod backup;
 mod batch;
+mod delete;
 mod duplicates;
 mod encode;
 mod errors;

@@ -41,6 +41,7 @@ pub(super) fn take_records(request: &mut UpsertImagesRequest) -> Vec<UpsertRecor
             id,
             request_fingerprint,
             expected_etag,
+            external_version: update.external_version.take(),
             update: Some(update),
             ..UpsertRecord::default()
         }

@@ -1,5 +1,5 @@
-//! Handles upserts and deletions. The images of an upsert are converted into records, which are replicated through the
-//! Raft log. Only the leader computes field values, so that all replicas store identical data.
+//! Handles upserts, and drops collections. The images of an upsert are converted into records, which are replicated
+//! through the Raft log. Only the leader computes field values, so that all replicas store identical data.
 //!
 //! A *field* is a value that is stored for each image, such as an embedding or the thumbnail.
 
@@ -8,8 +8,8 @@ use omma_common::error::ApiError;
 use omma_encoder::Flow;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    DeleteImagesRequest, DeleteImagesResponse, DeleteRecords, DropCollectionRequest, DropCollectionResponse,
-    DropRecords, ImageOutcome, ImageRejection, UpsertImagesRequest, UpsertImagesResponse, UpsertRecord, UpsertRecords,
+    DropCollectionRequest, DropCollectionResponse, DropRecords, ImageOutcome, ImageRejection, UpsertImagesRequest,
+    UpsertImagesResponse, UpsertRecord, UpsertRecords,
 };
 use omma_proto::v1::new_image::Data;
 
@@ -17,11 +17,10 @@ use super::batch::PreparedImages;
 use super::shard_api::{ApiResult, ShardApi};
 use super::{group_commit, write_result};
 use crate::features::on_write::RecordBuilder;
-use crate::group::GroupError;
 use crate::group::state_machine::StateError;
 use crate::images::command::MAX_RECORDS_PER_COMMAND;
 use crate::images::schema_of;
-use crate::replicas::propose::{build_command, build_upsert, rejection_error};
+use crate::replicas::propose::{build_upsert, rejection_error};
 use crate::upsert::Upsert;
 
 impl ShardApi {
@@ -75,6 +74,7 @@ impl ShardApi {
             state: &replica.state,
             header: &header,
             flow,
+            load_id: request.load_id,
             deadline: deadline.for_batch_items(),
         };
         let batch = PreparedImages::prepare(&builder, request.images).await?;
@@ -138,38 +138,6 @@ impl ShardApi {
         Ok(UpsertImagesResponse {
             results: results.collect(),
             applied_index,
-        })
-    }
-
-    pub(super) async fn delete(
-        &self,
-        request: DeleteImagesRequest,
-        deadline: Deadline,
-    ) -> ApiResult<DeleteImagesResponse> {
-        let (replica, header) = self.local_replica(request.header)?;
-        self.node
-            .config
-            .disk_space
-            .check_room_for_log()
-            .map_err(GroupError::from)?;
-
-        let command = Command::Delete(DeleteRecords {
-            ids: request.ids,
-            expected_etags: request.if_match,
-            ..Default::default()
-        });
-        let (outcome, applied_index) = replica
-            .propose_command(build_command(&header, &request.request_id, command), deadline)
-            .await?;
-        let ImageOutcome {
-            deleted_count,
-            collection_uid,
-            ..
-        } = outcome;
-        Ok(DeleteImagesResponse {
-            deleted_count,
-            applied_index,
-            collection_uid,
         })
     }
 

@@ -9,3 +9,4 @@ pub(crate) mod outcome_retention;
 pub(crate) mod query_samples;
 pub(crate) mod recall_sampler;
 pub(crate) mod tenant_usage;
+pub(crate) mod tombstone_retention;

@@ -1,6 +1,8 @@
 //! Converts the images of an upsert into records by computing their field values. Each computed field has a [`Deriver`]
 //! that produces its value. An image is decoded only once for all fields.
 
+mod precomputed;
+
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use omma_common::deadline::Deadline;
@@ -37,6 +39,8 @@ pub(crate) struct RecordBuilder<'a> {
     pub(crate) header: &'a GroupRequestHeader,
     /// The tenant and the priority under which the work is scheduled in the encoder's fair queues.
     pub(crate) flow: Flow,
+    /// Identifies the client's request or ingest stream, within which precomputed embeddings are sampled.
+    pub(crate) load_id: u64,
     pub(crate) deadline: Deadline,
 }
 
@@ -61,6 +65,8 @@ impl<'a> RecordBuilder<'a> {
             self.take_supplied_values(&mut image)?,
         );
         let mut content_digest = Bytes::new();
+        let mut replaces_embedding = false;
+        let is_stale = self.is_stale_file(&image).await?;
         // Fields that are computed from other fields are needed even if the client sent no image file.
         let mut tasks = self.select_tasks(|_, deriver| deriver.input() == Input::Field)?;
 
@@ -71,14 +77,22 @@ impl<'a> RecordBuilder<'a> {
             context.content = content;
             context.sent_file_attributes = image.file_attributes;
             context.keep_gps = self.header.keep_gps;
+            let precomputed = self.take_precomputed(&mut context.values);
             content_digest = self
                 .reuse_stored_values(&image.id, image.reencode, &mut context)
                 .await?;
             self.apply_rename_token(&image.rename_token, &content_digest, &mut context);
-
-            // Fields that are computed from the image file come first, because the others depend on them.
-            let content_tasks = self.plan_and_decode(index_in_request, &mut context).await?;
-            tasks.splice(..0, content_tasks);
+            if is_stale {
+                // Nothing is computed, but the record keeps what the client sent, by which a retry is recognized.
+                tasks.clear();
+            } else {
+                replaces_embedding = self
+                    .add_precomputed(index_in_request, precomputed, &mut context)
+                    .await?;
+                // Fields that are computed from the image file come first, because the others depend on them.
+                let content_tasks = self.plan_and_decode(index_in_request, &mut context).await?;
+                tasks.splice(..0, content_tasks);
+            }
         }
 
         for (field, deriver) in tasks {
@@ -91,7 +105,7 @@ impl<'a> RecordBuilder<'a> {
 
         let mode = if !image.update_mask.is_empty() {
             UpsertMode::Update
-        } else if image.reencode {
+        } else if image.reencode || replaces_embedding {
             UpsertMode::Reencode
         } else {
             UpsertMode::Unspecified
@@ -107,8 +121,24 @@ impl<'a> RecordBuilder<'a> {
             reject_if_has_content: content_digest.is_empty() && mode != UpsertMode::Update && !image.drop_content,
             content_digest,
             expected_etag,
+            external_version: image.external_version,
+            is_stale,
             ..Default::default()
         })
+    }
+
+    /// Whether `image` has a file that need not be decoded, because its external version is already outdated.
+    async fn is_stale_file(&self, image: &NewImage) -> Result<bool, StateError> {
+        let external_version = image.external_version;
+        if external_version.is_none() || !matches!(image.data, Some(Data::Content(_))) {
+            return Ok(false);
+        }
+
+        let state = self.state.clone();
+        let uid = self.header.collection_uid;
+        let id = image.id.clone();
+        let look_up = move || state.collection_snapshot(uid)?.is_stale(&id, external_version);
+        self.node.run_blocking_for_client(self.flow.tenant, look_up).await
     }
 
     /// Returns the computed fields that satisfy `predicate`, in dependency order.

@@ -294,6 +294,7 @@ fn sample_record() -> internal::StoredRecord {
         id: "cat.jpg".into(),
         content_digest: vec![1; 32].into(),
         create_micros: 1_700_000_000_000_000,
+        external_version: None,
     }
 }
 

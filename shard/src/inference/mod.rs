@@ -1,6 +1,7 @@
 //! Embeds single images for queries and jobs, either on this node or on the least busy node of the cluster.
 
 mod balancer;
+pub(crate) mod sampling;
 
 use std::sync::Arc;
 
@@ -11,6 +12,7 @@ use omma_encoder::{Comparer, Encoder, Flow};
 use omma_proto::internal::v1::{EncodeImageRequest, EncodeImageResponse};
 
 use self::balancer::LoadBalancer;
+use self::sampling::Samplers;
 use crate::cluster::Cluster;
 use crate::metrics::REJECTED;
 use crate::models::Models;
@@ -25,6 +27,8 @@ pub(crate) struct Inference {
     pub(crate) comparer: Comparer,
     /// Runs geometric verification of thumbnails for background jobs.
     pub(crate) job_comparer: Comparer,
+    /// Chooses the precomputed embeddings that are checked.
+    pub(crate) samplers: Samplers,
     models: Arc<Models>,
     cluster: Arc<Cluster>,
     balancer: LoadBalancer,
@@ -37,6 +41,7 @@ impl Inference {
             encoder_nodes: EncoderNodes::default(),
             comparer: Comparer::start(/* background */ false)?,
             job_comparer: Comparer::start(/* background */ true)?,
+            samplers: Samplers::default(),
             models,
             cluster,
             balancer: LoadBalancer::default(),

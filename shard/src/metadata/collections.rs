@@ -155,6 +155,7 @@ pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Comma
         collection.attribute_types = declarations.values;
     }
     collection.target_recall = update.target_recall.or(collection.target_recall);
+    collection.tombstone_retention = update.tombstone_retention.or(collection.tombstone_retention);
     collection.keep_gps |= update.keep_gps;
 
     let updated_collection = collection.clone();

@@ -232,6 +232,7 @@ mod tests {
             without_thumbnails: true,
             keep_gps: true,
             target_recall: Some(0.9),
+            tombstone_retention: omma_common::limits::MAX_TOMBSTONE_RETENTION.try_into().ok(),
             text_attributes: vec![padded_name("t", number, MAX_TEXT_ATTRIBUTE_NAME_BYTES); MAX_TEXT_ATTRIBUTES],
             synonyms: vec![padded_name("s", number, (MAX_SETTINGS_KIB << 10) / MAX_COLLECTIONS)],
             image_url: padded_name("u", number, MAX_IMAGE_URL_BYTES),

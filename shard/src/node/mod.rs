@@ -169,6 +169,7 @@ impl Node {
             background::query_samples::run(&self.config, &self.models),
             background::outcome_retention::expire_request_outcomes(&self.replicas, retry_window),
             background::tenant_usage::run(&self.cluster, accounts),
+            background::tombstone_retention::run(metadata, &self.replicas),
         );
     }
 

@@ -12,6 +12,7 @@ use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{DeleteRecords, ImageCommand, ImageOutcome, UpsertRecord, UpsertRecords};
 
 use super::LocalReplica;
+use super::propose::now_micros;
 use crate::group::state_machine::StateError;
 use crate::images::schema_of;
 use crate::runtime::blocking;
@@ -57,7 +58,6 @@ pub(crate) fn record_costs(upsert: &UpsertRecords, records: &[UpsertRecord]) -> 
 /// Merges the outcome of one command into the outcome of the whole request.
 pub(crate) fn merge_outcome(total: &mut ImageOutcome, next: ImageOutcome) {
     total.effects.extend(next.effects);
-    total.existed.extend(next.existed);
     total.duplicates.extend(next.duplicates);
     total.details.extend(next.details);
     total.deleted_count += next.deleted_count;
@@ -129,6 +129,9 @@ impl LocalReplica {
                 versions: delete.versions.drain(..length.min(delete.versions.len())).collect(),
                 expected_etags: delete.expected_etags.clone(),
                 is_partial: !delete.ids.is_empty(),
+                external_versions: delete.external_versions.clone(),
+                write_micros: now_micros(),
+                schema: delete.schema.clone(),
             };
             let command = ImageCommand {
                 command: Some(Command::Delete(part)),

@@ -217,6 +217,13 @@ impl EvaluationInputs {
         let mut event_count = 0;
         let started_at = Instant::now();
         for (position, record) in upsert.records.iter_mut().enumerate() {
+            let record_condition = record.update.as_mut().and_then(|update| update.condition.take());
+            // A write with an outdated external version is ignored, so it must not count against the event limit.
+            record.is_stale |= snapshot.is_stale(&record.id, record.external_version)?;
+            if record.is_stale {
+                continue;
+            }
+
             let fields = if record.update.is_some() {
                 &update_fields
             } else {
@@ -235,7 +242,6 @@ impl EvaluationInputs {
             let inherited_fields = fields.iter().filter(|field| !record.values.contains_key(field));
             record.expected_versions = inherited_fields.map(|field| (*field, version(field))).collect();
 
-            let record_condition = record.update.as_mut().and_then(|update| update.condition.take());
             if let Some(condition) = record_condition.as_ref().or(self.condition.as_deref()) {
                 // Treat a missing image like an image without attributes, because both have the same
                 // `expected_versions`. A change from one to the other would not be detected as a conflict.

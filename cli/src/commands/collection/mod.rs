@@ -17,6 +17,7 @@ mod regions;
 pub(super) mod show;
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use attribute_settings::AttributeSettingsArgs;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
@@ -121,6 +122,10 @@ pub(crate) struct CreateArgs {
     /// Target recall@10 of approximate search, from 0.5 to 0.999. Defaults to 0.97.
     #[arg(long, value_name = "SHARE")]
     target_recall: Option<f64>,
+    /// How long to keep the external version of a deleted image, so that older writes cannot recreate it. From 1s to
+    /// 365d. Defaults to 7d.
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    tombstone_retention: Option<Duration>,
     /// Tenant whose quotas the collection counts against. Defaults to your API key's tenant. Requires admin permission
     /// for all collections.
     #[arg(long, value_name = "NAME")]
@@ -130,6 +135,7 @@ pub(crate) struct CreateArgs {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("settings").required(true).multiple(true).args([
     "expiry_attribute", "no_expiry", "image_url", "keep_gps", "default_model", "target_recall", "tenant", "regions",
+    "tombstone_retention",
 ]))]
 pub(crate) struct UpdateArgs {
     /// Attribute that holds each image's expiration time (see `omma collection create --help`). Images whose time has
@@ -158,6 +164,9 @@ pub(crate) struct UpdateArgs {
     /// Target recall@10 of approximate search, from 0.5 to 0.999. Higher values make searches slower.
     #[arg(long, value_name = "SHARE")]
     target_recall: Option<f64>,
+    /// How long to keep the external version of a deleted image, from 1s to 365d. Also applies to earlier deletions.
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    tombstone_retention: Option<Duration>,
     /// Transfer the collection to another tenant. Requires admin permission for all collections.
     #[arg(long, value_name = "NAME")]
     tenant: Option<String>,
@@ -234,6 +243,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
                 default_field: changes.default_model,
                 tenant: changes.tenant,
                 target_recall: changes.target_recall,
+                tombstone_retention: changes.tombstone_retention,
                 ..changes.attribute_settings.read().await?
             };
             let collection = omma.update_collection(&collection_arg.collection, changes).await?;
@@ -311,6 +321,7 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
         synonyms: settings.synonyms.unwrap_or_default(),
         attribute_types: settings.attribute_types.unwrap_or_default(),
         target_recall: args.target_recall,
+        tombstone_retention: args.tombstone_retention,
     };
     let collection = omma.create_collection_with(name, options).await?;
     let text = describe_collection(omma, &collection).await;

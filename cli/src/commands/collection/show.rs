@@ -13,12 +13,13 @@ use super::incomplete::{self, IncompleteField};
 use crate::exit::CliError;
 use crate::json;
 use crate::table::{Column, Table};
-use crate::text::{format_count, format_size, format_thousands};
+use crate::text::{duration_from_proto, format_count, format_size, format_thousands};
 
 /// The time limit for counting the images of a list of collections. Listing must also work on an unhealthy cluster.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The number of collections that are counted concurrently.
 const COUNT_CONCURRENCY: usize = 20;
+const DAY_SECONDS: u64 = 24 * 60 * 60;
 
 /// Whether a table of fields starts with a column for the collection's name.
 #[derive(Clone, Copy)]
@@ -50,12 +51,13 @@ pub(super) async fn describe_with_expired_count(omma: &Omma, collection: &Collec
     };
 
     let settings = attribute_settings::describe(collection);
+    let tombstones = describe_tombstone_retention(collection);
     let index = match collection.index() {
         IndexType::Unspecified | IndexType::Auto => "",
         IndexType::Hnsw => "\nThe index type is hnsw: one HNSW graph at any size.",
     };
     format!(
-        "Collection {}{tenant}, created at {}{}\n\n{}{}{}{settings}{index}{}",
+        "Collection {}{tenant}, created at {}{}\n\n{}{}{}{settings}{tombstones}{index}{}",
         collection.name,
         create_time.unwrap_or_default(),
         images.unwrap_or_default(),
@@ -68,6 +70,20 @@ pub(super) async fn describe_with_expired_count(omma: &Omma, collection: &Collec
         },
         describe_recall(collection)
     )
+}
+
+/// Describes how long tombstones are kept. Returns an empty string if the collection uses the default.
+fn describe_tombstone_retention(collection: &Collection) -> String {
+    let Some(retention) = &collection.tombstone_retention else {
+        return String::new();
+    };
+    let retention = duration_from_proto(Some(retention));
+    // humantime would show 90 days as two months of 30.44 days, and a remainder.
+    let text = match retention.as_secs() {
+        seconds if seconds.is_multiple_of(DAY_SECONDS) => format_count(seconds / DAY_SECONDS, "day", "days"),
+        _ => humantime::format_duration(retention).to_string(),
+    };
+    format!("\nThe external versions of deleted images are kept for {text}.")
 }
 
 /// Describes the measured and the target recall. Returns an empty string if recall is perfect and no target is set.

@@ -230,6 +230,6 @@ pub(crate) async fn restore_images(
     // An epoch is a version of the cluster map. Any version is recent enough for the first attempt.
     retry_if_moved(&context, ANY_EPOCH, send).await??;
     Ok(pb::RestoreImagesResponse {
-        restored_count: request.images.len() as u32,
+        restored_count: request.images.iter().filter(|image| !image.is_tombstone).count() as u32,
     })
 }

@@ -94,6 +94,7 @@ pub(crate) async fn resolve_collection(
     omma_text::validate_synonyms(&format!("{path}synonyms"), &definition.synonyms)?;
     validate::attribute_types(&format!("{path}attribute_types"), &mut definition.attribute_types)?;
     validate::target_recall(&format!("{path}target_recall"), definition.target_recall)?;
+    validate::tombstone_retention(&format!("{path}tombstone_retention"), definition.tombstone_retention)?;
     validate::check_entry_count(
         &format!("{path}fields"),
         definition.fields.len(),

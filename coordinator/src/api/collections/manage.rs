@@ -45,6 +45,7 @@ pub(crate) async fn create(
         synonyms,
         attribute_types,
         target_recall,
+        tombstone_retention,
         request_id: _,
     } = request;
     validate::resource_name("collection", &name)?;
@@ -77,6 +78,7 @@ pub(crate) async fn create(
         synonyms,
         attribute_types,
         target_recall,
+        tombstone_retention,
         ..Default::default()
     };
     let path_prefix = "";
@@ -155,6 +157,7 @@ pub(crate) async fn update(
         "expiry_attribute",
         request.expiry_attribute.as_deref().unwrap_or_default(),
     )?;
+    validate::tombstone_retention("tombstone_retention", request.tombstone_retention)?;
     if let Some(tenant) = &request.tenant {
         define::check_tenant(&context, "tenant", tenant)?;
     }
@@ -197,6 +200,7 @@ fn to_update_command(mut request: pb::UpdateCollectionRequest) -> Result<node::U
         keep_gps: request.keep_gps,
         tenant: request.tenant,
         target_recall: request.target_recall,
+        tombstone_retention: request.tombstone_retention,
         text_attributes: sets_text_attributes.then(|| to_list(request.text_attributes)),
         languages: sets_languages.then(|| to_list(request.languages)),
         synonyms: sets_synonyms.then(|| to_list(request.synonyms)),

@@ -3,6 +3,7 @@
 //! Each ID hashes to a slot, and is sent to the shard group that owns the slot. If resharding has moved the slot to
 //! another group, the ID is sent again in another round, with a newer cluster map.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
 
@@ -31,6 +32,7 @@ pub(crate) async fn delete_images(
     pending_ids.sort_unstable();
     pending_ids.dedup();
     validate::etags(&request.if_match, &pending_ids)?;
+    validate::external_versions(&request.external_versions, &pending_ids)?;
 
     let context = &context;
     let collection = &collection;
@@ -41,17 +43,12 @@ pub(crate) async fn delete_images(
             partition_by_group(&map, pending_ids, String::as_str)
                 .into_iter()
                 .map(|(group, ids)| async move {
-                    let header = Some(write_id.request_header(collection, group));
-                    let request_id = write_id.request_id.clone();
-                    let if_match = ids
-                        .iter()
-                        .filter_map(|id| Some((id.clone(), request.if_match.get(id)?.clone())))
-                        .collect();
                     let request = node::DeleteImagesRequest {
-                        header,
+                        header: Some(write_id.request_header(collection, group)),
                         ids: ids.clone(),
-                        request_id,
-                        if_match,
+                        request_id: write_id.request_id.clone(),
+                        if_match: select_entries(&request.if_match, &ids),
+                        external_versions: select_entries(&request.external_versions, &ids),
                     };
                     let result = send_to_leader(context.cluster(), group, context.deadline, request).await;
                     ((group, ids), result)
@@ -60,6 +57,7 @@ pub(crate) async fn delete_images(
     };
 
     let mut deleted_count = 0;
+    let mut stale_count = 0;
     let mut session = Session::default();
     let mut may_have_deleted = false;
     let mut collection_uid = collection.entry.uid;
@@ -85,6 +83,7 @@ pub(crate) async fn delete_images(
             match response {
                 Ok(response) => {
                     deleted_count += response.deleted_count;
+                    stale_count += response.stale_count;
                     // If the client is retrying a request, the group returns its saved response. The request may name
                     // an alias that pointed to another collection back then. Report that original collection.
                     if response.collection_uid != collection.entry.uid {
@@ -111,5 +110,13 @@ pub(crate) async fn delete_images(
         deleted_count,
         session_token: Some(session.to_token()),
         collection_uid,
+        stale_count,
     })
+}
+
+/// Returns the entries of `values_by_id` that belong to one of `ids`.
+fn select_entries<T: Clone>(values_by_id: &BTreeMap<String, T>, ids: &[String]) -> BTreeMap<String, T> {
+    ids.iter()
+        .filter_map(|id| Some((id.clone(), values_by_id.get(id)?.clone())))
+        .collect()
 }

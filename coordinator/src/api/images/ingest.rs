@@ -1,10 +1,15 @@
-//! Serves the ingest stream. Each image is a separate write, and gets its response as soon as it completes. A window
-//! limits the number of images in flight, which applies backpressure to the client. Images with the same ID are written
-//! in stream order.
+//! Serves the ingest stream. Each message is a separate write, and gets its response as soon as it completes. A window
+//! limits the number of messages in flight, which applies backpressure to the client. Images with the same ID are
+//! written in stream order.
+//!
+//! Clients form the batches, not the server. A retry thus has the same images as the first attempt, and a shard group
+//! saves one response for each batch instead of one for each image.
 
 mod destination;
-mod image;
+mod message;
+mod order;
 pub(crate) mod registration;
+mod write;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::future::ready;
@@ -21,8 +26,7 @@ use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::serve::ConnectInfo;
 use omma_common::telemetry;
 use omma_proto::v1 as pb;
-use tokio::sync::oneshot::error::TryRecvError;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codegen::http::HeaderMap;
@@ -30,14 +34,18 @@ use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument;
 
 use self::destination::Destination;
-use self::image::{WriteOutput, build_response, missing_collection_error, unknown_outcome_reason, write_image};
+use self::message::{
+    check_image_count, detach_content, image_bytes, memory_bytes, missing_collection_error, unknown_outcome_reason,
+};
+use self::order::WriteOrder;
+use self::write::{WriteOutput, write_message};
 use crate::access::{AuditEvent, CANCELLED, RejectionCost, RequestTimeout, Role};
 use crate::api::Api;
 use crate::api::rpc::RpcResult;
 use crate::context::Context;
 use crate::validate;
 
-/// The fixed memory cost of the task and the RPC that write one image.
+/// The fixed memory cost of the task and the RPCs that write one message.
 const WRITE_OVERHEAD_BYTES: usize = 128 << 10;
 /// How often the caller's credentials are checked again.
 const CREDENTIAL_CHECK_INTERVAL: Duration = Duration::from_secs(30);
@@ -71,10 +79,9 @@ struct IngestState {
     timeout: RequestTimeout,
     connection: Option<ConnectInfo>,
     writes: JoinSet<Result<WriteOutput, ApiError>>,
-    /// The image that each task in `writes` is writing, by task ID.
-    pending: HashMap<Id, PendingImage>,
-    /// For each image ID with running writes, the completion signal of the latest one.
-    newest_writes: HashMap<String, PreviousWrite>,
+    /// The message that each task in `writes` is writing, by task ID.
+    pending: HashMap<Id, PendingMessage>,
+    order: WriteOrder,
     /// The total size of the images in flight.
     pending_bytes: usize,
     /// The current maximum number of concurrent writes.
@@ -91,21 +98,21 @@ struct IngestState {
     completed_count: u64,
 }
 
-/// An image in flight, with enough information to respond even if its task panics.
+/// A message in flight, with enough information to respond even if its task panics.
 #[derive(Default)]
-struct PendingImage {
+struct PendingMessage {
     /// The client's sequence number, which the response repeats.
     sequence: u64,
     collection: Arc<str>,
-    id: String,
+    ids: Vec<String>,
+    /// The size of each image in memory.
+    image_sizes: Vec<usize>,
+    /// The size of the whole message in memory.
     bytes: usize,
     started_at: Option<Instant>,
-    /// The image's reservation in the client's memory quota, which is released on drop.
+    /// The message's reservation in the client's memory quota, which is released on drop.
     _memory: Option<QuotaGuard>,
 }
-
-/// Resolves when the previous write of the same ID has ended and dropped the sender.
-type PreviousWrite = oneshot::Receiver<()>;
 
 /// Starts serving a stream. It runs in a separate task, so that its idle timeout fires even if the client reads
 /// nothing, in which case tonic would never poll the response stream.
@@ -124,7 +131,7 @@ pub(crate) fn open(api: &Api, request: Request<Streaming<pb::IngestImagesRequest
         unknown_outcomes: BTreeMap::new(),
         writes: JoinSet::new(),
         pending: HashMap::new(),
-        newest_writes: HashMap::new(),
+        order: WriteOrder::default(),
         pending_bytes: 0,
         window: INITIAL_WINDOW.min(api.0.limits.ingest_window),
         credentials_checked_at: now,
@@ -188,8 +195,8 @@ impl IngestState {
         Err(error)
     }
 
-    /// Returns whether another image may be read: the window is not full, and the client has memory left for a message
-    /// of the maximum size. One image is always allowed.
+    /// Returns whether another message may be read: the window is not full, and the client has memory left for a
+    /// message of the maximum size. One message is always allowed.
     fn has_capacity(&self) -> bool {
         if self.writes.is_empty() {
             return true;
@@ -221,7 +228,6 @@ impl IngestState {
             tokio::select! {
                 biased;
                 Some(task_result) = self.writes.join_next_with_id() => {
-                    self.completed_count += 1;
                     self.last_activity = Instant::now();
                     return Ok(Some(self.finish_write(task_result)));
                 }
@@ -253,10 +259,8 @@ impl IngestState {
         }
     }
 
-    /// Starts writing the image in `message`.
+    /// Starts writing the images in `message`.
     fn start_write(&mut self, mut message: pb::IngestImagesRequest) -> Result<(), ApiError> {
-        // Copy the image file out of the stream's read buffer, so that the write does not keep that buffer alive.
-        image::detach_content(&mut message);
         self.recheck_credentials()?;
         if message.collection.is_empty() && self.collection_name.is_empty() {
             return Err(ApiError::invalid_field(
@@ -272,16 +276,20 @@ impl IngestState {
             validate::resource_name("collection", &self.destination.name)?;
         }
 
+        check_image_count(&message)?;
+        detach_content(&mut message);
+
         let context = self.context.with_deadline(self.timeout.message_deadline());
-        let bytes = image::memory_bytes(&message);
-        let pending = PendingImage {
+        let bytes = memory_bytes(&message);
+        let pending = PendingMessage {
             sequence: message.sequence,
             collection: self.collection_name.clone(),
-            id: message.image.as_ref().map(|image| image.id.clone()).unwrap_or_default(),
+            ids: message.images.iter().map(|image| image.id.clone()).collect(),
+            image_sizes: message.images.iter().map(image_bytes).collect(),
             bytes,
             started_at: Some(Instant::now()),
             // The reservation can fail if another stream has taken the memory since `has_capacity` checked it. The
-            // message has already been read, so the image is then written without a reservation.
+            // message has already been read, so it is then written without a reservation.
             _memory: context
                 .coordinator
                 .limiters
@@ -289,19 +297,11 @@ impl IngestState {
                 .try_reserve(context.client.0, bytes + WRITE_OVERHEAD_BYTES),
         };
 
-        // Each image has its own trace, because a stream may have millions.
-        let span = tracing::debug_span!(parent: None, "ingest image");
+        // Each message has its own trace, because a stream may have millions.
+        let span = tracing::debug_span!(parent: None, "ingest message");
         telemetry::link(&span, &self.span);
-        let (completion_sender, completion) = oneshot::channel();
-        let previous_write = self.newest_writes.insert(pending.id.clone(), completion);
-        let write = write_image(
-            context,
-            self.destination.clone(),
-            message,
-            previous_write,
-            completion_sender,
-        )
-        .instrument(span);
+        let order = self.order.enqueue(&pending.ids);
+        let write = write_message(context, self.destination.clone(), message, order).instrument(span);
         self.pending_bytes += bytes;
         self.pending.insert(self.writes.spawn(write).id(), pending);
         Ok(())
@@ -346,7 +346,7 @@ impl IngestState {
         self.context.authorize(&self.destination.scope())
     }
 
-    /// Updates the stream's state after a write has ended, and returns the response for its image.
+    /// Updates the stream's state after a write has ended, and returns the response for its message.
     fn finish_write(
         &mut self,
         task_result: Result<(Id, Result<WriteOutput, ApiError>), JoinError>,
@@ -355,48 +355,43 @@ impl IngestState {
             let message = format!("the write of this image failed unexpectedly: {error}");
             (error.id(), Err(ApiError::new(Reason::Internal, message)))
         });
-        let PendingImage {
-            sequence,
-            collection,
-            id,
-            bytes,
-            started_at,
-            ..
-        } = self.pending.remove(&task).unwrap_or_default();
-        self.pending_bytes -= bytes;
+        let pending = self.pending.remove(&task).unwrap_or_default();
+        self.pending_bytes -= pending.bytes;
+        self.completed_count += pending.ids.len() as u64;
+        self.order.remove_finished(&pending.ids);
 
-        let latency = started_at.map(|started_at| started_at.elapsed()).unwrap_or_default();
+        let latency = pending.started_at.map(|start| start.elapsed()).unwrap_or_default();
         self.window = adjust_window(self.window, self.context.coordinator.limits.ingest_window, latency);
-        // Forget this image ID if its newest write has ended, which closes that write's channel. If the channel is
-        // still open, a later write of the same ID is running, and further writes must wait for it.
-        if self
-            .newest_writes
-            .get_mut(&id)
-            .is_some_and(|completion| completion.try_recv() == Err(TryRecvError::Closed))
-        {
-            self.newest_writes.remove(&id);
+
+        let output = write_result.unwrap_or_else(|error| WriteOutput::from_error(&error, pending.ids.len()));
+        let response = output.into_response(pending.sequence, pending.ids, self.timeout);
+        let mut rejected_bytes = pending.bytes;
+        for (result, size) in response.results.iter().zip(pending.image_sizes) {
+            self.record_result(&pending.collection, result);
+            if result.error.is_none() {
+                rejected_bytes -= size;
+            }
         }
 
-        let response = build_response(
-            sequence,
-            id,
-            write_result.map_err(|error| self.timeout.add_limit_to_error(error)),
-        );
-        let error = response.result.as_ref().and_then(|result| result.error.as_ref());
         // Throttle a client that sends large invalid images, by not reading from its stream for a while.
-        let wait = self
-            .context
-            .record_rejection(error.and_then(|error| RejectionCost::from_code(error.code.into(), bytes)));
+        let mut errors = response.results.iter().filter_map(|result| result.error.as_ref());
+        let cost = errors.find_map(|error| RejectionCost::from_code(error.code.into(), rejected_bytes));
+        let wait = self.context.record_rejection(cost);
         self.paused_until = self.paused_until.max(Instant::now() + wait);
+        response
+    }
 
+    /// Updates the audit log with the result of one image, and ends the stream if its collection no longer exists.
+    fn record_result(&mut self, collection: &Arc<str>, result: &pb::WriteResult) {
+        let error = result.error.as_ref();
         // Write one audit entry for each collection, when the first image has been stored in it.
         if error.is_none() && self.audited_collections.insert(collection.clone()) {
-            self.audit(&collection, "OK");
+            self.audit(collection, "OK");
         }
         if let Some(reason) = error.and_then(unknown_outcome_reason)
-            && self.collection_exists(&collection)
+            && self.collection_exists(collection)
         {
-            self.unknown_outcomes.insert(collection, reason.name());
+            self.unknown_outcomes.insert(collection.clone(), reason.name());
         }
         // The stream cannot continue without its collection.
         if let Some(error) = error.and_then(|error| missing_collection_error(error, &self.destination.name))
@@ -404,7 +399,6 @@ impl IngestState {
         {
             self.end_result = Some(Err(error));
         }
-        response
     }
 }
 
@@ -413,7 +407,7 @@ impl Drop for IngestState {
         static END_LOG_LIMIT: LogLimit = LogLimit::new();
         let millis = self.started_at.elapsed().as_secs_f64() * 1e3;
         let completed_count = self.completed_count;
-        let pending_count = self.writes.len();
+        let pending_count: usize = self.pending.values().map(|message| message.ids.len()).sum();
         if let Some(LogPermit { skipped }) = END_LOG_LIMIT.try_acquire() {
             self.span
                 .in_scope(|| tracing::info!(millis, completed_count, pending_count, skipped, "ingest stream ended"));
@@ -421,7 +415,7 @@ impl Drop for IngestState {
 
         // Writes that are still running may take effect even though the client has disconnected.
         let mut unknown_outcomes = std::mem::take(&mut self.unknown_outcomes);
-        for PendingImage { collection, .. } in self.pending.values() {
+        for PendingMessage { collection, .. } in self.pending.values() {
             if self.collection_exists(collection) {
                 unknown_outcomes.insert(collection.clone(), CANCELLED);
             }

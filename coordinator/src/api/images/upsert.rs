@@ -1,9 +1,11 @@
 //! Upserts images. A request is split into batches by size and by shard group, which are sent concurrently. Each batch
-//! is retried with the same request ID until its outcome is known.
+//! is retried with the same request ID until its outcome is known. Writes of the same image ID are sent one after
+//! another: see [`repeats`].
 //!
 //! An image ID hashes to a slot, and the cluster map says which shard group (a Raft group) owns each slot. Resharding
 //! moves slots between groups, and raises the map's epoch, the version of its routing information.
 
+mod repeats;
 pub(super) mod replay;
 
 use std::collections::BTreeMap;
@@ -20,6 +22,7 @@ use omma_proto::internal::v1 as node;
 use omma_proto::v1::{self as pb, NewImage, WriteResult};
 use prost::Message;
 
+use self::repeats::{BlockedIds, split_into_passes};
 use crate::access::Role;
 use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
@@ -115,8 +118,10 @@ pub(super) async fn scatter_writes<W: ImageWrite>(
 ) -> Result<pb::UpsertImagesResponse, ApiError> {
     let cluster = context.cluster();
     let deadline = context.deadline;
+    let passes = split_into_passes(images);
+    let parts = &assign_parts(images, &passes);
     let send = |map: Arc<ClusterMap>, pending_positions: Vec<usize>| async move {
-        let batches = split_into_batches(&map, images, &pending_positions);
+        let batches = split_into_batches(&map, images, parts, &pending_positions);
         let responses = join_all(batches.iter().map(|batch| {
             let writes = batch
                 .positions
@@ -132,6 +137,7 @@ pub(super) async fn scatter_writes<W: ImageWrite>(
                     .collect(),
                 request_id: request_id_for_part(&write_id.request_id, batch.part),
                 client: context.client.0,
+                load_id: context.load_id,
                 ..build_request(writes)
             };
             send_to_leader(cluster, batch.group, deadline, request)
@@ -140,12 +146,42 @@ pub(super) async fn scatter_writes<W: ImageWrite>(
         batches.into_iter().zip(responses).collect::<Vec<_>>()
     };
 
+    let mut outcomes = Vec::new();
+    let mut epoch = ANY_EPOCH;
+    let mut blocked_ids = BlockedIds::default();
+    for mut positions in passes {
+        positions.retain(|position| !blocked_ids.contains(images[*position].id()));
+        // A pass only has IDs of the previous pass, so the remaining passes are blocked too.
+        if positions.is_empty() {
+            break;
+        }
+
+        let (pass_outcomes, pass_epoch) = send_pass(context, positions, send).await?;
+        epoch = epoch.max(pass_epoch);
+        for outcome in pass_outcomes {
+            blocked_ids.record(images, &outcome);
+            outcomes.push(outcome);
+        }
+    }
+
+    let mut response = merge_batch_results(images, outcomes, epoch)?;
+    blocked_ids.fail_unsent_writes(&mut response.results);
+    Ok(response)
+}
+
+/// Sends the writes at `positions`, whose IDs are distinct. Returns the outcomes, and the epoch of the last cluster map
+/// that was used.
+async fn send_pass<F: Future<Output = Vec<BatchOutcome>>>(
+    context: &Context,
+    positions: Vec<usize>,
+    send: impl Fn(Arc<ClusterMap>, Vec<usize>) -> F,
+) -> Result<(Vec<BatchOutcome>, u64), ApiError> {
     // Each round sends all pending images with one cluster map. Images whose slots have moved stay pending for the next
     // round. Their failed attempt may nevertheless have been applied, for example if it timed out before the move.
     // `maybe_applied` records this, so that later errors do not claim that nothing was written.
     let mut outcomes = Vec::new();
     let mut maybe_applied = false;
-    let epoch = follow_moves(context, ANY_EPOCH, (0..images.len()).collect(), send, |round| {
+    let epoch = follow_moves(context, ANY_EPOCH, positions, send, |round| {
         let Round {
             results,
             epoch,
@@ -171,45 +207,58 @@ pub(super) async fn scatter_writes<W: ImageWrite>(
         }
     })
     .await?;
-    merge_batch_results(images, outcomes, epoch)
+    Ok((outcomes, epoch))
 }
 
 /// The images that are sent to one shard group together, as positions in the client's request.
 #[derive(Debug, PartialEq, Eq)]
 struct GroupBatch {
     group: GroupId,
-    /// The index of the request part that the images belong to. See [`split_into_batches`].
+    /// The index of the request part that the images belong to. See [`assign_parts`].
     part: usize,
     positions: Vec<usize>,
 }
 
-/// Splits a request into batches in two steps. First, all images are cut into consecutive parts that fit the size
-/// limits. Then each part's images at `pending_positions` are partitioned by shard group.
-///
-/// The first step does not depend on the cluster map. An image therefore keeps its part, and with it its request ID,
-/// if resharding moves the image to another group between two attempts.
-fn split_into_batches(map: &ClusterMap, images: &[impl ImageWrite], pending_positions: &[usize]) -> Vec<GroupBatch> {
-    let mut batches: BTreeMap<(usize, GroupId), Vec<usize>> = BTreeMap::new();
-    let mut part = 0;
-    let mut part_image_count = 0;
-    let mut part_bytes = 0;
-    let mut pending_positions = pending_positions.iter().peekable();
-    for (position, image) in images.iter().enumerate() {
-        let bytes = image.encoded_len();
-        if part_image_count > 0 && (part_image_count == MAX_BATCH_IMAGES || part_bytes + bytes > MAX_BATCH_BYTES) {
-            part += 1;
-            part_image_count = 0;
-            part_bytes = 0;
-        }
-        part_image_count += 1;
-        part_bytes += bytes;
+/// A batch with its shard group's response.
+type BatchOutcome = (GroupBatch, Result<node::UpsertImagesResponse, ApiError>);
 
-        if pending_positions.next_if(|next| **next == position).is_some() {
-            batches
-                .entry((part, map.group_for_image(image.id())))
-                .or_default()
-                .push(position);
+/// Cuts each pass of a request into consecutive parts that fit the size limits. Returns the part of each image.
+///
+/// Parts do not depend on the cluster map. An image therefore keeps its part, and with it its request ID, if resharding
+/// moves the image to another group between two attempts.
+fn assign_parts(images: &[impl ImageWrite], passes: &[Vec<usize>]) -> Vec<usize> {
+    let mut parts = vec![0; images.len()];
+    let mut part = 0;
+    for positions in passes {
+        let mut part_image_count = 0;
+        let mut part_bytes = 0;
+        for &position in positions {
+            let bytes = images[position].encoded_len();
+            if part_image_count > 0 && (part_image_count == MAX_BATCH_IMAGES || part_bytes + bytes > MAX_BATCH_BYTES) {
+                part += 1;
+                part_image_count = 0;
+                part_bytes = 0;
+            }
+            part_image_count += 1;
+            part_bytes += bytes;
+            parts[position] = part;
         }
+        part += 1;
+    }
+    parts
+}
+
+/// Partitions the images at `positions` by their part and their shard group. `parts` has the part of every image.
+fn split_into_batches(
+    map: &ClusterMap,
+    images: &[impl ImageWrite],
+    parts: &[usize],
+    positions: &[usize],
+) -> Vec<GroupBatch> {
+    let mut batches: BTreeMap<(usize, GroupId), Vec<usize>> = BTreeMap::new();
+    for &position in positions {
+        let group = map.group_for_image(images[position].id());
+        batches.entry((parts[position], group)).or_default().push(position);
     }
 
     batches
@@ -234,7 +283,7 @@ fn request_id_for_part(request_id: &str, part: usize) -> String {
 /// Merges the results of all batches into request order. `epoch` is the epoch of the last cluster map that was used.
 fn merge_batch_results(
     images: &[impl ImageWrite],
-    responses: Vec<(GroupBatch, Result<node::UpsertImagesResponse, ApiError>)>,
+    responses: Vec<BatchOutcome>,
     epoch: u64,
 ) -> Result<pb::UpsertImagesResponse, ApiError> {
     let mut results: Vec<_> = images

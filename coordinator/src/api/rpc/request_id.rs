@@ -101,6 +101,18 @@ impl WriteId {
         })
     }
 
+    /// Identifies the part of this write that consists of the images at `positions`.
+    pub(crate) fn select(&self, positions: &[usize]) -> Self {
+        let digests = positions
+            .iter()
+            .filter_map(|position| self.image_digests.get(*position));
+        Self {
+            request_id: self.request_id.clone(),
+            scope: self.scope,
+            image_digests: digests.cloned().collect(),
+        }
+    }
+
     /// Returns the header for this write's request to `group`.
     pub(crate) fn request_header(&self, collection: &Collection, group: GroupId) -> GroupRequestHeader {
         GroupRequestHeader {

@@ -87,6 +87,7 @@ impl Caller<'_> {
             }
             "IngestImages" => {
                 let message = pb::IngestImagesRequest {
+                    images: vec![pb::NewImage::default()],
                     collection: name(),
                     ..Default::default()
                 };

@@ -94,7 +94,7 @@ pub(crate) async fn unsolicited_pongs(cluster: &Cluster) -> Result<String> {
 pub(crate) async fn full_streams(client: &Client) -> Result<String> {
     let large_request = || IngestImagesRequest {
         collection: COLLECTION.into(),
-        image: Some(image_with_content("", vec![7; 25 << 20].into())),
+        images: vec![image_with_content("", vec![7; 25 << 20].into())],
         ..Default::default()
     };
     let stop = Arc::new(AtomicBool::new(false));
@@ -104,7 +104,10 @@ pub(crate) async fn full_streams(client: &Client) -> Result<String> {
         let stop = stop.clone();
         let keep_alives = futures::stream::repeat(()).then(async |()| {
             tokio::time::sleep(KEEP_ALIVE_INTERVAL).await;
-            IngestImagesRequest::default()
+            IngestImagesRequest {
+                images: vec![NewImage::default()],
+                ..Default::default()
+            }
         });
         let keep_alives = keep_alives.take_while(move |_| std::future::ready(!stop.load(Ordering::Relaxed)));
         let images = tokio_stream::iter([large_request()]).chain(keep_alives);
@@ -205,6 +208,7 @@ pub(crate) async fn unread_streams(cluster: &Cluster) -> Result<String> {
     let mut streams = Vec::new();
     for _ in 0..50 {
         let empty = || IngestImagesRequest {
+            images: vec![NewImage::default()],
             collection: COLLECTION.into(),
             ..Default::default()
         };

@@ -132,6 +132,7 @@ pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
             .map(declare_string)
             .collect(),
         target_recall: has_optional_settings.then_some(0.9),
+        tombstone_retention: has_optional_settings.then_some(std::time::Duration::from_hours(1)),
         image_url: if has_optional_settings {
             image_url
         } else {

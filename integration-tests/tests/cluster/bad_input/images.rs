@@ -166,7 +166,7 @@ async fn ingest_pair(
         .map(move |(i, image)| IngestImagesRequest {
             collection: collection.clone(),
             sequence: i as u64,
-            image: Some(image),
+            images: vec![image],
             request_id: request_id(),
             ..Default::default()
         });
@@ -178,7 +178,7 @@ async fn ingest_pair(
 
     let mut responses: Vec<_> = responses.collect::<Result<_, Status>>().await?;
     responses.sort_by_key(|response| response.sequence);
-    let mut results = responses.into_iter().filter_map(|response| response.result);
+    let mut results = responses.into_iter().flat_map(|response| response.results);
     let first = results.next().context("no response")?;
     let second = results.next().context("no second response")?;
     Ok((first.error, second))

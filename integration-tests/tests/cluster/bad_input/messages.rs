@@ -41,7 +41,7 @@ async fn interrupted_stream_leaves_no_partial_writes() -> Result<()> {
     let requests = (0..64).map(move |i| IngestImagesRequest {
         collection: "half-way".to_owned(),
         sequence: i as u64,
-        image: Some(vector_image(&format!("i{i}"), vector(i))),
+        images: vec![vector_image(&format!("i{i}"), vector(i))],
         request_id: request_id(),
         ..Default::default()
     });
@@ -53,7 +53,7 @@ async fn interrupted_stream_leaves_no_partial_writes() -> Result<()> {
         let mut responses = client.images().ingest_images(requests).await?.into_inner();
         while acknowledged.len() < 20 {
             let response = responses.next().await.context("the stream ended")??;
-            acknowledged.push(response.result.context("result")?.id);
+            acknowledged.extend(response.results.into_iter().map(|result| result.id));
         }
     }
 
@@ -97,7 +97,7 @@ async fn malformed_frames_fail_only_their_request() -> Result<()> {
     let valid_request = IngestImagesRequest {
         collection: "frames".to_owned(),
         sequence: 1,
-        image: Some(vector_image("whole", vec![1.0, 0.0])),
+        images: vec![vector_image("whole", vec![1.0, 0.0])],
         request_id: String::new(),
         ..Default::default()
     };

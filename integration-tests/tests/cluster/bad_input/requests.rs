@@ -36,7 +36,7 @@ async fn every_rpc_reports_unknown_collection() -> Result<()> {
     };
     let message = IngestImagesRequest {
         collection: name.clone(),
-        image: Some(vector()),
+        images: vec![vector()],
         ..Default::default()
     };
     let stream = async {
@@ -103,7 +103,7 @@ async fn invalid_requests_are_rejected_with_field_path() -> Result<()> {
     for (request, field) in [
         (upsert(vec![], ""), "images"),
         (upsert(too_many_images, ""), "images"),
-        (upsert(vec![vector("a"), vector("b"), vector("a")], ""), "images[2].id"),
+        (upsert(vec![vector("a"), vector("b"), vector("")], ""), "images[2].id"),
         (upsert(vec![vector("a")], "not a request id"), "request_id"),
         (
             UpsertImagesRequest {
@@ -127,7 +127,7 @@ async fn invalid_requests_are_rejected_with_field_path() -> Result<()> {
     Rejection::from_result(client.delete("bad-requests", &["ok", ""]).await)?.check(InvalidArgument, "ids[1]")?;
     Rejection::from_result(client.delete("bad-requests", &["a"; 1001]).await)?.check(InvalidArgument, "ids")?;
     let without_collection = IngestImagesRequest {
-        image: Some(vector("a")),
+        images: vec![vector("a")],
         ..Default::default()
     };
     let responses = images

@@ -82,7 +82,7 @@ async fn skipped_images_are_listed_and_tried_again() -> Result<()> {
         id: "broken".into(),
         content_digest: vec![1; 32],
         values,
-        create_time: None,
+        ..BackupImage::default()
     };
     omma.restore_images(&collection, vec![broken]).await?;
     client

@@ -102,6 +102,14 @@ pub(super) async fn check(rest: &RestClient) -> Result<()> {
         "{lines:?}"
     );
 
+    // Lines 4 and 5 share a batch.
+    ensure!(
+        lines
+            .iter()
+            .any(|response| response["line"] == 5 && response["id"] == "four"),
+        "{lines:?}"
+    );
+
     let ids = json!({ "ids": ["one.jpg", "two.jpg", "three", "four"] });
     let deletion = rest
         .json(200, Method::POST, &format!("{COLLECTION_PATH}/delete"), ids)

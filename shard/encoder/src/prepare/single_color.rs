@@ -9,11 +9,20 @@ use omma_decode::channel_range;
 /// The maximum range of each channel for an image to count as a single color.
 const MAX_CHANNEL_RANGE: u8 = 10;
 
-/// Replaces the RGB `pixels` with a dark shade of their color, if they all have nearly the same color.
-pub(crate) fn darken(pixels: &mut [u8]) {
+/// Whether the RGB `pixels` all have nearly the same color. Such an image is darkened before it is embedded.
+pub fn is_single_color(pixels: &[u8]) -> bool {
+    single_color(pixels).is_some()
+}
+
+fn single_color(pixels: &[u8]) -> Option<[u8; 3]> {
     let stop_scan_at_range = MAX_CHANNEL_RANGE + 1;
     let (widest_range, color) = channel_range(pixels, stop_scan_at_range);
-    if widest_range <= MAX_CHANNEL_RANGE {
+    (widest_range <= MAX_CHANNEL_RANGE).then_some(color)
+}
+
+/// Replaces the RGB `pixels` with a dark shade of their color, if they all have nearly the same color.
+pub(crate) fn darken(pixels: &mut [u8]) {
+    if let Some(color) = single_color(pixels) {
         // Map each channel linearly from 0..=255 to the dark range 16..=63.
         let dark = color.map(|value| 16 + (u16::from(value) * 3 / 16) as u8);
         pixels.as_chunks_mut().0.fill(dark);

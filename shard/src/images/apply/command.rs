@@ -67,14 +67,15 @@ pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
         Command::Drop(_) => hash_bytes(&mut hasher, DROP_TAG),
         // The remaining commands carry no request ID.
         Command::AdvanceSlotMove(_) | Command::Import(_) | Command::Purge(_) | Command::ForgetOutcomes(_) => {}
-        Command::DeleteEvents(_) | Command::ImportEvents(_) | Command::SetFields(_) => {}
+        Command::DeleteEvents(_) | Command::ImportEvents(_) | Command::SetFields(_) | Command::ExpireTombstones(_) => {}
     }
     Bytes::copy_from_slice(&hasher.finalize().as_bytes()[..FINGERPRINT_BYTES])
 }
 
-/// Hashes the deletion of one image, including its precondition.
+/// Hashes the deletion of one image, including its preconditions.
 fn hash_deletion(hasher: &mut blake3::Hasher, delete: &DeleteRecords, id: &str) {
     hash_bytes(hasher, id.as_bytes());
+    hash_external_version(hasher, delete.external_versions.get(id).copied());
     if let Some(etag) = delete.expected_etags.get(id) {
         hash_bytes(hasher, etag.as_bytes());
     }
@@ -95,8 +96,19 @@ fn hash_write(hasher: &mut blake3::Hasher, upsert: &UpsertRecords, record: &Upse
     if record.mode() == UpsertMode::Update {
         hash_bytes(hasher, b"update");
     }
+    if record.is_tombstone {
+        hash_bytes(hasher, b"tombstone");
+    }
+    hash_external_version(hasher, record.external_version);
     if let Some(etag) = &record.expected_etag {
         hash_bytes(hasher, etag.as_bytes());
+    }
+}
+
+fn hash_external_version(hasher: &mut blake3::Hasher, external_version: Option<u64>) {
+    if let Some(version) = external_version {
+        hash_bytes(hasher, b"version");
+        hash_bytes(hasher, &version.to_le_bytes());
     }
 }
 
@@ -183,6 +195,8 @@ mod tests {
             "computed embeddings are not part of the fingerprint"
         );
         assert_ne!(fingerprint_with(|record| record.id = "b".into()), base);
+        assert_ne!(fingerprint_with(|record| record.external_version = Some(0)), base);
+        assert_eq!(fingerprint_with(|record| record.is_stale = true), base);
         assert_ne!(fingerprint_with(|record| record.content_digest = vec![8].into()), base);
         assert_ne!(fingerprint_with(|record| overwrite_value(record, ATTRIBUTES)), base);
         assert_ne!(fingerprint_with(|record| record.set_mode(UpsertMode::Update)), base);

@@ -3,7 +3,8 @@
 //! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group.
 
 use omma_common::slot::slot_of;
-use omma_proto::internal::v1::{DeleteRecords, ImageOutcome, ImageRejection};
+use omma_proto::internal::v1::{DeleteRecords, ImageOutcome, ImageRejection, StoredSchema, Tombstone};
+use omma_proto::v1::WriteEffect;
 
 use super::changes::PendingChanges;
 use super::command::{MAX_RECORDS_PER_COMMAND, rejection_outcome};
@@ -28,40 +29,33 @@ impl PendingChanges<'_> {
         if !delete.ids.iter().all(|id| self.slots.is_writable(slot_of(id))) {
             return Ok(rejection_outcome(ImageRejection::SlotsMoved));
         }
+        if let Some(schema) = &delete.schema
+            && let Err(reason) = self.merge_schema(uid, schema)
+        {
+            return Ok(rejection_outcome(reason));
+        }
         match self.is_dropped(uid) {
             // This group has never stored an image of the collection.
-            None => return Ok(retry::delete_outcome(vec![false; delete.ids.len()])),
+            None => {
+                return Ok(retry::delete_outcome(vec![
+                    WriteEffect::Unchanged as i32;
+                    delete.ids.len()
+                ]));
+            }
             Some(true) => return Ok(rejection_outcome(ImageRejection::CollectionDropped)),
             Some(false) => {}
         }
 
         let mut writer = self.writer(uid);
-        let mut existed = Vec::with_capacity(delete.ids.len());
-        for (position, id) in delete.ids.iter().enumerate() {
-            let schema = schema_of(writer.collection);
-            // A delete by filter lists in `versions` a digest of each image's state at the time when it matched the
-            // filter. A different digest means that the image has changed since, and may no longer match.
-            let meets_preconditions = |document: &Document| {
-                let etag = || etag::compute(schema, &document.record.content_digest, &document.values);
-                delete
-                    .versions
-                    .get(position)
-                    .is_none_or(|expected_digest| *expected_digest == document.versions_digest(schema))
-                    && delete.expected_etags.get(id).is_none_or(|expected| *expected == etag())
-            };
-
-            let document = writer.find_document(id)?.filter(meets_preconditions);
-            if let Some(document) = &document {
-                writer.remove(document);
-                writer.log_change_for_move(keys::version(log_index, position), id);
-            }
-            existed.push(document.is_some());
+        let mut effects = Vec::with_capacity(delete.ids.len());
+        for position in 0..delete.ids.len() {
+            effects.push(writer.delete(log_index, &delete, position)? as i32);
         }
-        Ok(retry::delete_outcome(existed))
+        Ok(retry::delete_outcome(effects))
     }
 
-    /// Deletes an image on behalf of a slot move, without checking that its slot is writable. Returns whether it
-    /// existed.
+    /// Removes an image or its tombstone on behalf of a slot move, without checking that its slot is writable. Returns
+    /// whether the image existed.
     pub(super) fn delete_for_slot_move(&mut self, uid: u64, id: &str) -> Result<bool, StateError> {
         let collection_exists = self.is_dropped(uid) == Some(false);
         if !collection_exists {
@@ -69,6 +63,7 @@ impl PendingChanges<'_> {
         }
         let mut writer = self.writer(uid);
         let Some(document) = writer.find_document(id)? else {
+            writer.take_tombstone(id)?;
             return Ok(false);
         };
         writer.remove(&document);
@@ -91,4 +86,59 @@ impl PendingChanges<'_> {
             ..ImageOutcome::default()
         }
     }
+}
+
+impl CollectionWriter<'_, '_> {
+    /// Deletes the image at `position` of the command, and returns `Updated` if there was one. Leaves a tombstone if
+    /// the deletion or the image has an external version.
+    fn delete(&mut self, log_index: u64, delete: &DeleteRecords, position: usize) -> Result<WriteEffect, StateError> {
+        let id = &delete.ids[position];
+        let requested_version = delete.external_versions.get(id).copied();
+        if self.images().is_stale(id, requested_version)? {
+            return Ok(WriteEffect::Stale);
+        }
+        let document = self.find_document(id)?;
+        if !meets_preconditions(schema_of(self.collection), document.as_ref(), delete, position) {
+            return Ok(WriteEffect::Unchanged);
+        }
+
+        let key = keys::version(log_index, position);
+        let (effect, stored_version) = match document {
+            Some(document) => {
+                self.remove(&document);
+                self.log_change_for_move(key, id);
+                (WriteEffect::Updated, document.record.external_version)
+            }
+            None => (WriteEffect::Unchanged, None),
+        };
+        if let Some(external_version) = requested_version.or(stored_version) {
+            self.set_tombstone(&Tombstone {
+                key,
+                id: id.clone(),
+                external_version,
+                create_micros: delete.write_micros,
+            })?;
+        }
+        Ok(effect)
+    }
+}
+
+/// Whether the stored image is in the state that the deletion at `position` of the command expects.
+fn meets_preconditions(
+    schema: &StoredSchema,
+    document: Option<&Document>,
+    delete: &DeleteRecords,
+    position: usize,
+) -> bool {
+    // A delete by filter lists in `versions` a digest of each image's state at the time when it matched the filter. A
+    // different digest means that the image has changed since, and may no longer match.
+    let expected_digest = delete.versions.get(position);
+    let expected_etag = delete.expected_etags.get(&delete.ids[position]);
+    let Some(document) = document else {
+        return expected_digest.is_none() && expected_etag.is_none();
+    };
+
+    let etag = || etag::compute(schema, &document.record.content_digest, &document.values);
+    expected_digest.is_none_or(|expected| *expected == document.versions_digest(schema))
+        && expected_etag.is_none_or(|expected| *expected == etag())
 }

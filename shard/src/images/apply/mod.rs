@@ -14,6 +14,7 @@ mod events;
 mod fields;
 pub(super) mod retry;
 mod slots;
+mod tombstones;
 mod upsert;
 mod writer;
 

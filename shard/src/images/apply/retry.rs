@@ -14,7 +14,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{ImageOutcome, ImageRejection, RecordDetails, StoredOutcome};
-use omma_proto::v1::DuplicatesOfImage;
+use omma_proto::v1::{DuplicatesOfImage, WriteEffect};
 use prost::Message;
 
 use super::command::{MAX_RECORDS_PER_COMMAND, decode_outcome, rejection_outcome};
@@ -25,8 +25,7 @@ const MAX_OUTCOMES: usize = 1024;
 /// The limit exceeds the size of a command, because an image can appear in the outcomes of several attempts.
 const MAX_IMAGE_FINGERPRINTS: usize = 2 * MAX_RECORDS_PER_COMMAND;
 
-/// The effect of a request on one image: a `WriteEffect` for a write; for a delete, 1 if the image existed and 0
-/// otherwise.
+/// The effect of a request on one image, as the number of a [`WriteEffect`].
 pub(in crate::images) type Effect = i32;
 
 /// Compares a request with the `earlier_outcomes` that have the same request ID.
@@ -155,10 +154,7 @@ pub(super) fn written_ids(command: &Command) -> HashSet<String> {
 /// The image fingerprints of an attempt and the effect on each image, or `None` if its outcome cannot be decoded.
 fn fingerprints_and_effects(attempt: &StoredOutcome) -> Option<(&[u64], Vec<Effect>)> {
     let outcome = ImageOutcome::decode(attempt.outcome.clone()).ok()?;
-    // An upsert fills only `effects`, and a delete fills only `existed`.
-    let mut effects = outcome.effects;
-    effects.extend(outcome.existed.into_iter().map(Effect::from));
-    Some((attempt.image_fingerprints.as_slice(), effects))
+    Some((attempt.image_fingerprints.as_slice(), outcome.effects))
 }
 
 /// Removes the images with a known effect from `command`. Returns `None` if no image is left.
@@ -194,17 +190,14 @@ pub(super) fn merge_outcomes(
         return outcome;
     }
 
-    let mut new_effects = outcome
-        .effects
-        .into_iter()
-        .chain(outcome.existed.into_iter().map(Effect::from));
+    let mut new_effects = outcome.effects.into_iter();
     let effects: Vec<Effect> = earlier_effects
         .iter()
         .map(|effect| effect.or_else(|| new_effects.next()).unwrap_or_default())
         .collect();
 
     if is_delete {
-        delete_outcome(effects.into_iter().map(|effect| effect != 0).collect())
+        delete_outcome(effects)
     } else {
         ImageOutcome {
             effects,
@@ -214,12 +207,12 @@ pub(super) fn merge_outcomes(
     }
 }
 
-/// Builds the outcome of a delete from whether each image existed.
-pub(super) fn delete_outcome(existed: Vec<bool>) -> ImageOutcome {
-    let deleted_count = existed.iter().filter(|found| **found).count() as u32;
+/// Builds the outcome of a delete from its effect on each image, which is `Updated` if the image was deleted.
+pub(super) fn delete_outcome(effects: Vec<Effect>) -> ImageOutcome {
+    let deletions = effects.iter().filter(|effect| **effect == WriteEffect::Updated as i32);
     ImageOutcome {
-        deleted_count,
-        existed,
+        deleted_count: deletions.count() as u32,
+        effects,
         ..ImageOutcome::default()
     }
 }
@@ -229,7 +222,6 @@ mod tests {
     use std::ops::ControlFlow::{Break, Continue};
 
     use omma_proto::internal::v1::DeleteRecords;
-    use omma_proto::v1::WriteEffect;
 
     use super::*;
 
@@ -369,14 +361,19 @@ mod tests {
             ids: vec!["a".into(), "b".into(), "c".into()],
             ..Default::default()
         });
-        let earlier_effects = [None, Some(1), None];
+        let deleted = WriteEffect::Updated as i32;
+        let stale = WriteEffect::Stale as i32;
+        let earlier_effects = [None, Some(deleted), None];
         assert_eq!(
             ids(remaining_command(delete.clone(), &earlier_effects).unwrap()),
             ["a", "c"]
         );
         assert!(remaining_command(delete, &[Some(1); 3]).is_none());
-        let merged = merge_outcomes(delete_outcome(vec![false, true]), &earlier_effects, true);
-        assert_eq!((merged.deleted_count, merged.existed), (2, vec![false, true, true]));
+        let merged = merge_outcomes(delete_outcome(vec![stale, deleted]), &earlier_effects, true);
+        assert_eq!(
+            (merged.deleted_count, merged.effects),
+            (2, vec![stale, deleted, deleted])
+        );
         let rejection = ImageOutcome {
             rejection: ImageRejection::SlotsMoved.into(),
             ..ImageOutcome::default()

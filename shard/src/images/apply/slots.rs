@@ -68,7 +68,8 @@ impl PendingChanges<'_> {
         if is_malformed(&schema, &records) {
             return Ok(rejection_outcome(ImageRejection::Invalid));
         }
-        let Some(arriving_slots) = self.change_slots(|slots| slots.advance_import(move_id, from, to, records.len()))
+        let image_count = records.iter().filter(|record| !record.is_tombstone).count();
+        let Some(arriving_slots) = self.change_slots(|slots| slots.advance_import(move_id, from, to, image_count))
         else {
             return Ok(rejection_outcome(ImageRejection::OutOfOrder));
         };
@@ -131,7 +132,7 @@ impl PendingChanges<'_> {
         Ok(())
     }
 
-    /// Deletes images whose slots have moved to another group. IDs in other slots are ignored.
+    /// Deletes images and tombstones whose slots have moved to another group. IDs in other slots are ignored.
     pub(super) fn purge_moved_records(&mut self, uid: u64, purge: PurgeRecords) -> Result<ImageOutcome, StateError> {
         let mut deleted_count = 0;
         for id in purge.ids {

@@ -17,7 +17,7 @@ use omma_common::schema::{stored, values, warnings};
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{
     AttributeLimits, EventPosition, ImageOutcome, ImageRejection, RecordDetails, RecordProblem, StoredEvent,
-    StoredField, StoredRecord, StoredSchema, UpsertRecord, UpsertRecords,
+    StoredField, StoredRecord, StoredSchema, UpsertMode, UpsertRecord, UpsertRecords,
 };
 use omma_proto::v1::{AttributeUpdate, FieldKind, WriteEffect};
 
@@ -87,6 +87,7 @@ impl PendingChanges<'_> {
             // Timestamps one microsecond apart preserve the order of the images in a request.
             let write_micros = write_micros.saturating_add(position as i64);
             let (effect, details) = match &record.update {
+                _ if writer.is_stale(&record)? => (WriteEffect::Stale, RecordDetails::default()),
                 Some(update) => {
                     writer.update_attributes(version, &record, update, limits.unwrap_or_default(), &expiry)?
                 }
@@ -128,7 +129,33 @@ fn has_expected_etag(schema: &StoredSchema, existing: Option<&Document>, write: 
     }
 }
 
+/// The external (client-assigned) version of an image after a successful write. Only a restore can remove it.
+fn external_version_after(write: &UpsertRecord, stored_version: Option<u64>) -> Option<u64> {
+    if write.mode() == UpsertMode::Restore {
+        write.external_version
+    } else {
+        write.external_version.or(stored_version)
+    }
+}
+
+/// The creation time that `write` specifies, or `default_micros` if it specifies none.
+fn create_micros_or(write: &UpsertRecord, default_micros: i64) -> i64 {
+    if write.create_micros == 0 {
+        default_micros
+    } else {
+        write.create_micros
+    }
+}
+
 impl CollectionWriter<'_, '_> {
+    /// Whether `record` must be ignored, because its ID has the same or a greater external version.
+    fn is_stale(&self, record: &UpsertRecord) -> Result<bool, StateError> {
+        if record.mode() == UpsertMode::Restore {
+            return Ok(false);
+        }
+        Ok(record.is_stale || self.images().is_stale(&record.id, record.external_version)?)
+    }
+
     /// Stores an event for each subscription that `record` matched. `origin` is the ID of the group that wrote it.
     fn add_match_events(&mut self, record: &UpsertRecord, origin: GroupId, version: Version, write_micros: i64) {
         for matched in &record.matches {
@@ -197,14 +224,17 @@ impl CollectionWriter<'_, '_> {
             return Ok(not_written(RecordProblem::ConditionNotMet));
         }
 
-        Ok(match apply_update(old.as_image_before_write(), update, limits) {
-            Ok(new_values) if new_values == old.values => (WriteEffect::Unchanged, RecordDetails::default()),
+        let effect = match apply_update(old.as_image_before_write(), update, limits) {
+            Ok(new_values) if new_values == old.values => WriteEffect::Unchanged,
             Ok(new_values) => {
                 self.update(&old, version, new_values);
-                (WriteEffect::Updated, RecordDetails::default())
+                WriteEffect::Updated
             }
-            Err(problem) => not_written(problem),
-        })
+            Err(problem) => return Ok(not_written(problem)),
+        };
+        let external_version = external_version_after(write, old.record.external_version);
+        self.set_external_version(&old, version, external_version);
+        Ok((effect, RecordDetails::default()))
     }
 
     /// Creates, replaces or updates one image. `write_micros` is the time of the write, in microseconds since the Unix
@@ -216,6 +246,11 @@ impl CollectionWriter<'_, '_> {
         write_micros: i64,
         expiry: &Expiry,
     ) -> Result<WriteResult, StateError> {
+        if write.is_tombstone {
+            self.restore_tombstone(version, write, create_micros_or(write, write_micros))?;
+            return Ok((WriteEffect::Updated, RecordDetails::default()));
+        }
+
         let old = self.find_document(&write.id)?;
         let schema = schema_of(self.collection);
 
@@ -236,21 +271,24 @@ impl CollectionWriter<'_, '_> {
             .map(|old| dropped_fields(schema, &old.values, write, &new_image.values))
             .unwrap_or_default();
         let warnings = warnings::collect(schema, &new_image.values);
+        let stored_version = match &old {
+            Some(old) => old.record.external_version,
+            None => self.take_tombstone(&write.id)?,
+        };
+        let external_version = external_version_after(write, stored_version);
         match existing {
-            Some(old) if new_image.is_same_document => self.update(old, version, new_image.values),
+            Some(old) if new_image.is_same_document => {
+                self.update(old, version, new_image.values);
+                self.set_external_version(old, version, external_version);
+            }
             _ => {
-                // The image is new or replaced, so it gets a new document. A `create_micros` of 0 means that the write
-                // does not specify a creation time.
+                // The image is new or replaced, so it gets a new document.
                 let default_create_micros = existing.map_or(write_micros, |old| old.record.create_micros);
-                let create_micros = if write.create_micros == 0 {
-                    default_create_micros
-                } else {
-                    write.create_micros
-                };
                 let record = StoredRecord {
                     id: write.id.clone(),
                     content_digest: write.content_digest.clone(),
-                    create_micros,
+                    create_micros: create_micros_or(write, default_create_micros),
+                    external_version,
                 };
                 if let Some(old) = &old {
                     self.remove(old);

@@ -112,10 +112,25 @@ impl<'a> CollectionWriter<'_, 'a> {
         self.log_change_for_move(version, &old.record.id);
     }
 
+    /// Changes the external (client-assigned) version of a document. No index depends on it.
+    pub(super) fn set_external_version(&mut self, old: &Document, version: Version, external_version: Option<u64>) {
+        if external_version == old.record.external_version {
+            return;
+        }
+
+        let record = StoredRecord {
+            external_version,
+            ..old.record.clone()
+        };
+        remove_record(&mut self.staged.batch, self.collection, old.doc, &old.record);
+        write_record(&mut self.staged.batch, self.collection, old.doc, &record);
+        self.log_change_for_move(version, &record.id);
+    }
+
     /// Logs that an image was changed or removed, if a slot move is exporting the image's slot to another group.
     /// The move reads this log to resend images that changed after it copied them.
     ///
-    /// New documents need no entry, because the export finds them by their higher document IDs.
+    /// New documents and tombstones need no entry, because the export finds them by their later positions in the log.
     pub(super) fn log_change_for_move(&mut self, version: Version, id: &str) {
         if let Some(current_move) = &self.slots.current_move
             && self.slots.state(slot_of(id)) == SlotState::Leaving

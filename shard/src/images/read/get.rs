@@ -91,11 +91,13 @@ impl ReadSnapshot {
             id,
             content_digest,
             create_micros,
+            external_version,
         } = record;
         Ok(GroupImage {
             id,
             content_digest,
             create_micros,
+            external_version,
             etag,
             needs_content,
             values,

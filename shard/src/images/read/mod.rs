@@ -16,3 +16,4 @@ pub mod recall;
 pub(super) mod scan;
 mod skipped;
 pub(super) mod snapshot;
+mod tombstones;

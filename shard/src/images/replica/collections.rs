@@ -93,7 +93,8 @@ impl Collections {
             .map(|entry| &*entry.metadata)
             .filter(|metadata| !changed.contains_key(&metadata.uid));
         let live = unchanged.chain(changed.values().filter(|metadata| !metadata.dropped));
-        live.map(|metadata| digest::from_bytes(&metadata.digest) + digest::from_bytes(&metadata.events_digest))
+        live.flat_map(|metadata| [&metadata.digest, &metadata.events_digest, &metadata.tombstones_digest])
+            .map(|part| digest::from_bytes(part))
             .sum()
     }
 

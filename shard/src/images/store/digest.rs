@@ -10,7 +10,7 @@ use std::num::Wrapping;
 
 use bytes::Bytes;
 use omma_common::ids::FieldId;
-use omma_proto::internal::v1::{StoredEvent, StoredRecord, StoredValue};
+use omma_proto::internal::v1::{StoredEvent, StoredRecord, StoredValue, Tombstone};
 use prost::Message;
 
 use super::keys::DocId;
@@ -31,6 +31,11 @@ pub(in crate::images) fn hash_value(collection_uid: u64, field: FieldId, doc: Do
 /// Hashes a subscription event, or the header entry of a subscription's event log.
 pub(in crate::images) fn hash_event(collection_uid: u64, event: &StoredEvent) -> Digest {
     hash(&[collection_uid], &event.encode_to_vec())
+}
+
+/// Hashes the tombstone of a deleted image, which includes its key.
+pub(in crate::images) fn hash_tombstone(collection_uid: u64, tombstone: &Tombstone) -> Digest {
+    hash(&[collection_uid], &tombstone.encode_to_vec())
 }
 
 fn hash(key_parts: &[u64], bytes: &[u8]) -> Digest {

@@ -78,6 +78,7 @@ impl Document {
             id,
             content_digest,
             create_micros,
+            external_version,
         } = self.record;
         UpsertRecord {
             id,
@@ -85,6 +86,7 @@ impl Document {
             values: self.values,
             content_digest,
             create_micros,
+            external_version,
             ..UpsertRecord::default()
         }
     }

@@ -12,6 +12,8 @@
 //! | `e` | uid | empty; marks a dropped collection whose records have all been removed |
 //! | `i` | uid, image ID | document ID |
 //! | `r` | uid, document ID | record |
+//! | `g` | uid, image ID | version of the write that stored the tombstone of a deleted image |
+//! | `h` | uid, version | tombstone of a deleted image |
 //! | `v` | uid, field ID, document ID | version and value |
 //! | `l` | uid, field ID, version | document ID, for embeddings that were written after their document was created |
 //! | `t` | uid, field ID, version | empty; a tombstone for removed embeddings that a vector index may still hold |
@@ -114,6 +116,16 @@ pub(in crate::images) fn record(uid: u64, doc: DocId) -> Vec<u8> {
     build_key(b'r', uid, &doc.to_be_bytes())
 }
 
+/// Key that maps the ID of a deleted image to the version in its [`image_tombstone`] key.
+pub(in crate::images) fn deleted_id(uid: u64, id: &str) -> Vec<u8> {
+    build_key(b'g', uid, id.as_bytes())
+}
+
+/// Key of the tombstone that the write at `version` left for a deleted image.
+pub(in crate::images) fn image_tombstone(uid: u64, version: Version) -> Vec<u8> {
+    build_key(b'h', uid, &version.to_be_bytes())
+}
+
 /// Builds a key that belongs to one field of a collection.
 fn field_key(prefix: u8, uid: u64, field: FieldId, suffix: &[u8]) -> Vec<u8> {
     [&[prefix][..], &uid.to_be_bytes(), &field.to_be_bytes(), suffix].concat()
@@ -188,8 +200,8 @@ pub(in crate::images) fn move_log_prefix(move_id: u64) -> Vec<u8> {
 }
 
 /// Prefixes of everything that belongs to a collection, except its [`collection`] key.
-pub(in crate::images) fn collection_data_prefixes(uid: u64) -> [Vec<u8>; 7] {
-    [b'i', b'r', b'v', b'l', b't', b'n', b's'].map(|prefix| build_key(prefix, uid, &[]))
+pub(in crate::images) fn collection_data_prefixes(uid: u64) -> [Vec<u8>; 9] {
+    [b'i', b'r', b'g', b'h', b'v', b'l', b't', b'n', b's'].map(|prefix| build_key(prefix, uid, &[]))
 }
 
 /// Prefixes of everything that belongs to a field.

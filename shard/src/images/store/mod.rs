@@ -2,7 +2,8 @@
 //!
 //! [`keys`] defines the key space. The table holds [`documents`] (images with their field values), subscription
 //! [`events`], the [`outcomes`] (results) of requests that may be retried, and which hash [`slots`] (partitions of the
-//! image IDs) the shard group owns. Every write also updates a [`digest`], which replicas compare to detect divergence.
+//! image IDs) the shard group owns. Deleted images may leave [`tombstones`]. Every write also updates a [`digest`],
+//! which replicas compare to detect divergence.
 
 pub(super) mod digest;
 pub(super) mod documents;
@@ -12,4 +13,5 @@ pub(super) mod expiry;
 pub(super) mod keys;
 pub(super) mod outcomes;
 pub mod slots;
+pub(super) mod tombstones;
 pub(super) mod writes;

@@ -148,9 +148,9 @@ fn update_totals(
     }
 }
 
-/// Total size in bytes of a collection's field values.
+/// Total size in bytes of a collection's field values and the tombstones of its deleted images.
 pub(in crate::images) fn data_bytes(collection: &StoredCollection) -> u64 {
-    collection.totals.values().map(|totals| totals.bytes).sum()
+    collection.totals.values().map(|totals| totals.bytes).sum::<u64>() + collection.tombstone_bytes
 }
 
 /// The entry that remains of a collection after it is dropped.

@@ -284,7 +284,7 @@ fn a_delete_keeps_images_that_were_replaced_since() {
     assert_eq!(found.ids, ["i000", "i001", "i002"]);
     apply(&state, 2, upsert(1..2, 1, &mut rng));
     let outcome = apply(&state, 3, Command::Delete(found));
-    assert_eq!((outcome.deleted_count, outcome.existed), (2, vec![true, false, true]));
+    assert_eq!(outcome.deleted_count, 2);
     assert_eq!(
         state
             .prepare_delete_by_filter(UID, &Filter::default(), &all)
@@ -303,5 +303,5 @@ fn a_delete_keeps_images_that_were_replaced_since() {
             vec![update("i001", ATTRIBUTES, attributes_value(numbered(2)))],
         ),
     );
-    assert_eq!(apply(&state, 5, Command::Delete(found)).existed, [false]);
+    assert_eq!(apply(&state, 5, Command::Delete(found)).deleted_count, 0);
 }

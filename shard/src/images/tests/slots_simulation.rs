@@ -4,6 +4,7 @@
 //! snapshot transfers, and move commands that are delayed or duplicated. In every interleaving:
 //!
 //! - Each request takes effect once, and always gets the same response.
+//! - A write with an outdated external version is ignored, even if the image was deleted.
 //! - Each image is readable in exactly one group.
 //! - The replicas of a group end in the same state, and both groups together match a plain map.
 //!
@@ -45,6 +46,8 @@ struct Request {
     request_id: String,
     /// The image IDs and their embeddings. The request is a delete if the embeddings are `None`.
     items: Vec<(String, Option<Vec<f32>>)>,
+    /// The external version of all items.
+    external_version: Option<u64>,
     /// The first effect reported for each image.
     effects: BTreeMap<String, i32>,
 }
@@ -66,6 +69,8 @@ struct Simulation {
     requests: Vec<Request>,
     /// The expected embedding of each image.
     model: BTreeMap<String, Vec<f32>>,
+    /// The expected external version of each image or tombstone that has one.
+    external_versions: BTreeMap<String, u64>,
     folder: tempfile::TempDir,
     crash_count: usize,
     /// Number of writes that were rejected because their slots were moving.
@@ -113,6 +118,7 @@ impl Simulation {
             delayed_commands: Vec::new(),
             requests: Vec::new(),
             model: BTreeMap::new(),
+            external_versions: BTreeMap::new(),
             folder,
             crash_count: 0,
             rejected_writes: 0,
@@ -161,7 +167,9 @@ impl Simulation {
             .into_iter()
             .map(|id| (id, (!delete).then(|| vector(&mut self.rng))))
             .collect();
+        let version = self.requests.len() as u64 + self.rng.random_range(0..60u64);
         self.requests.push(Request {
+            external_version: self.rng.random_bool(0.5).then_some(version),
             request_id: format!("r{}", self.requests.len()),
             items,
             effects: BTreeMap::new(),
@@ -182,8 +190,14 @@ impl Simulation {
             if items.is_empty() {
                 continue;
             }
+            let external_version = self.requests[request].external_version;
             let command = match items[0].1 {
                 None => Command::Delete(DeleteRecords {
+                    external_versions: items
+                        .iter()
+                        .filter_map(|(id, _)| Some((id.clone(), external_version?)))
+                        .collect(),
+                    schema: external_version.and(one_vector(DIMENSION)),
                     ids: items.iter().map(|(id, _)| id.clone()).collect(),
                     ..Default::default()
                 }),
@@ -196,6 +210,7 @@ impl Simulation {
                             Default::default()
                         },
                         mode: UpsertMode::Reencode.into(),
+                        external_version,
                         ..embedded(id, embedding.as_ref().unwrap())
                     };
                     upsert_in(one_vector(DIMENSION), items.iter().map(record).collect())
@@ -213,21 +228,15 @@ impl Simulation {
     /// Checks the outcome for some `items` of a request against the model or their first outcome, and updates the
     /// model.
     fn check_outcome(&mut self, request: usize, items: &[(String, Option<Vec<f32>>)], outcome: &ImageOutcome) {
-        let actual: Vec<i32> = match items[0].1 {
-            Some(_) => outcome.effects.clone(),
-            None => outcome.existed.iter().map(|existed| i32::from(*existed)).collect(),
-        };
-        assert_eq!(actual.len(), items.len());
-        for ((id, embedding), actual) in items.iter().zip(actual) {
-            let expected = match embedding {
-                Some(embedding) => self.model.get(id).map_or(WriteEffect::Created, |old| {
-                    if old == embedding {
-                        WriteEffect::Unchanged
-                    } else {
-                        WriteEffect::Updated
-                    }
-                }) as i32,
-                None => i32::from(self.model.contains_key(id)),
+        let version = self.requests[request].external_version;
+        assert_eq!(outcome.effects.len(), items.len());
+        for ((id, embedding), &actual) in items.iter().zip(&outcome.effects) {
+            let is_stale = version.is_some() && version <= self.external_versions.get(id).copied();
+            let expected = match self.model.get(id) {
+                _ if is_stale => WriteEffect::Stale,
+                old if old == embedding.as_ref() => WriteEffect::Unchanged,
+                Some(_) => WriteEffect::Updated,
+                None => WriteEffect::Created,
             };
             if let Some(first) = self.requests[request].effects.get(id) {
                 assert_eq!(
@@ -237,8 +246,14 @@ impl Simulation {
                 );
                 continue;
             }
-            assert_eq!(expected, actual, "{id} of {}", self.requests[request].request_id);
+            assert_eq!(expected as i32, actual, "{id} of {}", self.requests[request].request_id);
             self.requests[request].effects.insert(id.clone(), actual);
+            if is_stale {
+                continue;
+            }
+            if let Some(version) = version {
+                self.external_versions.insert(id.clone(), version);
+            }
             match embedding {
                 Some(embedding) => self.model.insert(id.clone(), embedding.clone()),
                 None => self.model.remove(id),
@@ -397,6 +412,18 @@ impl Simulation {
         }
     }
 
+    /// Asserts that each external version is stored in the group that owns its ID, and in no other.
+    fn check_external_versions(&self) {
+        for (g, group) in self.groups.iter().enumerate() {
+            let snapshot = group.leader().state.collection_snapshot(UID).unwrap();
+            for (id, &version) in &self.external_versions {
+                let is_owner = self.group_of(id, false) == g;
+                let staleness = [0, version, version + 1].map(|probe| snapshot.is_stale(id, Some(probe)).unwrap());
+                assert_eq!(staleness, [is_owner, is_owner, false], "{id} in group {g}");
+            }
+        }
+    }
+
     /// Completes the move and the deletion, retries every request, and checks the final state.
     fn finish(mut self) {
         for _ in 0..2000 {
@@ -418,6 +445,7 @@ impl Simulation {
             self.send(request);
         }
         self.read();
+        self.check_external_versions();
         let count = |moved: bool| {
             self.model
                 .keys()

@@ -1,4 +1,4 @@
-//! Serves backups: a consistent copy of a collection's images at one applied index, read in pages.
+//! Serves backups: a consistent copy of a collection's images and tombstones at one applied index, read in pages.
 //!
 //! A *document* is a stored image, and `doc` is its internal numeric ID. A *field* holds one value per image, such as
 //! an embedding.
@@ -14,12 +14,16 @@ use omma_proto::internal::v1::{BeginGroupBackupResponse, GroupRequestHeader, Rea
 use omma_proto::v1::{BackupImage, BackupValue};
 use prost::Message;
 
+use super::entries::{Entry, scan_entries};
 use crate::group::state_machine::StateError;
 use crate::images::replica::backups::BackupSnapshot;
 use crate::images::replica::published::CollectionView;
 use crate::images::state::ImageState;
 use crate::images::store::documents::DocumentReader;
 use crate::images::{Document, schema_of};
+
+/// The maximum number of images and tombstones in a page. A tombstone takes far more memory than its encoded size.
+const MAX_PAGE_ENTRIES: usize = 10_000;
 
 impl ImageState {
     /// Opens a snapshot for a backup of the fields listed in `header`. The caller fills in the node ID of the response.
@@ -99,16 +103,24 @@ impl ImageState {
 
         let mut page = ReadGroupBackupResponse::default();
         let mut bytes = 0;
-        for document in images.scan(after_doc.saturating_add(1), &fields) {
-            let document = document?;
-            let doc = document.doc;
-            let image = backup_image(document, names);
+        for entry in scan_entries(&images, after_doc.saturating_add(1), &fields) {
+            let entry = entry?;
+            let key = entry.key();
+            let image = match entry {
+                Entry::Document(document) => backup_image(document, names),
+                Entry::Tombstone(tombstone) => BackupImage {
+                    id: tombstone.id,
+                    external_version: Some(tombstone.external_version),
+                    is_tombstone: true,
+                    ..BackupImage::default()
+                },
+            };
             bytes += image.encoded_len();
-            if bytes > max_bytes && !page.images.is_empty() {
+            if (bytes > max_bytes && !page.images.is_empty()) || page.images.len() == MAX_PAGE_ENTRIES {
                 return Ok(page);
             }
             page.images.push(image);
-            page.last_doc = doc;
+            page.last_doc = key;
         }
 
         self.replica.backups.mark_finished(id);
@@ -132,6 +144,7 @@ fn backup_image(document: Document, names: &BTreeMap<FieldId, String>) -> Backup
         id,
         content_digest,
         create_micros,
+        external_version,
     } = document.record;
     let values = document
         .values
@@ -146,6 +159,8 @@ fn backup_image(document: Document, names: &BTreeMap<FieldId, String>) -> Backup
         content_digest: content_digest.into(),
         create_time: Some(micros_to_timestamp(create_micros)),
         values,
+        external_version,
+        is_tombstone: false,
     }
 }
 

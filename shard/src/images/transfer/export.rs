@@ -5,7 +5,7 @@
 //! entries, all of which are keyed by log position, so that each is one range scan:
 //!
 //! 1. For each collection, the *change log*, which lists the images that were updated or removed during the move.
-//! 2. For each collection, the new *documents*, which are the stored images.
+//! 2. For each collection, the new *documents*, which are the stored images, and the new tombstones of deleted images.
 //! 3. Finally the *outcomes*, the stored results of write requests, which the target group needs to recognize retries.
 //!
 //! A *version* identifies a write by its position in the Raft log. A document's ID is the version that created it.
@@ -16,9 +16,12 @@
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use omma_common::slot::{SlotSet, slot_of};
-use omma_proto::internal::v1::{ExportSlotsResponse, ImportRecords, SlotCursor, SlotState, StoredCollection};
+use omma_proto::internal::v1::{
+    ExportSlotsResponse, ImportRecords, SlotCursor, SlotState, StoredCollection, Tombstone, UpsertMode, UpsertRecord,
+};
 use prost::Message;
 
+use super::entries::{Entry, scan_entries};
 use crate::format::read_payload;
 use crate::group::state_machine::StateError;
 use crate::images::apply::command::slot_of_fingerprint;
@@ -105,14 +108,14 @@ impl ImageState {
             resume_at: (collection.uid + 1, 0),
         };
         let first_doc = if collection.uid == uid { start_doc } else { 0 };
-        for (scanned_count, document) in images.scan_without_values(first_doc).enumerate() {
-            let Document { doc, record, .. } = document?;
+        for (scanned_count, entry) in scan_entries(&images, first_doc, &[]).enumerate() {
+            let entry = entry?;
             if scanned_count == MAX_SCANNED_ENTRIES || purge.ids.len() == MAX_BATCH_ENTRIES {
-                purge.resume_at = (collection.uid, doc);
+                purge.resume_at = (collection.uid, entry.key());
                 break;
             }
-            if released_slots.contains(slot_of(&record.id)) {
-                purge.ids.push(record.id);
+            if released_slots.contains(slot_of(entry.image_id())) {
+                purge.ids.push(entry.image_id().to_owned());
             }
         }
         Ok(Some(purge))
@@ -135,7 +138,7 @@ fn moving_slots(data: &ReplicaData, move_id: u64, states: &[SlotState]) -> Resul
 pub struct PurgeBatch {
     /// The collection of the images.
     pub uid: u64,
-    /// The IDs of the images. May be empty even if the scan is not finished.
+    /// The IDs of the images and tombstones. May be empty even if the scan is not finished.
     pub ids: Vec<String>,
     /// The collection UID and document ID at which to continue.
     pub resume_at: (u64, DocId),
@@ -249,7 +252,7 @@ impl ChangeReader<'_> {
         }
 
         let is_complete = match &images {
-            Some(images) => self.read_documents(images)?,
+            Some(images) => self.read_new_entries(images)?,
             None => true,
         };
         if is_complete {
@@ -265,7 +268,8 @@ impl ChangeReader<'_> {
 
     /// Reads the change log, and returns whether it was read to the end.
     ///
-    /// Each changed image is sent as a removal, followed by its current state if it still exists.
+    /// Each changed image is sent as a removal, followed by its current state if it still exists. If it has left a
+    /// tombstone, that tombstone is not older than the change, so [`Self::read_new_entries`] sends it later.
     fn read_changes(&mut self, images: &DocumentReader<TableView>) -> Result<bool, StateError> {
         let uid = images.collection.uid;
         let move_id = self.batch.move_id;
@@ -280,7 +284,7 @@ impl ChangeReader<'_> {
             let (table_key, value) = entry?;
             let id = String::from_utf8_lossy(read_payload("change", &value)?).into_owned();
             if let Some(document) = images.find(&id, images.all_fields())? {
-                self.add_document(images, document);
+                self.add_record(images, document.into_upsert());
             }
             self.bytes += id.len();
             self.uid = uid;
@@ -290,26 +294,32 @@ impl ChangeReader<'_> {
         Ok(true)
     }
 
-    /// Reads the documents created during the pass, and returns whether they were read to the end.
-    fn read_documents(&mut self, images: &DocumentReader<TableView>) -> Result<bool, StateError> {
-        for (scanned_count, document) in images.scan_without_values(self.cursor.key + 1).enumerate() {
-            let Document { doc, record, .. } = document?;
-            if keys::log_index_of(doc) > self.cursor.pass_end_index {
+    /// Reads the documents and tombstones created during the pass, and returns whether they were read to the end.
+    fn read_new_entries(&mut self, images: &DocumentReader<TableView>) -> Result<bool, StateError> {
+        for (scanned_count, entry) in scan_entries(images, self.cursor.key + 1, &[]).enumerate() {
+            let entry = entry?;
+            let key = entry.key();
+            if keys::log_index_of(key) > self.cursor.pass_end_index {
                 break;
             }
             if self.is_full() || scanned_count == MAX_SCANNED_ENTRIES {
                 return Ok(false);
             }
-            if self.leaving_slots.contains(slot_of(&record.id)) {
-                self.add_document(images, images.load_document(doc, record, images.all_fields())?);
+            if self.leaving_slots.contains(slot_of(entry.image_id())) {
+                let record = match entry {
+                    Entry::Document(Document { doc, record, .. }) => {
+                        images.load_document(doc, record, images.all_fields())?.into_upsert()
+                    }
+                    Entry::Tombstone(tombstone) => tombstone_record(tombstone),
+                };
+                self.add_record(images, record);
             }
-            self.cursor.key = doc;
+            self.cursor.key = key;
         }
         Ok(true)
     }
 
-    fn add_document(&mut self, images: &DocumentReader<TableView>, document: Document) {
-        let record = document.into_upsert();
+    fn add_record(&mut self, images: &DocumentReader<TableView>, record: UpsertRecord) {
         self.bytes += record.encoded_len();
         self.uid = images.collection.uid;
         self.batch.schema.get_or_insert_with(|| images.schema().clone());
@@ -339,6 +349,18 @@ impl ChangeReader<'_> {
             }
         }
         Ok(true)
+    }
+}
+
+/// Converts a tombstone to a write that restores it.
+fn tombstone_record(tombstone: Tombstone) -> UpsertRecord {
+    UpsertRecord {
+        id: tombstone.id,
+        mode: UpsertMode::Restore.into(),
+        external_version: Some(tombstone.external_version),
+        create_micros: tombstone.create_micros,
+        is_tombstone: true,
+        ..UpsertRecord::default()
     }
 }
 

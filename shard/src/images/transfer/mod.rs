@@ -2,6 +2,7 @@
 //! replica of the same group, and a [`backup`] to a client.
 
 mod backup;
+mod entries;
 mod export;
 pub(crate) mod move_steps;
 pub(super) mod snapshot;

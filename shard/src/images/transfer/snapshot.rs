@@ -5,8 +5,8 @@
 //! 1. A start item.
 //! 2. The outcomes of recent requests, which are kept for retries.
 //! 3. During a hash slot move (resharding), the log of the images that have changed since the move began.
-//! 4. The subscription events and the records of each collection. A record item holds one stored image, also called a
-//!    document, with its field values.
+//! 4. The subscription events, the tombstones and the records of each collection. A record item holds one stored image,
+//!    also called a document, with its field values.
 //! 5. An end item.
 //!
 //! The snapshot is read from a point-in-time view of the store, so the sender can continue to apply entries. Indexes
@@ -23,7 +23,7 @@ use omma_common::schema::values;
 use omma_proto::internal::v1::snapshot_item::Item;
 use omma_proto::internal::v1::{
     EventPosition, SnapshotChange, SnapshotEnd, SnapshotEvent, SnapshotItem, SnapshotRecord, SnapshotStart,
-    StoredCollection, StoredValue,
+    SnapshotTombstone, StoredCollection, StoredValue,
 };
 use prost::Message;
 
@@ -33,6 +33,7 @@ use crate::images::replica::data::ReplicaData;
 use crate::images::schema_of;
 use crate::images::store::documents::DocumentReader;
 use crate::images::store::events::{MAX_EVENT_POSITION, events_between, write_event};
+use crate::images::store::tombstones::{scan_tombstones, write_tombstone};
 use crate::images::store::writes::{write_record, write_value};
 use crate::images::store::{keys, outcomes};
 use crate::store::{Batch, Table, TableView};
@@ -80,7 +81,8 @@ pub(in crate::images) fn create(data: &ReplicaData) -> SnapshotChunks {
     });
     let contents = live_collections.into_iter().flat_map(move |collection| {
         let records = records(&table, &collection);
-        events(&table, collection.uid).chain(records)
+        let tombstones = tombstones(&table, collection.uid);
+        events(&table, collection.uid).chain(tombstones).chain(records)
     });
 
     encode_chunks(
@@ -147,6 +149,17 @@ fn events(table: &TableView, collection_uid: u64) -> impl Iterator<Item = Result
     };
     events_between(table, collection_uid, EventPosition::default(), MAX_EVENT_POSITION)
         .map(move |event| event.map(item))
+}
+
+/// The tombstones of a collection's deleted images, as snapshot items.
+fn tombstones(table: &TableView, collection_uid: u64) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
+    let first_key = 0;
+    scan_tombstones(table, collection_uid, first_key).map(move |tombstone| {
+        Ok(Item::Tombstone(SnapshotTombstone {
+            collection_uid,
+            tombstone: Some(tombstone?),
+        }))
+    })
 }
 
 /// The change log of a slot move, as snapshot items: the images that were changed or removed since the move began.
@@ -248,6 +261,13 @@ impl SnapshotReceiver {
                     .zip(event)
                     .ok_or_else(|| damaged("an event belongs to no collection"))?;
                 write_event(&mut self.batch, collection, &event);
+            }
+            Item::Tombstone(item) => {
+                let collection = self.collections.get_mut(&item.collection_uid);
+                let (collection, tombstone) = collection
+                    .zip(item.tombstone)
+                    .ok_or_else(|| damaged("a tombstone belongs to no collection"))?;
+                write_tombstone(&mut self.batch, collection, &tombstone);
             }
             Item::Record(record) => return self.receive_record(record),
             Item::End(end) if end.record_count == self.record_count => self.has_ended = true,

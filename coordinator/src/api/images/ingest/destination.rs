@@ -3,7 +3,7 @@
 //!
 //! If a client retries a stream that names an alias, the retry must write to the same collection as the first attempt.
 //! The shard groups cannot ensure this, because a group that received no image in the first attempt knows nothing about
-//! that attempt. The metadata group therefore records the collection under the request ID of the stream's first image.
+//! that attempt. The metadata group therefore records the collection under the stream's first request ID.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

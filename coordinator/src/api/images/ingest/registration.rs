@@ -19,8 +19,8 @@ pub(crate) fn add_stream(
     table.add(
         role,
         serve,
-        // The fuzzer sends single messages instead of streams, so it calls the handler for one image.
+        // The fuzzer sends single messages instead of streams, so it calls the handler for one message.
         #[cfg(any(test, fuzzing))]
-        crate::api::rpc::fuzz_support::wrap_collection_handler(super::image::ingest_one),
+        crate::api::rpc::fuzz_support::wrap_collection_handler(super::write::ingest_one),
     )
 }

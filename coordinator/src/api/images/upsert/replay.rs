@@ -7,12 +7,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::{StreamExt, TryStreamExt, stream};
 use omma_common::error::ApiError;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1::{self as pb, WriteResult};
 
-use super::{GroupBatch, ImageWrite, merge_batch_results, request_id_for_part, split_into_batches};
+use super::repeats::split_into_passes;
+use super::{GroupBatch, ImageWrite, assign_parts, merge_batch_results, request_id_for_part, split_into_batches};
 use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
@@ -22,6 +23,8 @@ use crate::validate;
 /// How long to wait for the shard groups. It is long enough for a leader election, but no longer, because most of these
 /// requests are not retries but simply invalid.
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(3);
+/// The maximum number of batches that are looked up at a time. A request that repeats an ID can have hundreds.
+const MAX_CONCURRENT_LOOKUPS: usize = 32;
 
 /// Returns the saved results of the `images` that an earlier attempt wrote, and `rejection` for the others. Fails with
 /// `rejection` if none were written.
@@ -59,13 +62,15 @@ pub(crate) async fn replay_or_reject(
             .await
             .map(|response| (batch, response))
     };
+    let parts = &assign_parts(images, &split_into_passes(images));
     let replay_all = |map: Arc<ClusterMap>| async move {
         let positions: Vec<_> = (0..images.len()).collect();
-        let replay_requests: Vec<_> = split_into_batches(&map, images, &positions)
+        let replay_requests: Vec<_> = split_into_batches(&map, images, parts, &positions)
             .into_iter()
             .map(replay_batch)
             .collect();
-        Ok((map.epoch, try_join_all(replay_requests).await?))
+        let lookups = stream::iter(replay_requests).buffer_unordered(MAX_CONCURRENT_LOOKUPS);
+        Ok((map.epoch, lookups.try_collect::<Vec<_>>().await?))
     };
     // Retry if resharding moves the images to other groups. Treat any other failure as if no results were saved.
     let (epoch, responses) = Box::pin(retry_if_moved(context, ANY_EPOCH, replay_all))

@@ -1,0 +1,74 @@
+//! Handles deletions by ID.
+
+use omma_common::deadline::Deadline;
+use omma_common::schema::stored;
+use omma_proto::internal::v1::image_command::Command;
+use omma_proto::internal::v1::{DeleteImagesRequest, DeleteImagesResponse, DeleteRecords};
+use omma_proto::v1::WriteEffect;
+
+use super::shard_api::{ApiResult, ShardApi};
+use crate::group::GroupError;
+use crate::replicas::LocalReplica;
+use crate::replicas::propose::build_command;
+
+impl ShardApi {
+    pub(super) async fn delete(
+        &self,
+        request: DeleteImagesRequest,
+        deadline: Deadline,
+    ) -> ApiResult<DeleteImagesResponse> {
+        let (replica, header) = self.local_replica(request.header)?;
+        self.node
+            .config
+            .disk_space
+            .check_room_for_log()
+            .map_err(GroupError::from)?;
+
+        let mut delete = DeleteRecords {
+            ids: request.ids,
+            expected_etags: request.if_match,
+            external_versions: request.external_versions,
+            ..Default::default()
+        };
+        if !delete.external_versions.is_empty() {
+            self.check_room_for_tombstones(&replica, header.collection_uid, &delete)
+                .await?;
+            delete.schema = Some(stored::from_header(&header));
+        }
+
+        let command = build_command(&header, &request.request_id, Command::Delete(delete));
+        let (outcome, applied_index) = replica.propose_command(command, deadline).await?;
+        let stale_count = outcome.effects().filter(|effect| *effect == WriteEffect::Stale).count();
+        Ok(DeleteImagesResponse {
+            deleted_count: outcome.deleted_count,
+            stale_count: stale_count as u32,
+            applied_index,
+            collection_uid: outcome.collection_uid,
+        })
+    }
+
+    /// Applies the storage limits to a deletion that has an external version for an unknown ID, because its tombstone
+    /// takes up new space. All other deletions remain possible at a limit, so that the tenant can free up space.
+    async fn check_room_for_tombstones(
+        &self,
+        replica: &LocalReplica,
+        uid: u64,
+        delete: &DeleteRecords,
+    ) -> ApiResult<()> {
+        let admission = &self.node.admission;
+        let limit_check = admission
+            .check_disk_and_memory(replica)
+            .and_then(|()| replica.check_tenant_limits(uid));
+        if limit_check.is_ok() {
+            return Ok(());
+        }
+
+        let mut versioned_ids = delete.ids.clone();
+        versioned_ids.retain(|id| delete.external_versions.contains_key(id));
+        let state = replica.state.clone();
+        let tenant = admission.accounts.tenant_id_for_collection(uid);
+        let look_up = move || state.collection_snapshot(uid)?.has_unknown_id(&versioned_ids);
+        let adds_tombstones = self.node.run_blocking_for_client(tenant, look_up).await?;
+        if adds_tombstones { limit_check } else { Ok(()) }
+    }
+}
