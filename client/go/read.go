@@ -23,6 +23,8 @@ type Image struct {
 	ContentDigest []byte
 	// ETag changes whenever the content or the attributes change.
 	ETag string
+	// ExternalVersion is the version of the latest write that had one, or nil: see [NewImage.ExternalVersion].
+	ExternalVersion *uint64
 	// CreateTime is when an image with this ID was first stored.
 	CreateTime time.Time
 	// Thumbnail is a small JPEG. It requires [IncludeThumbnail].
@@ -41,21 +43,26 @@ const (
 )
 
 func decodeImage(image *ommav1.Image) Image {
+	if image == nil {
+		return Image{}
+	}
+
 	embeddings := map[string][]float32{}
 	for field, embedding := range image.GetEmbeddings() {
 		embeddings[field] = embedding.GetValues()
 	}
 	return Image{
-		ID:             image.GetId(),
-		Attributes:     DecodeAttributes(image.GetAttributes()),
-		FileAttributes: DecodeAttributes(image.GetFileAttributes()),
-		Fields:         DecodeAttributes(image.GetFields()),
-		Lines:          image.GetLines(),
-		ContentDigest:  image.GetContentDigest(),
-		ETag:           image.GetEtag(),
-		CreateTime:     image.GetCreateTime().AsTime(),
-		Thumbnail:      image.GetThumbnail(),
-		Embeddings:     embeddings,
+		ID:              image.GetId(),
+		Attributes:      DecodeAttributes(image.GetAttributes()),
+		FileAttributes:  DecodeAttributes(image.GetFileAttributes()),
+		Fields:          DecodeAttributes(image.GetFields()),
+		Lines:           image.GetLines(),
+		ContentDigest:   image.GetContentDigest(),
+		ETag:            image.GetEtag(),
+		ExternalVersion: image.ExternalVersion,
+		CreateTime:      image.GetCreateTime().AsTime(),
+		Thumbnail:       image.GetThumbnail(),
+		Embeddings:      embeddings,
 	}
 }
 

@@ -6,7 +6,7 @@ package omma
 const (
 	// A field of the request is invalid. The `BadRequest` detail says which.
 	ErrInvalidArgument Reason = "INVALID_ARGUMENT"
-	// An embedding has the wrong dimension, contains NaN or infinity, or has a norm of zero.
+	// An embedding has the wrong dimension, contains NaN or infinity, has a norm of zero, or does not match its image.
 	ErrInvalidEmbedding Reason = "INVALID_EMBEDDING"
 	// The file is not an image in a known format, or it is corrupt.
 	ErrInvalidImage Reason = "INVALID_IMAGE"
@@ -60,7 +60,7 @@ const (
 	ErrJobNotFound Reason = "JOB_NOT_FOUND"
 	// The job is done or cancelled.
 	ErrJobEnded Reason = "JOB_ENDED"
-	// The field has no model that can embed the image or text, or a node was started with the wrong model.
+	// The field cannot embed the image or text, an embedding is from another model, or a node has the wrong model.
 	ErrVectorSpaceMismatch Reason = "VECTOR_SPACE_MISMATCH"
 	// The query uses relevance, but the scores of the collection's model are not calibrated.
 	ErrNotCalibrated Reason = "NOT_CALIBRATED"

@@ -7,22 +7,22 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"omma/ommav1"
 )
 
 // The window holds an upload's unacknowledged images. The upload stops reading its source while the window is full.
 const (
-	maxWindowImages = 128
-	maxWindowBytes  = 64 << 20
+	maxWindowBatches = 128
+	maxWindowImages  = 4 * maxBatchImages
+	maxWindowBytes   = 64 << 20
 )
 
 // Upload stores any number of images over one stream while you iterate over their results, which come in any order.
-// Images with the same ID are written in input order.
+// Images with the same ID are written in input order. Embeddings are batched automatically.
 //
 // If the stream breaks, unacknowledged images are resent on a new stream, and each write still takes effect once. An
-// invalid image yields an error without stopping the upload.
+// invalid image yields an error without stopping the upload. Leave the loop on [ErrVectorSpaceMismatch], which the
+// remaining images would get as well.
 //
 // The upload is aborted after a permanent error, or if no result arrives for four times the client's timeout. It then
 // yields the error once for each unacknowledged image. These images may or may not be stored. A final result with an
@@ -45,75 +45,36 @@ func (c *Collection) Upload(ctx context.Context, images iter.Seq[NewImage]) iter
 			close(source)
 		}()
 
-		u := upload{collection: c, source: source}
+		u := upload{collection: c, source: source, lastWrite: map[string]uint64{}}
 		for u.source != nil || len(u.window) > 0 {
-			result, err := u.step(ctx)
+			results, err := u.step(ctx)
 			if err != nil {
-				for _, p := range u.window {
-					if !yield(Result{ID: p.id, Err: err}, err) {
-						return
-					}
-				}
-				yield(Result{Err: err}, err)
-				return
+				results = u.abort(err)
 			}
-			if result != nil {
-				if !yield(*result, result.Err) {
+			for _, result := range results {
+				if !yield(result, result.Err) {
 					return
 				}
-				u.lastProgress = time.Now()
-				u.streamFailures = 0
-				u.lastErr = nil
+			}
+			if err != nil {
+				return
+			}
+			if len(results) > 0 {
+				u.recordProgress()
 			}
 		}
 		u.stream.finish()
 	}
 }
 
-// A pendingImage is an image that has no result yet.
-type pendingImage struct {
-	id, requestID string
-	image         *ommav1.NewImage
-	bytes         int
-	err           error // Why it cannot be sent.
-	sequence      uint64
-	queuedAt      time.Time
-	sendAt        time.Time // When to send the image. Zero if it has been sent and awaits a response.
-	rejections    int
-}
-
-// newPendingImage copies the image, so that the caller may reuse its buffers. It also detects errors that would
-// otherwise abort the whole stream.
-func newPendingImage(image NewImage) *pendingImage {
-	p := &pendingImage{id: image.ID, requestID: rand.Text(), image: &ommav1.NewImage{}}
-	encoded, err := image.encode()
-	if err != nil {
-		p.err = err
-		return p
-	}
-
-	wire, err := proto.Marshal(encoded)
-	if err == nil {
-		err = proto.Unmarshal(wire, p.image)
-	}
-	const envelopeBytes = 1 << 10 // Room for the other fields of the request.
-	p.bytes = len(wire)
-	if err != nil {
-		p.err = invalidArgument("%q cannot be sent: %v", p.id, err)
-	} else if p.bytes > maxMessageBytes-envelopeBytes {
-		tooLarge := toError(invalidArgument("%q has %d bytes, but a message must stay below %d", p.id, p.bytes, maxMessageBytes))
-		tooLarge.Reason = ErrMessageTooLarge
-		p.err = tooLarge
-	}
-	return p
-}
-
 type upload struct {
 	collection     *Collection
 	collectionUID  uint64               // Pins the upload to one collection, even if its alias is repointed before a reconnect.
 	source         <-chan *pendingImage // Nil once the source is exhausted.
-	window         []*pendingImage      // The oldest first.
-	bytes          int
+	filling        batch                // The images that wait for their batch to fill. They are not in the window yet.
+	window         []*pendingBatch      // The oldest first.
+	images, bytes  int                  // The size of the window.
+	lastWrite      map[string]uint64    // For each ID in the window, the sequence number of its last batch.
 	sequence       uint64
 	stream         uploadStream
 	lastProgress   time.Time // When the last result arrived, or the window became non-empty.
@@ -121,10 +82,10 @@ type upload struct {
 	lastErr        *Error    // The latest error since lastProgress.
 }
 
-// step waits for one event and handles it. It returns a result if the event completed an image.
-func (u *upload) step(ctx context.Context) (*Result, error) {
+// step waits for one event and handles it. It returns the results of the images that the event completed.
+func (u *upload) step(ctx context.Context) ([]Result, error) {
 	source := u.source
-	if len(u.window) >= maxWindowImages || u.bytes >= maxWindowBytes {
+	if len(u.window) >= maxWindowBatches || u.images >= maxWindowImages || u.bytes >= maxWindowBytes {
 		// A nil channel disables its case in the select below.
 		source = nil
 	}
@@ -134,7 +95,7 @@ func (u *upload) step(ctx context.Context) (*Result, error) {
 		if remaining <= 0 {
 			return nil, toError(context.DeadlineExceeded).withCause(u.lastErr)
 		}
-		timer = time.After(min(remaining, u.sendDueImages(ctx)))
+		timer = time.After(min(remaining, u.sendDueBatches(ctx)))
 	}
 
 	select {
@@ -146,18 +107,45 @@ func (u *upload) step(ctx context.Context) (*Result, error) {
 		return nil, u.resume(err)
 	case p := <-source:
 		return u.enqueue(p), nil
+	case <-u.filling.lingerTimer(u.images):
+		u.flush()
+		return nil, nil
 	case <-timer:
 		return nil, nil
 	}
 }
 
-func (u *upload) enqueue(p *pendingImage) *Result {
+func (u *upload) recordProgress() {
+	u.lastProgress = time.Now()
+	u.streamFailures = 0
+	u.lastErr = nil
+}
+
+// enqueue adds an image to a batch, or returns its result if it cannot be sent. Nil marks the end of the source.
+func (u *upload) enqueue(p *pendingImage) []Result {
 	if p == nil {
 		u.source = nil
+		u.flush()
 		return nil
 	}
 	if p.err != nil {
-		return &Result{ID: p.id, Err: p.err}
+		return []Result{{ID: p.id, Err: p.err}}
+	}
+
+	if !u.filling.hasRoomFor(p) {
+		u.flush()
+	}
+	u.filling.add(p)
+	if !p.isBatchable() || len(u.filling.images) == maxBatchImages {
+		u.flush()
+	}
+	return nil
+}
+
+// flush moves the batch that is being filled into the window.
+func (u *upload) flush() {
+	if len(u.filling.images) == 0 {
+		return
 	}
 
 	now := time.Now()
@@ -165,28 +153,69 @@ func (u *upload) enqueue(p *pendingImage) *Result {
 		u.lastProgress = now
 	}
 	u.sequence++
-	p.sequence = u.sequence
-	p.queuedAt = now
-	p.sendAt = now
+	p := &pendingBatch{
+		batch:        u.filling,
+		requestID:    rand.Text(),
+		sequence:     u.sequence,
+		predecessors: map[uint64]bool{},
+		queuedAt:     now,
+		sendAt:       now,
+		results:      make([]Result, len(u.filling.images)),
+	}
+	for _, image := range p.images {
+		if earlier, ok := u.lastWrite[image.Id]; ok && earlier != p.sequence {
+			p.predecessors[earlier] = true
+		}
+		u.lastWrite[image.Id] = p.sequence
+	}
+
+	u.filling = batch{}
 	u.window = append(u.window, p)
+	u.images += len(p.images)
 	u.bytes += p.bytes
-	return nil
 }
 
-// sendDueImages sends the images that are due, and returns the delay until the next image is due.
-func (u *upload) sendDueImages(ctx context.Context) time.Duration {
+// remove removes a finished batch from the window, which releases the batches that wait for it.
+func (u *upload) remove(index int) {
+	p := u.window[index]
+	u.window = slices.Delete(u.window, index, index+1)
+	u.images -= len(p.images)
+	u.bytes -= p.bytes
+
+	for _, later := range u.window[index:] {
+		delete(later.predecessors, p.sequence)
+	}
+	for _, image := range p.images {
+		if u.lastWrite[image.Id] == p.sequence {
+			delete(u.lastWrite, image.Id)
+		}
+	}
+}
+
+// abort returns a result for each unreported image, and a final one without an ID.
+func (u *upload) abort(err error) []Result {
+	u.flush()
+	var results []Result
+	for _, p := range u.window {
+		results = append(results, p.abortedResults(err)...)
+	}
+	return append(results, Result{Err: err})
+}
+
+// sendDueBatches sends the batches that are due, and returns the delay until the next batch is due.
+func (u *upload) sendDueBatches(ctx context.Context) time.Duration {
 	next := retryWindow
 	now := time.Now()
 	if now.Before(u.stream.notBefore) {
 		return u.stream.notBefore.Sub(now)
 	}
-	for i, p := range u.window {
+	for _, p := range u.window {
 		switch {
 		case p.sendAt.IsZero():
-			// The image is already in flight.
+			// The batch is already in flight.
 		case p.sendAt.After(now):
 			next = min(next, p.sendAt.Sub(now))
-		case slices.ContainsFunc(u.window[:i], func(earlier *pendingImage) bool { return earlier.id == p.id }):
+		case len(p.predecessors) > 0:
 			// Wait for an earlier write to the same ID to finish. Otherwise, its retry could overwrite this write.
 		default:
 			p.sendAt = time.Time{}
@@ -194,7 +223,7 @@ func (u *upload) sendDueImages(ctx context.Context) time.Duration {
 				Collection:    u.collection.name,
 				CollectionUid: u.collectionUID,
 				Sequence:      p.sequence,
-				Image:         p.image,
+				Images:        p.images,
 				RequestId:     p.requestID,
 			})
 		}
@@ -202,30 +231,24 @@ func (u *upload) sendDueImages(ctx context.Context) time.Duration {
 	return next
 }
 
-// handleResponse returns an image's final result, or nil if the image will be retried.
-func (u *upload) handleResponse(response *ommav1.IngestImagesResponse) *Result {
+// handleResponse returns a batch's final results, or nil if the batch will be retried.
+func (u *upload) handleResponse(response *ommav1.IngestImagesResponse) []Result {
 	if u.collectionUID == 0 {
 		u.collectionUID = response.CollectionUid
 	}
-	i := slices.IndexFunc(u.window, func(p *pendingImage) bool { return p.sequence == response.Sequence })
+	i := slices.IndexFunc(u.window, func(p *pendingBatch) bool { return p.sequence == response.Sequence })
 	if i < 0 {
 		return nil
 	}
 
 	p := u.window[i]
-	result := decodeResult(p.id, response.Result)
-	if result.Err != nil {
-		u.lastErr = toError(result.Err)
-		p.rejections++
-		const hasConnected = true // The server has just responded.
-		if wait, retry := retryDelay(u.lastErr, p.rejections, time.Since(p.queuedAt), hasConnected); retry {
-			p.sendAt = time.Now().Add(wait)
-			return nil
-		}
+	p.record(response.Results)
+	if err := p.scheduleRetry(); err != nil {
+		u.lastErr = err
+		return nil
 	}
-	u.window = slices.Delete(u.window, i, i+1)
-	u.bytes -= p.bytes
-	return &result
+	u.remove(i)
+	return p.results
 }
 
 // resume schedules all unacknowledged images for a new stream, or returns the error if it should not be retried.

@@ -19,10 +19,10 @@ type uploadStream struct {
 }
 
 // send queues a request, and opens the stream if necessary. It never blocks, because the channel can hold the maximum
-// number of unacknowledged images.
+// number of unacknowledged batches: a full window, and the batch that was being filled.
 func (s *uploadStream) send(ctx context.Context, c *Collection, request *ommav1.IngestImagesRequest) {
 	if s.requests == nil {
-		s.requests = make(chan *ommav1.IngestImagesRequest, maxWindowImages)
+		s.requests = make(chan *ommav1.IngestImagesRequest, maxWindowBatches+1)
 		s.responses = make(chan *ommav1.IngestImagesResponse)
 		s.ended = make(chan *Error, 1)
 		go func(s uploadStream) { s.ended <- toError(s.run(ctx, c)) }(*s)

@@ -2,6 +2,7 @@ package omma_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -13,15 +14,18 @@ import (
 )
 
 // ingestHandler returns a handler that responds to each image with a result. A nil result breaks the stream.
-func ingestHandler(result func(call int32, request *ommav1.IngestImagesRequest) *ommav1.WriteResult) func(int32, grpc.ServerStream) error {
+func ingestHandler(result func(call int32, request *ommav1.IngestImagesRequest, image *ommav1.NewImage) *ommav1.WriteResult) func(int32, grpc.ServerStream) error {
 	return func(call int32, s grpc.ServerStream) error {
 		for {
 			request := receive[ommav1.IngestImagesRequest](s)
 			if request == nil {
 				return nil
 			}
-			response := &ommav1.IngestImagesResponse{Sequence: request.Sequence, CollectionUid: 7, Result: result(call, request)}
-			if response.Result == nil || s.SendMsg(response) != nil {
+			response := &ommav1.IngestImagesResponse{Sequence: request.Sequence, CollectionUid: 7}
+			for _, image := range request.Images {
+				response.Results = append(response.Results, result(call, request, image))
+			}
+			if slices.Contains(response.Results, nil) || s.SendMsg(response) != nil {
 				return errBroken
 			}
 		}
@@ -32,9 +36,9 @@ func TestAnUploadResumesWithoutLossOrRepeats(t *testing.T) {
 	const count = 500
 	received := 0
 	writes := map[string]bool{}
-	c := newFakeClient(t, ingestHandler(func(call int32, request *ommav1.IngestImagesRequest) *ommav1.WriteResult {
+	c := newFakeClient(t, ingestHandler(func(call int32, request *ommav1.IngestImagesRequest, image *ommav1.NewImage) *ommav1.WriteResult {
 		assertEqual(t, call == 1 || request.CollectionUid == 7, true)
-		assertEqual(t, string(request.Image.GetContent()), request.Image.Id)
+		assertEqual(t, string(image.GetContent()), image.Id)
 		received++
 		if received%17 == 0 {
 			return rejected
@@ -60,8 +64,8 @@ func TestAnUploadResumesWithoutLossOrRepeats(t *testing.T) {
 
 func TestARetryDoesNotOverwriteALaterImage(t *testing.T) {
 	var received []string
-	c := newFakeClient(t, ingestHandler(func(_ int32, request *ommav1.IngestImagesRequest) *ommav1.WriteResult {
-		received = append(received, string(request.Image.GetContent()))
+	c := newFakeClient(t, ingestHandler(func(_ int32, request *ommav1.IngestImagesRequest, image *ommav1.NewImage) *ommav1.WriteResult {
+		received = append(received, string(image.GetContent()))
 		if len(received) == 1 {
 			return rejected
 		}
@@ -72,6 +76,59 @@ func TestARetryDoesNotOverwriteALaterImage(t *testing.T) {
 		assertErrorIs(t, err, nil)
 	}
 	assertEqual(t, received, []string{"old", "old", "new"})
+}
+
+func TestRetriedBatchesKeepTheOrderOfEachID(t *testing.T) {
+	const count, distinctIDs = 2000, 700
+	seed := rand.Uint64()
+	t.Log("seed:", seed)
+	random := rand.New(rand.NewPCG(seed, 0))
+	requestIDs := map[int]string{}
+	stored := map[int]bool{}
+	largestBatch := 0
+	c := newFakeClient(t, ingestHandler(func(_ int32, request *ommav1.IngestImagesRequest, image *ommav1.NewImage) *ommav1.WriteResult {
+		n := int(image.GetEmbedding().Values[0])
+		largestBatch = max(largestBatch, len(request.Images))
+		assertEqual(t, n < distinctIDs || stored[n-distinctIDs], true)
+		if requestIDs[n] == "" {
+			requestIDs[n] = request.RequestId
+			if random.IntN(300) == 0 {
+				return rejected
+			}
+		}
+		assertEqual(t, request.RequestId, requestIDs[n])
+		stored[n] = true
+		return created
+	})).Collection("c")
+
+	var images []omma.NewImage
+	for n := range count {
+		images = append(images, omma.NewImage{ID: fmt.Sprint(n % distinctIDs), Embedding: []float32{float32(n)}})
+	}
+	results := 0
+	for _, err := range c.Upload(ctx, slices.Values(images)) {
+		assertErrorIs(t, err, nil)
+		results++
+	}
+	assertEqual(t, []int{results, len(stored)}, []int{count, count})
+	assertEqual(t, largestBatch > 1 && largestBatch <= 256, true)
+}
+
+func TestAPausedSourceDoesNotHoldBackImages(t *testing.T) {
+	const burst = 3
+	acknowledged := make(chan bool, burst)
+	images := func(yield func(omma.NewImage) bool) {
+		for n := range burst {
+			yield(omma.NewImage{ID: fmt.Sprint(n), Embedding: []float32{1, 0}})
+		}
+		for range burst {
+			<-acknowledged
+		}
+	}
+	for _, err := range newNumberedCollection(t, 0, "").Upload(ctx, images) {
+		assertErrorIs(t, err, nil)
+		acknowledged <- true
+	}
 }
 
 func TestUnsendableImageDoesNotAffectOthers(t *testing.T) {
@@ -102,14 +159,14 @@ func TestUnresponsiveServerStopsAnInfiniteSource(t *testing.T) {
 	for _, err := range c.Upload(ctx, endless) {
 		assertErrorIs(t, err, omma.ErrDeadlineExceeded)
 	}
-	if n := <-consumed; n > 128 {
+	if n := <-consumed; n > 5*256 {
 		t.Errorf("the upload has taken %d images without a response", n)
 	}
 }
 
 func TestAnUploadReportsWarnings(t *testing.T) {
 	want := []string{"some content is not rendered"}
-	c := newFakeClient(t, ingestHandler(func(int32, *ommav1.IngestImagesRequest) *ommav1.WriteResult {
+	c := newFakeClient(t, ingestHandler(func(int32, *ommav1.IngestImagesRequest, *ommav1.NewImage) *ommav1.WriteResult {
 		return &ommav1.WriteResult{Effect: created.Effect, Warnings: want}
 	})).Collection("c")
 	images := []omma.NewImage{{ID: "a.svg", Content: []byte("<svg/>")}}

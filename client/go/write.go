@@ -11,13 +11,18 @@ import (
 	"omma/ommav1"
 )
 
-// A NewImage is an image to store, given as an image file or as embeddings.
+// In a request's embeddings, firstField stands for the collection's first vector field.
+const firstField = ""
+
+// A NewImage is an image to store, given as an image file, as embeddings, or as both.
 type NewImage struct {
 	// ID is chosen by you: 1 to 256 bytes of UTF-8.
 	ID string
 	// Content is the image file, such as a JPEG.
 	Content []byte
-	// Embedding is a precomputed embedding, which is used instead of Content.
+	// Embedding is a precomputed embedding for the collection's first vector field. If Content is also set, the server
+	// makes the thumbnail, and runs the model only on a sample of each request or upload. Embeddings of another model
+	// fail with [ErrVectorSpaceMismatch].
 	Embedding []float32
 	// Embeddings maps field names to precomputed embeddings.
 	Embeddings map[string][]float32
@@ -35,28 +40,33 @@ type NewImage struct {
 	Boxes []*Box
 	// FindDuplicates reports stored duplicates in [Result.Duplicates]. The image is stored either way.
 	FindDuplicates bool
+	// ExternalVersion is the image's optional [Version] in your source system, up to 2^63 - 1. Unless it is greater than
+	// the version of the stored or recently deleted image, the write is [Stale].
+	ExternalVersion *uint64
 }
 
 func (n NewImage) encode() (*ommav1.NewImage, error) {
 	attributes, err := encodeAttributes(n.Attributes)
 	image := &ommav1.NewImage{
-		Id:             n.ID,
-		Attributes:     attributes,
-		IfMatch:        n.IfMatch,
-		IfAbsent:       n.IfAbsent,
-		DropContent:    n.DropContent,
-		Boxes:          n.Boxes,
-		FindDuplicates: n.FindDuplicates,
-		Embeddings:     map[string]*ommav1.Embedding{},
+		Id:              n.ID,
+		Attributes:      attributes,
+		IfMatch:         n.IfMatch,
+		IfAbsent:        n.IfAbsent,
+		DropContent:     n.DropContent,
+		Boxes:           n.Boxes,
+		FindDuplicates:  n.FindDuplicates,
+		ExternalVersion: n.ExternalVersion,
+		Embeddings:      map[string]*ommav1.Embedding{},
 	}
 	for field, values := range n.Embeddings {
 		image.Embeddings[field] = &ommav1.Embedding{Values: values}
 	}
 	switch {
-	case n.Content != nil && n.Embedding != nil:
-		return nil, invalidArgument("%q has both Content and Embedding: leave one out, or name the field in Embeddings", n.ID)
 	case n.Content != nil:
 		image.Data = &ommav1.NewImage_Content{Content: n.Content}
+		if n.Embedding != nil {
+			image.Embeddings[firstField] = &ommav1.Embedding{Values: n.Embedding}
+		}
 	case n.Embedding != nil:
 		image.Data = &ommav1.NewImage_Embedding{Embedding: &ommav1.Embedding{Values: n.Embedding}}
 	}
@@ -74,6 +84,8 @@ type Update struct {
 	IfMatch string
 	// Condition must hold for the image. Otherwise the error is [ErrConditionNotMet].
 	Condition Filter
+	// ExternalVersion works like [NewImage.ExternalVersion]. It is checked before IfMatch and Condition.
+	ExternalVersion *uint64
 }
 
 // An Effect describes how a write changed an image.
@@ -84,6 +96,8 @@ const (
 	Created   Effect = "created"
 	Updated   Effect = "updated"
 	Unchanged Effect = "unchanged"
+	// Stale means that the write was ignored, because the ID already has the same or a greater external version.
+	Stale Effect = "stale"
 )
 
 // A Result is the outcome of a write for one image. It has an Effect or an Err.
@@ -126,8 +140,8 @@ func (c *Collection) Upsert(ctx context.Context, image NewImage) (Result, error)
 	return results[0], results[0].Err
 }
 
-// UpsertMany stores up to 256 distinct images in one request, and returns one result per image, in order. The returned
-// error joins the errors of all results.
+// UpsertMany stores up to 256 images in one request, and returns one result per image, in order. Images with the same
+// ID are written in order. The returned error joins the errors of all results.
 func (c *Collection) UpsertMany(ctx context.Context, images ...NewImage) ([]Result, error) {
 	ids := mapSlice(images, func(image NewImage) string { return image.ID })
 	return writeBatch(ids, func(check grpc.CallOption) error {
@@ -140,8 +154,8 @@ func (c *Collection) UpsertMany(ctx context.Context, images ...NewImage) ([]Resu
 	})
 }
 
-// Update changes the attributes of up to 1000 distinct images, and returns one result per update, in order. Each update
-// is atomic and independent of the others. The returned error joins the errors of all results.
+// Update applies up to 1000 attribute updates, and returns one result per update, in order. Each update is atomic, and
+// updates of the same ID are applied in order. The returned error joins the errors of all results.
 func (c *Collection) Update(ctx context.Context, updates ...Update) ([]Result, error) {
 	ids := mapSlice(updates, func(u Update) string { return u.ID })
 	return writeBatch(ids, func(check grpc.CallOption) error {
@@ -152,11 +166,12 @@ func (c *Collection) Update(ctx context.Context, updates ...Update) ([]Result, e
 				return err
 			}
 			request.Updates = append(request.Updates, &ommav1.AttributeUpdate{
-				Id:        u.ID,
-				Set:       set,
-				Remove:    u.Remove,
-				IfMatch:   u.IfMatch,
-				Condition: u.Condition.encoded,
+				Id:              u.ID,
+				Set:             set,
+				Remove:          u.Remove,
+				IfMatch:         u.IfMatch,
+				Condition:       u.Condition.encoded,
+				ExternalVersion: u.ExternalVersion,
 			})
 		}
 		_, err := c.images.UpdateAttributes(ctx, request, check)

@@ -122,7 +122,7 @@ func (x *BackupSubscription) GetDefinition() []byte {
 	return nil
 }
 
-// A complete stored image.
+// A complete stored image, or the tombstone of a deleted one.
 type BackupImage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// See Image.id.
@@ -132,7 +132,12 @@ type BackupImage struct {
 	// See Image.create_time.
 	CreateTime *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
 	// The values of all fields, including the built-in ones.
-	Values        []*BackupValue `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
+	Values []*BackupValue `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
+	// See Image.external_version.
+	ExternalVersion *uint64 `protobuf:"varint,5,opt,name=external_version,json=externalVersion,proto3,oneof" json:"external_version,omitempty"`
+	// The image was deleted, and only id and external_version are set. Restoring a tombstone deletes any image with its
+	// ID, and restarts its retention period: see Collection.tombstone_retention.
+	IsTombstone   bool `protobuf:"varint,6,opt,name=is_tombstone,json=isTombstone,proto3" json:"is_tombstone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -193,6 +198,20 @@ func (x *BackupImage) GetValues() []*BackupValue {
 		return x.Values
 	}
 	return nil
+}
+
+func (x *BackupImage) GetExternalVersion() uint64 {
+	if x != nil && x.ExternalVersion != nil {
+		return *x.ExternalVersion
+	}
+	return 0
+}
+
+func (x *BackupImage) GetIsTombstone() bool {
+	if x != nil {
+		return x.IsTombstone
+	}
+	return false
 }
 
 // The value of one field.
@@ -379,7 +398,8 @@ type GroupBackup struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	GroupId      uint32                 `protobuf:"varint,1,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
 	AppliedIndex uint64                 `protobuf:"varint,2,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	ImageCount   uint64                 `protobuf:"varint,3,opt,name=image_count,json=imageCount,proto3" json:"image_count,omitempty"`
+	// Excludes tombstones.
+	ImageCount uint64 `protobuf:"varint,3,opt,name=image_count,json=imageCount,proto3" json:"image_count,omitempty"`
 	// Identifies the snapshot.
 	BackupToken   string `protobuf:"bytes,4,opt,name=backup_token,json=backupToken,proto3" json:"backup_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -738,8 +758,9 @@ func (x *RestoreImagesRequest) GetCollectionUid() uint64 {
 }
 
 type RestoreImagesResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	RestoredCount uint32                 `protobuf:"varint,1,opt,name=restored_count,json=restoredCount,proto3" json:"restored_count,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Excludes tombstones.
+	RestoredCount uint32 `protobuf:"varint,1,opt,name=restored_count,json=restoredCount,proto3" json:"restored_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -794,13 +815,16 @@ const file_omma_v1_backup_service_proto_rawDesc = "" +
 	"\x12BackupSubscription\x12\x1e\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\fR\n" +
-	"definition\"\xaf\x01\n" +
+	"definition\"\x97\x02\n" +
 	"\vBackupImage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x0econtent_digest\x18\x02 \x01(\fR\rcontentDigest\x12;\n" +
 	"\vcreate_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"createTime\x12,\n" +
-	"\x06values\x18\x04 \x03(\v2\x14.omma.v1.BackupValueR\x06values\"9\n" +
+	"\x06values\x18\x04 \x03(\v2\x14.omma.v1.BackupValueR\x06values\x12.\n" +
+	"\x10external_version\x18\x05 \x01(\x04H\x00R\x0fexternalVersion\x88\x01\x01\x12!\n" +
+	"\fis_tombstone\x18\x06 \x01(\bR\visTombstoneB\x13\n" +
+	"\x11_external_version\"9\n" +
 	"\vBackupValue\x12\x14\n" +
 	"\x05field\x18\x01 \x01(\tR\x05field\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"Q\n" +
@@ -921,6 +945,7 @@ func file_omma_v1_backup_service_proto_init() {
 		return
 	}
 	file_omma_v1_collection_service_proto_init()
+	file_omma_v1_backup_service_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -9,6 +9,7 @@ package ommav1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -310,8 +311,11 @@ type Collection struct {
 	// Optional type declarations for up to 64 attributes. A write converts each value to its declared type, or is
 	// rejected if that is impossible.
 	AttributeTypes []*AttributeDeclaration `protobuf:"bytes,24,rep,name=attribute_types,json=attributeTypes,proto3" json:"attribute_types,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// How long the external version of a deleted image is kept, from 1 second to 365 days. Until then, an older write
+	// cannot recreate the image: see NewImage.external_version. Absent: 7 days.
+	TombstoneRetention *durationpb.Duration `protobuf:"bytes,25,opt,name=tombstone_retention,json=tombstoneRetention,proto3" json:"tombstone_retention,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Collection) Reset() {
@@ -512,6 +516,13 @@ func (x *Collection) GetAttributeTypes() []*AttributeDeclaration {
 	return nil
 }
 
+func (x *Collection) GetTombstoneRetention() *durationpb.Duration {
+	if x != nil {
+		return x.TombstoneRetention
+	}
+	return nil
+}
+
 // Declares the type of an attribute.
 type AttributeDeclaration struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -604,8 +615,10 @@ type CreateCollectionRequest struct {
 	Synonyms []string `protobuf:"bytes,15,rep,name=synonyms,proto3" json:"synonyms,omitempty"`
 	// See Collection.attribute_types.
 	AttributeTypes []*AttributeDeclaration `protobuf:"bytes,16,rep,name=attribute_types,json=attributeTypes,proto3" json:"attribute_types,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// See Collection.tombstone_retention.
+	TombstoneRetention *durationpb.Duration `protobuf:"bytes,17,opt,name=tombstone_retention,json=tombstoneRetention,proto3" json:"tombstone_retention,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *CreateCollectionRequest) Reset() {
@@ -746,6 +759,13 @@ func (x *CreateCollectionRequest) GetSynonyms() []string {
 func (x *CreateCollectionRequest) GetAttributeTypes() []*AttributeDeclaration {
 	if x != nil {
 		return x.AttributeTypes
+	}
+	return nil
+}
+
+func (x *CreateCollectionRequest) GetTombstoneRetention() *durationpb.Duration {
+	if x != nil {
+		return x.TombstoneRetention
 	}
 	return nil
 }
@@ -1111,8 +1131,10 @@ type UpdateCollectionRequest struct {
 	AttributeTypes []*AttributeDeclaration `protobuf:"bytes,14,rep,name=attribute_types,json=attributeTypes,proto3" json:"attribute_types,omitempty"`
 	// Clears Collection.attribute_types before attribute_types is applied.
 	ClearAttributeTypes bool `protobuf:"varint,15,opt,name=clear_attribute_types,json=clearAttributeTypes,proto3" json:"clear_attribute_types,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// See Collection.tombstone_retention. It also applies to existing tombstones. Absent: unchanged.
+	TombstoneRetention *durationpb.Duration `protobuf:"bytes,16,opt,name=tombstone_retention,json=tombstoneRetention,proto3" json:"tombstone_retention,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *UpdateCollectionRequest) Reset() {
@@ -1248,6 +1270,13 @@ func (x *UpdateCollectionRequest) GetClearAttributeTypes() bool {
 		return x.ClearAttributeTypes
 	}
 	return false
+}
+
+func (x *UpdateCollectionRequest) GetTombstoneRetention() *durationpb.Duration {
+	if x != nil {
+		return x.TombstoneRetention
+	}
+	return nil
 }
 
 type UpdateCollectionResponse struct {
@@ -2397,7 +2426,7 @@ var File_omma_v1_collection_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\n" +
-	" omma/v1/collection_service.proto\x12\aomma.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13omma/v1/field.proto\"\xd5\b\n" +
+	" omma/v1/collection_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13omma/v1/field.proto\"\xa1\t\n" +
 	"\n" +
 	"Collection\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
@@ -2426,7 +2455,8 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\x05index\x18\x15 \x01(\x0e2\x12.omma.v1.IndexTypeR\x05index\x12\x1c\n" +
 	"\tlanguages\x18\x16 \x03(\tR\tlanguages\x12\x1a\n" +
 	"\bsynonyms\x18\x17 \x03(\tR\bsynonyms\x12F\n" +
-	"\x0fattribute_types\x18\x18 \x03(\v2\x1d.omma.v1.AttributeDeclarationR\x0eattributeTypes\x1a:\n" +
+	"\x0fattribute_types\x18\x18 \x03(\v2\x1d.omma.v1.AttributeDeclarationR\x0eattributeTypes\x12J\n" +
+	"\x13tombstone_retention\x18\x19 \x01(\v2\x19.google.protobuf.DurationR\x12tombstoneRetention\x1a:\n" +
 	"\fRecallsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01B\x0e\n" +
@@ -2436,7 +2466,7 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\x0e_target_recall\"`\n" +
 	"\x14AttributeDeclaration\x12\x1c\n" +
 	"\tattribute\x18\x01 \x01(\tR\tattribute\x12*\n" +
-	"\x04type\x18\x02 \x01(\x0e2\x16.omma.v1.AttributeTypeR\x04type\"\xaf\x05\n" +
+	"\x04type\x18\x02 \x01(\x0e2\x16.omma.v1.AttributeTypeR\x04type\"\xfb\x05\n" +
 	"\x17CreateCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2457,7 +2487,8 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\x05index\x18\r \x01(\x0e2\x12.omma.v1.IndexTypeR\x05index\x12\x1c\n" +
 	"\tlanguages\x18\x0e \x03(\tR\tlanguages\x12\x1a\n" +
 	"\bsynonyms\x18\x0f \x03(\tR\bsynonyms\x12F\n" +
-	"\x0fattribute_types\x18\x10 \x03(\v2\x1d.omma.v1.AttributeDeclarationR\x0eattributeTypesB\x10\n" +
+	"\x0fattribute_types\x18\x10 \x03(\v2\x1d.omma.v1.AttributeDeclarationR\x0eattributeTypes\x12J\n" +
+	"\x13tombstone_retention\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\x12tombstoneRetentionB\x10\n" +
 	"\x0e_target_recall\"O\n" +
 	"\x18CreateCollectionResponse\x123\n" +
 	"\n" +
@@ -2484,7 +2515,7 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"collection\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\"\x1a\n" +
-	"\x18DeleteCollectionResponse\"\xc2\x05\n" +
+	"\x18DeleteCollectionResponse\"\x8e\x06\n" +
 	"\x17UpdateCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2504,7 +2535,8 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\bsynonyms\x18\f \x03(\tR\bsynonyms\x12%\n" +
 	"\x0eclear_synonyms\x18\r \x01(\bR\rclearSynonyms\x12F\n" +
 	"\x0fattribute_types\x18\x0e \x03(\v2\x1d.omma.v1.AttributeDeclarationR\x0eattributeTypes\x122\n" +
-	"\x15clear_attribute_types\x18\x0f \x01(\bR\x13clearAttributeTypesB\x13\n" +
+	"\x15clear_attribute_types\x18\x0f \x01(\bR\x13clearAttributeTypes\x12J\n" +
+	"\x13tombstone_retention\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x12tombstoneRetentionB\x13\n" +
 	"\x11_expiry_attributeB\f\n" +
 	"\n" +
 	"_image_urlB\x10\n" +
@@ -2702,7 +2734,8 @@ var file_omma_v1_collection_service_proto_goTypes = []any{
 	(*VectorSpace)(nil),              // 37: omma.v1.VectorSpace
 	(*timestamppb.Timestamp)(nil),    // 38: google.protobuf.Timestamp
 	(*Field)(nil),                    // 39: omma.v1.Field
-	(*Weights)(nil),                  // 40: omma.v1.Weights
+	(*durationpb.Duration)(nil),      // 40: google.protobuf.Duration
+	(*Weights)(nil),                  // 41: omma.v1.Weights
 }
 var file_omma_v1_collection_service_proto_depIdxs = []int32{
 	37, // 0: omma.v1.Collection.vector_space:type_name -> omma.v1.VectorSpace
@@ -2712,61 +2745,64 @@ var file_omma_v1_collection_service_proto_depIdxs = []int32{
 	35, // 4: omma.v1.Collection.recalls:type_name -> omma.v1.Collection.RecallsEntry
 	1,  // 5: omma.v1.Collection.index:type_name -> omma.v1.IndexType
 	5,  // 6: omma.v1.Collection.attribute_types:type_name -> omma.v1.AttributeDeclaration
-	0,  // 7: omma.v1.AttributeDeclaration.type:type_name -> omma.v1.AttributeType
-	37, // 8: omma.v1.CreateCollectionRequest.vector_space:type_name -> omma.v1.VectorSpace
-	2,  // 9: omma.v1.CreateCollectionRequest.quantization:type_name -> omma.v1.Quantization
-	39, // 10: omma.v1.CreateCollectionRequest.fields:type_name -> omma.v1.Field
-	1,  // 11: omma.v1.CreateCollectionRequest.index:type_name -> omma.v1.IndexType
-	5,  // 12: omma.v1.CreateCollectionRequest.attribute_types:type_name -> omma.v1.AttributeDeclaration
-	4,  // 13: omma.v1.CreateCollectionResponse.collection:type_name -> omma.v1.Collection
-	4,  // 14: omma.v1.GetCollectionResponse.collection:type_name -> omma.v1.Collection
-	4,  // 15: omma.v1.ListCollectionsResponse.collections:type_name -> omma.v1.Collection
-	5,  // 16: omma.v1.UpdateCollectionRequest.attribute_types:type_name -> omma.v1.AttributeDeclaration
-	4,  // 17: omma.v1.UpdateCollectionResponse.collection:type_name -> omma.v1.Collection
-	39, // 18: omma.v1.AddFieldRequest.field:type_name -> omma.v1.Field
-	4,  // 19: omma.v1.AddFieldResponse.collection:type_name -> omma.v1.Collection
-	4,  // 20: omma.v1.DropFieldResponse.collection:type_name -> omma.v1.Collection
-	36, // 21: omma.v1.LearnProjectionRequest.labels:type_name -> omma.v1.LearnProjectionRequest.LabelsEntry
-	22, // 22: omma.v1.LearnProjectionResponse.evaluations:type_name -> omma.v1.Evaluation
-	3,  // 23: omma.v1.LearnProjectionResponse.method:type_name -> omma.v1.LearningMethod
-	3,  // 24: omma.v1.Evaluation.method:type_name -> omma.v1.LearningMethod
-	23, // 25: omma.v1.Evaluation.known_classes:type_name -> omma.v1.Quality
-	23, // 26: omma.v1.Evaluation.new_classes:type_name -> omma.v1.Quality
-	40, // 27: omma.v1.GetFieldWeightsResponse.weights:type_name -> omma.v1.Weights
-	26, // 28: omma.v1.SetAliasResponse.alias:type_name -> omma.v1.Alias
-	26, // 29: omma.v1.GetAliasResponse.alias:type_name -> omma.v1.Alias
-	26, // 30: omma.v1.ListAliasesResponse.aliases:type_name -> omma.v1.Alias
-	6,  // 31: omma.v1.CollectionService.CreateCollection:input_type -> omma.v1.CreateCollectionRequest
-	8,  // 32: omma.v1.CollectionService.GetCollection:input_type -> omma.v1.GetCollectionRequest
-	10, // 33: omma.v1.CollectionService.ListCollections:input_type -> omma.v1.ListCollectionsRequest
-	12, // 34: omma.v1.CollectionService.DeleteCollection:input_type -> omma.v1.DeleteCollectionRequest
-	14, // 35: omma.v1.CollectionService.UpdateCollection:input_type -> omma.v1.UpdateCollectionRequest
-	16, // 36: omma.v1.CollectionService.AddField:input_type -> omma.v1.AddFieldRequest
-	18, // 37: omma.v1.CollectionService.DropField:input_type -> omma.v1.DropFieldRequest
-	20, // 38: omma.v1.CollectionService.LearnProjection:input_type -> omma.v1.LearnProjectionRequest
-	24, // 39: omma.v1.CollectionService.GetFieldWeights:input_type -> omma.v1.GetFieldWeightsRequest
-	27, // 40: omma.v1.CollectionService.SetAlias:input_type -> omma.v1.SetAliasRequest
-	29, // 41: omma.v1.CollectionService.GetAlias:input_type -> omma.v1.GetAliasRequest
-	31, // 42: omma.v1.CollectionService.ListAliases:input_type -> omma.v1.ListAliasesRequest
-	33, // 43: omma.v1.CollectionService.DeleteAlias:input_type -> omma.v1.DeleteAliasRequest
-	7,  // 44: omma.v1.CollectionService.CreateCollection:output_type -> omma.v1.CreateCollectionResponse
-	9,  // 45: omma.v1.CollectionService.GetCollection:output_type -> omma.v1.GetCollectionResponse
-	11, // 46: omma.v1.CollectionService.ListCollections:output_type -> omma.v1.ListCollectionsResponse
-	13, // 47: omma.v1.CollectionService.DeleteCollection:output_type -> omma.v1.DeleteCollectionResponse
-	15, // 48: omma.v1.CollectionService.UpdateCollection:output_type -> omma.v1.UpdateCollectionResponse
-	17, // 49: omma.v1.CollectionService.AddField:output_type -> omma.v1.AddFieldResponse
-	19, // 50: omma.v1.CollectionService.DropField:output_type -> omma.v1.DropFieldResponse
-	21, // 51: omma.v1.CollectionService.LearnProjection:output_type -> omma.v1.LearnProjectionResponse
-	25, // 52: omma.v1.CollectionService.GetFieldWeights:output_type -> omma.v1.GetFieldWeightsResponse
-	28, // 53: omma.v1.CollectionService.SetAlias:output_type -> omma.v1.SetAliasResponse
-	30, // 54: omma.v1.CollectionService.GetAlias:output_type -> omma.v1.GetAliasResponse
-	32, // 55: omma.v1.CollectionService.ListAliases:output_type -> omma.v1.ListAliasesResponse
-	34, // 56: omma.v1.CollectionService.DeleteAlias:output_type -> omma.v1.DeleteAliasResponse
-	44, // [44:57] is the sub-list for method output_type
-	31, // [31:44] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	40, // 7: omma.v1.Collection.tombstone_retention:type_name -> google.protobuf.Duration
+	0,  // 8: omma.v1.AttributeDeclaration.type:type_name -> omma.v1.AttributeType
+	37, // 9: omma.v1.CreateCollectionRequest.vector_space:type_name -> omma.v1.VectorSpace
+	2,  // 10: omma.v1.CreateCollectionRequest.quantization:type_name -> omma.v1.Quantization
+	39, // 11: omma.v1.CreateCollectionRequest.fields:type_name -> omma.v1.Field
+	1,  // 12: omma.v1.CreateCollectionRequest.index:type_name -> omma.v1.IndexType
+	5,  // 13: omma.v1.CreateCollectionRequest.attribute_types:type_name -> omma.v1.AttributeDeclaration
+	40, // 14: omma.v1.CreateCollectionRequest.tombstone_retention:type_name -> google.protobuf.Duration
+	4,  // 15: omma.v1.CreateCollectionResponse.collection:type_name -> omma.v1.Collection
+	4,  // 16: omma.v1.GetCollectionResponse.collection:type_name -> omma.v1.Collection
+	4,  // 17: omma.v1.ListCollectionsResponse.collections:type_name -> omma.v1.Collection
+	5,  // 18: omma.v1.UpdateCollectionRequest.attribute_types:type_name -> omma.v1.AttributeDeclaration
+	40, // 19: omma.v1.UpdateCollectionRequest.tombstone_retention:type_name -> google.protobuf.Duration
+	4,  // 20: omma.v1.UpdateCollectionResponse.collection:type_name -> omma.v1.Collection
+	39, // 21: omma.v1.AddFieldRequest.field:type_name -> omma.v1.Field
+	4,  // 22: omma.v1.AddFieldResponse.collection:type_name -> omma.v1.Collection
+	4,  // 23: omma.v1.DropFieldResponse.collection:type_name -> omma.v1.Collection
+	36, // 24: omma.v1.LearnProjectionRequest.labels:type_name -> omma.v1.LearnProjectionRequest.LabelsEntry
+	22, // 25: omma.v1.LearnProjectionResponse.evaluations:type_name -> omma.v1.Evaluation
+	3,  // 26: omma.v1.LearnProjectionResponse.method:type_name -> omma.v1.LearningMethod
+	3,  // 27: omma.v1.Evaluation.method:type_name -> omma.v1.LearningMethod
+	23, // 28: omma.v1.Evaluation.known_classes:type_name -> omma.v1.Quality
+	23, // 29: omma.v1.Evaluation.new_classes:type_name -> omma.v1.Quality
+	41, // 30: omma.v1.GetFieldWeightsResponse.weights:type_name -> omma.v1.Weights
+	26, // 31: omma.v1.SetAliasResponse.alias:type_name -> omma.v1.Alias
+	26, // 32: omma.v1.GetAliasResponse.alias:type_name -> omma.v1.Alias
+	26, // 33: omma.v1.ListAliasesResponse.aliases:type_name -> omma.v1.Alias
+	6,  // 34: omma.v1.CollectionService.CreateCollection:input_type -> omma.v1.CreateCollectionRequest
+	8,  // 35: omma.v1.CollectionService.GetCollection:input_type -> omma.v1.GetCollectionRequest
+	10, // 36: omma.v1.CollectionService.ListCollections:input_type -> omma.v1.ListCollectionsRequest
+	12, // 37: omma.v1.CollectionService.DeleteCollection:input_type -> omma.v1.DeleteCollectionRequest
+	14, // 38: omma.v1.CollectionService.UpdateCollection:input_type -> omma.v1.UpdateCollectionRequest
+	16, // 39: omma.v1.CollectionService.AddField:input_type -> omma.v1.AddFieldRequest
+	18, // 40: omma.v1.CollectionService.DropField:input_type -> omma.v1.DropFieldRequest
+	20, // 41: omma.v1.CollectionService.LearnProjection:input_type -> omma.v1.LearnProjectionRequest
+	24, // 42: omma.v1.CollectionService.GetFieldWeights:input_type -> omma.v1.GetFieldWeightsRequest
+	27, // 43: omma.v1.CollectionService.SetAlias:input_type -> omma.v1.SetAliasRequest
+	29, // 44: omma.v1.CollectionService.GetAlias:input_type -> omma.v1.GetAliasRequest
+	31, // 45: omma.v1.CollectionService.ListAliases:input_type -> omma.v1.ListAliasesRequest
+	33, // 46: omma.v1.CollectionService.DeleteAlias:input_type -> omma.v1.DeleteAliasRequest
+	7,  // 47: omma.v1.CollectionService.CreateCollection:output_type -> omma.v1.CreateCollectionResponse
+	9,  // 48: omma.v1.CollectionService.GetCollection:output_type -> omma.v1.GetCollectionResponse
+	11, // 49: omma.v1.CollectionService.ListCollections:output_type -> omma.v1.ListCollectionsResponse
+	13, // 50: omma.v1.CollectionService.DeleteCollection:output_type -> omma.v1.DeleteCollectionResponse
+	15, // 51: omma.v1.CollectionService.UpdateCollection:output_type -> omma.v1.UpdateCollectionResponse
+	17, // 52: omma.v1.CollectionService.AddField:output_type -> omma.v1.AddFieldResponse
+	19, // 53: omma.v1.CollectionService.DropField:output_type -> omma.v1.DropFieldResponse
+	21, // 54: omma.v1.CollectionService.LearnProjection:output_type -> omma.v1.LearnProjectionResponse
+	25, // 55: omma.v1.CollectionService.GetFieldWeights:output_type -> omma.v1.GetFieldWeightsResponse
+	28, // 56: omma.v1.CollectionService.SetAlias:output_type -> omma.v1.SetAliasResponse
+	30, // 57: omma.v1.CollectionService.GetAlias:output_type -> omma.v1.GetAliasResponse
+	32, // 58: omma.v1.CollectionService.ListAliases:output_type -> omma.v1.ListAliasesResponse
+	34, // 59: omma.v1.CollectionService.DeleteAlias:output_type -> omma.v1.DeleteAliasResponse
+	47, // [47:60] is the sub-list for method output_type
+	34, // [34:47] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_collection_service_proto_init() }

@@ -30,8 +30,10 @@ const (
 	WriteEffect_WRITE_EFFECT_CREATED WriteEffect = 1
 	// The image with this ID was replaced, or updated.
 	WriteEffect_WRITE_EFFECT_UPDATED WriteEffect = 2
-	// The same content and attributes were already stored.
+	// The same content and attributes were already stored. The external version still advances.
 	WriteEffect_WRITE_EFFECT_UNCHANGED WriteEffect = 3
+	// The write was ignored, because the ID already has the same or a greater external version.
+	WriteEffect_WRITE_EFFECT_STALE WriteEffect = 4
 )
 
 // Enum value maps for WriteEffect.
@@ -41,12 +43,14 @@ var (
 		1: "WRITE_EFFECT_CREATED",
 		2: "WRITE_EFFECT_UPDATED",
 		3: "WRITE_EFFECT_UNCHANGED",
+		4: "WRITE_EFFECT_STALE",
 	}
 	WriteEffect_value = map[string]int32{
 		"WRITE_EFFECT_UNSPECIFIED": 0,
 		"WRITE_EFFECT_CREATED":     1,
 		"WRITE_EFFECT_UPDATED":     2,
 		"WRITE_EFFECT_UNCHANGED":   3,
+		"WRITE_EFFECT_STALE":       4,
 	}
 )
 
@@ -144,16 +148,20 @@ type NewImage struct {
 	// must not begin with "omma.", or be the name of a NUMBER or KEYWORDS field.
 	Attributes map[string]*AttributeValue `protobuf:"bytes,4,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Recomputes the embeddings and the thumbnail even if the same file is already stored under this ID, for example
-	// after an upgrade. Client-supplied embeddings, boxes and file attributes are kept. Ignored unless content is set.
+	// after an upgrade. Boxes, file attributes and the embeddings of fields without a model are kept. Embeddings in this
+	// message are used instead of being recomputed. Ignored unless content is set.
 	Reencode bool `protobuf:"varint,5,opt,name=reencode,proto3" json:"reencode,omitempty"`
 	// Optimistic concurrency control: only stores the image if its current Image.etag has this value. Otherwise it fails
 	// with IMAGE_CHANGED. Optional.
 	IfMatch string `protobuf:"bytes,6,opt,name=if_match,json=ifMatch,proto3" json:"if_match,omitempty"`
 	// Only stores the image if its ID does not exist or has expired. Otherwise it fails with IMAGE_CHANGED.
 	IfAbsent bool `protobuf:"varint,7,opt,name=if_absent,json=ifAbsent,proto3" json:"if_absent,omitempty"`
-	// Precomputed embeddings, by field name. If content is also set, they are only allowed for fields whose source is
-	// "supplied". A stored embedding that is omitted here is kept if the upsert has the same file as before, or adds the
-	// image's first file.
+	// Precomputed embeddings, by field name. The empty name stands for Collection.embedding_field. A stored embedding
+	// that is omitted here is kept if the upsert has the same file as before, or adds the image's first file.
+	//
+	// If content is also set, the models of these fields only run on a sample of each request or stream. An image whose
+	// embedding differs from the model's fails with INVALID_EMBEDDING, or with VECTOR_SPACE_MISMATCH if the embedding
+	// seems to come from another model.
 	Embeddings map[string]*Embedding `protobuf:"bytes,8,rep,name=embeddings,proto3" json:"embeddings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Turns the upsert into a partial update of these fields, which must hold client-supplied embeddings. A listed field
 	// that has no value in this message is cleared. The message must have neither content nor attributes (use
@@ -175,9 +183,14 @@ type NewImage struct {
 	RenameToken []byte `protobuf:"bytes,13,opt,name=rename_token,json=renameToken,proto3" json:"rename_token,omitempty"`
 	// Allows an embeddings-only upsert to overwrite an image that was uploaded as a file. The image loses its thumbnail,
 	// its digest and everything else that was computed from the file. Otherwise the upsert fails with IMAGE_HAS_CONTENT.
-	DropContent   bool `protobuf:"varint,14,opt,name=drop_content,json=dropContent,proto3" json:"drop_content,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DropContent bool `protobuf:"varint,14,opt,name=drop_content,json=dropContent,proto3" json:"drop_content,omitempty"`
+	// The image's version in the source system, from 0 to 2^63 - 1, such as a row version or a Kafka offset. The write
+	// only applies if this is greater than Image.external_version, or than the version of the ID's tombstone (see
+	// Collection.tombstone_retention). Otherwise its effect is STALE, regardless of any other precondition. A write
+	// without a version is never stale, and keeps the stored version.
+	ExternalVersion *uint64 `protobuf:"varint,15,opt,name=external_version,json=externalVersion,proto3,oneof" json:"external_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *NewImage) Reset() {
@@ -319,6 +332,13 @@ func (x *NewImage) GetDropContent() bool {
 	return false
 }
 
+func (x *NewImage) GetExternalVersion() uint64 {
+	if x != nil && x.ExternalVersion != nil {
+		return *x.ExternalVersion
+	}
+	return 0
+}
+
 type isNewImage_Data interface {
 	isNewImage_Data()
 }
@@ -441,7 +461,8 @@ func (x *WriteResult) GetWarnings() []string {
 type UpsertImagesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// 1 to 256 images with distinct IDs.
+	// 1 to 256 images. Images with the same ID are written one after another, in this order. If one of them fails with a
+	// transient error, so do the later ones, so that a retry keeps the order.
 	Images []*NewImage `protobuf:"bytes,2,rep,name=images,proto3" json:"images,omitempty"`
 	// An idempotency key of up to 64 visible ASCII characters, such as a UUID. A retry with the same request ID and
 	// credentials has no further effect, and returns the original response. If empty, a retry counts as a new request.
@@ -565,10 +586,13 @@ type IngestImagesRequest struct {
 	// Required in the first message only. An alias is resolved once, at the start of the stream.
 	Collection string `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
 	// A number chosen by the client, which the response echoes.
-	Sequence uint64    `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	Image    *NewImage `protobuf:"bytes,3,opt,name=image,proto3" json:"image,omitempty"`
-	// See UpsertImagesRequest.request_id. It covers this image only. If a stream to an alias begins with the same request
-	// ID as an earlier stream, it writes to the same collection as that stream.
+	Sequence uint64 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// 1 to 256 images; any other number ends the stream. Send embeddings in batches, which costs the cluster far less.
+	// Send each image file in its own message, because the images of a message share one deadline.
+	Images []*NewImage `protobuf:"bytes,3,rep,name=images,proto3" json:"images,omitempty"`
+	// See UpsertImagesRequest.request_id. It covers this message only. If some images fail with a transient error, resend
+	// the message to resume it. If a stream to an alias begins with the same request ID as an earlier stream, it writes to
+	// the same collection as that stream.
 	RequestId string `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Pins a sequence of requests to one collection, even if its name or alias is reassigned. Set it to the
 	// collection_uid of the first response. Fails with NOT_FOUND if that collection was deleted. If 0, the collection is
@@ -622,9 +646,9 @@ func (x *IngestImagesRequest) GetSequence() uint64 {
 	return 0
 }
 
-func (x *IngestImagesRequest) GetImage() *NewImage {
+func (x *IngestImagesRequest) GetImages() []*NewImage {
 	if x != nil {
-		return x.Image
+		return x.Images
 	}
 	return nil
 }
@@ -646,9 +670,10 @@ func (x *IngestImagesRequest) GetCollectionUid() uint64 {
 type IngestImagesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The sequence number of the request.
-	Sequence     uint64        `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	Result       *WriteResult  `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
-	SessionToken *SessionToken `protobuf:"bytes,3,opt,name=session_token,json=sessionToken,proto3" json:"session_token,omitempty"`
+	Sequence uint64 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// One result for each image, in the order of the request. Field paths in an error begin with "image", without an index.
+	Results      []*WriteResult `protobuf:"bytes,2,rep,name=results,proto3" json:"results,omitempty"`
+	SessionToken *SessionToken  `protobuf:"bytes,3,opt,name=session_token,json=sessionToken,proto3" json:"session_token,omitempty"`
 	// Collection.uid of the collection that was written to; 0 if the write did not get that far.
 	CollectionUid uint64 `protobuf:"varint,4,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -692,9 +717,9 @@ func (x *IngestImagesResponse) GetSequence() uint64 {
 	return 0
 }
 
-func (x *IngestImagesResponse) GetResult() *WriteResult {
+func (x *IngestImagesResponse) GetResults() []*WriteResult {
 	if x != nil {
-		return x.Result
+		return x.Results
 	}
 	return nil
 }
@@ -733,8 +758,10 @@ type AttributeUpdate struct {
 	// The file attributes to add or overwrite, except boxes: see NewImage.file_attributes. The image must have been
 	// stored from a file.
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,7,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// See NewImage.external_version. An update that fails does not advance the version.
+	ExternalVersion *uint64 `protobuf:"varint,8,opt,name=external_version,json=externalVersion,proto3,oneof" json:"external_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *AttributeUpdate) Reset() {
@@ -816,10 +843,17 @@ func (x *AttributeUpdate) GetFileAttributes() map[string]*AttributeValue {
 	return nil
 }
 
+func (x *AttributeUpdate) GetExternalVersion() uint64 {
+	if x != nil && x.ExternalVersion != nil {
+		return *x.ExternalVersion
+	}
+	return 0
+}
+
 type UpdateAttributesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// 1 to 1000 updates with different IDs. Their conditions may have 256 KiB in total.
+	// 1 to 1000 updates. Their conditions may have 256 KiB in total. IDs may repeat: see UpsertImagesRequest.images.
 	Updates []*AttributeUpdate `protobuf:"bytes,2,rep,name=updates,proto3" json:"updates,omitempty"`
 	// See UpsertImagesRequest.request_id.
 	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -889,7 +923,7 @@ func (x *UpdateAttributesRequest) GetCollectionUid() uint64 {
 
 type UpdateAttributesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In the order of the request. Each has the effect UPDATED or UNCHANGED, or an error.
+	// In the order of the request. Each has the effect UPDATED, UNCHANGED or STALE, or an error.
 	Results       []*WriteResult `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
 	SessionToken  *SessionToken  `protobuf:"bytes,2,opt,name=session_token,json=sessionToken,proto3" json:"session_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1398,16 +1432,19 @@ func (x *BatchGetImagesResponse) GetRemainingIds() []string {
 type DeleteImagesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// 1 to 1000.
+	// 1 to 1000. An ID that is repeated counts once.
 	Ids []string `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
 	// See UpsertImagesRequest.request_id.
 	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// See IngestImagesRequest.collection_uid.
 	CollectionUid uint64 `protobuf:"varint,4,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
 	// Optional expected values of Image.etag, by ID. An image with a different etag is neither deleted nor counted.
-	IfMatch       map[string]string `protobuf:"bytes,5,rep,name=if_match,json=ifMatch,proto3" json:"if_match,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	IfMatch map[string]string `protobuf:"bytes,5,rep,name=if_match,json=ifMatch,proto3" json:"if_match,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Optional versions of the deletions, by ID: see NewImage.external_version. A deletion with a version leaves a
+	// tombstone even if the image does not exist, so that an older upsert that arrives later is stale.
+	ExternalVersions map[string]uint64 `protobuf:"bytes,6,rep,name=external_versions,json=externalVersions,proto3" json:"external_versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *DeleteImagesRequest) Reset() {
@@ -1475,6 +1512,13 @@ func (x *DeleteImagesRequest) GetIfMatch() map[string]string {
 	return nil
 }
 
+func (x *DeleteImagesRequest) GetExternalVersions() map[string]uint64 {
+	if x != nil {
+		return x.ExternalVersions
+	}
+	return nil
+}
+
 type DeleteImagesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Number of images that were deleted.
@@ -1482,6 +1526,8 @@ type DeleteImagesResponse struct {
 	SessionToken *SessionToken `protobuf:"bytes,2,opt,name=session_token,json=sessionToken,proto3" json:"session_token,omitempty"`
 	// The Collection.uid that the request resolved to.
 	CollectionUid uint64 `protobuf:"varint,3,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
+	// Number of deletions that were ignored, because the ID already has the same or a greater external version.
+	StaleCount    uint32 `protobuf:"varint,4,opt,name=stale_count,json=staleCount,proto3" json:"stale_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1533,6 +1579,13 @@ func (x *DeleteImagesResponse) GetSessionToken() *SessionToken {
 func (x *DeleteImagesResponse) GetCollectionUid() uint64 {
 	if x != nil {
 		return x.CollectionUid
+	}
+	return 0
+}
+
+func (x *DeleteImagesResponse) GetStaleCount() uint32 {
+	if x != nil {
+		return x.StaleCount
 	}
 	return 0
 }
@@ -2261,7 +2314,7 @@ var File_omma_v1_image_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\n" +
-	"\x1bomma/v1/image_service.proto\x12\aomma.v1\x1a\x16omma/v1/relation.proto\x1a\x14omma/v1/filter.proto\x1a\x19omma/v1/job_service.proto\x1a\x13omma/v1/types.proto\"\xdf\x06\n" +
+	"\x1bomma/v1/image_service.proto\x12\aomma.v1\x1a\x16omma/v1/relation.proto\x1a\x14omma/v1/filter.proto\x1a\x19omma/v1/job_service.proto\x1a\x13omma/v1/types.proto\"\xa4\a\n" +
 	"\bNewImage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
 	"\acontent\x18\x02 \x01(\fH\x00R\acontent\x122\n" +
@@ -2282,7 +2335,8 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x0ffind_duplicates\x18\v \x01(\bR\x0efindDuplicates\x12*\n" +
 	"\x05boxes\x18\f \x03(\v2\x14.omma.v1.BoundingBoxR\x05boxes\x12!\n" +
 	"\frename_token\x18\r \x01(\fR\vrenameToken\x12!\n" +
-	"\fdrop_content\x18\x0e \x01(\bR\vdropContent\x1aV\n" +
+	"\fdrop_content\x18\x0e \x01(\bR\vdropContent\x12.\n" +
+	"\x10external_version\x18\x0f \x01(\x04H\x01R\x0fexternalVersion\x88\x01\x01\x1aV\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\x1aQ\n" +
@@ -2292,7 +2346,8 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x13FileAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01B\x06\n" +
-	"\x04data\"\x9e\x02\n" +
+	"\x04dataB\x13\n" +
+	"\x11_external_version\"\x9e\x02\n" +
 	"\vWriteResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12,\n" +
 	"\x06effect\x18\x02 \x01(\x0e2\x14.omma.v1.WriteEffectR\x06effect\x12%\n" +
@@ -2312,21 +2367,21 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"request_id\x18\x03 \x01(\tR\trequestId\"\x82\x01\n" +
 	"\x14UpsertImagesResponse\x12.\n" +
 	"\aresults\x18\x01 \x03(\v2\x14.omma.v1.WriteResultR\aresults\x12:\n" +
-	"\rsession_token\x18\x02 \x01(\v2\x15.omma.v1.SessionTokenR\fsessionToken\"\xc0\x01\n" +
+	"\rsession_token\x18\x02 \x01(\v2\x15.omma.v1.SessionTokenR\fsessionToken\"\xc2\x01\n" +
 	"\x13IngestImagesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
 	"collection\x12\x1a\n" +
-	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12'\n" +
-	"\x05image\x18\x03 \x01(\v2\x11.omma.v1.NewImageR\x05image\x12\x1d\n" +
+	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12)\n" +
+	"\x06images\x18\x03 \x03(\v2\x11.omma.v1.NewImageR\x06images\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12%\n" +
-	"\x0ecollection_uid\x18\x05 \x01(\x04R\rcollectionUid\"\xc3\x01\n" +
+	"\x0ecollection_uid\x18\x05 \x01(\x04R\rcollectionUid\"\xc5\x01\n" +
 	"\x14IngestImagesResponse\x12\x1a\n" +
-	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12,\n" +
-	"\x06result\x18\x02 \x01(\v2\x14.omma.v1.WriteResultR\x06result\x12:\n" +
+	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12.\n" +
+	"\aresults\x18\x02 \x03(\v2\x14.omma.v1.WriteResultR\aresults\x12:\n" +
 	"\rsession_token\x18\x03 \x01(\v2\x15.omma.v1.SessionTokenR\fsessionToken\x12%\n" +
-	"\x0ecollection_uid\x18\x04 \x01(\x04R\rcollectionUid\"\xe1\x03\n" +
+	"\x0ecollection_uid\x18\x04 \x01(\x04R\rcollectionUid\"\xa6\x04\n" +
 	"\x0fAttributeUpdate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x123\n" +
 	"\x03set\x18\x02 \x03(\v2!.omma.v1.AttributeUpdate.SetEntryR\x03set\x12\x16\n" +
@@ -2334,13 +2389,15 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\rremove_others\x18\x04 \x01(\bR\fremoveOthers\x12\x19\n" +
 	"\bif_match\x18\x05 \x01(\tR\aifMatch\x12-\n" +
 	"\tcondition\x18\x06 \x01(\v2\x0f.omma.v1.FilterR\tcondition\x12U\n" +
-	"\x0ffile_attributes\x18\a \x03(\v2,.omma.v1.AttributeUpdate.FileAttributesEntryR\x0efileAttributes\x1aO\n" +
+	"\x0ffile_attributes\x18\a \x03(\v2,.omma.v1.AttributeUpdate.FileAttributesEntryR\x0efileAttributes\x12.\n" +
+	"\x10external_version\x18\b \x01(\x04H\x00R\x0fexternalVersion\x88\x01\x01\x1aO\n" +
 	"\bSetEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\x1aZ\n" +
 	"\x13FileAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
-	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\"\xb3\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01B\x13\n" +
+	"\x11_external_version\"\xb3\x01\n" +
 	"\x17UpdateAttributesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2399,7 +2456,7 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x14include_rename_token\x18\a \x01(\bR\x12includeRenameToken\"e\n" +
 	"\x16BatchGetImagesResponse\x12&\n" +
 	"\x06images\x18\x01 \x03(\v2\x0e.omma.v1.ImageR\x06images\x12#\n" +
-	"\rremaining_ids\x18\x02 \x03(\tR\fremainingIds\"\x8f\x02\n" +
+	"\rremaining_ids\x18\x02 \x03(\tR\fremainingIds\"\xb5\x03\n" +
 	"\x13DeleteImagesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2408,14 +2465,20 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12%\n" +
 	"\x0ecollection_uid\x18\x04 \x01(\x04R\rcollectionUid\x12D\n" +
-	"\bif_match\x18\x05 \x03(\v2).omma.v1.DeleteImagesRequest.IfMatchEntryR\aifMatch\x1a:\n" +
+	"\bif_match\x18\x05 \x03(\v2).omma.v1.DeleteImagesRequest.IfMatchEntryR\aifMatch\x12_\n" +
+	"\x11external_versions\x18\x06 \x03(\v22.omma.v1.DeleteImagesRequest.ExternalVersionsEntryR\x10externalVersions\x1a:\n" +
 	"\fIfMatchEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9e\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aC\n" +
+	"\x15ExternalVersionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xbf\x01\n" +
 	"\x14DeleteImagesResponse\x12#\n" +
 	"\rdeleted_count\x18\x01 \x01(\rR\fdeletedCount\x12:\n" +
 	"\rsession_token\x18\x02 \x01(\v2\x15.omma.v1.SessionTokenR\fsessionToken\x12%\n" +
-	"\x0ecollection_uid\x18\x03 \x01(\x04R\rcollectionUid\"\xb2\x03\n" +
+	"\x0ecollection_uid\x18\x03 \x01(\x04R\rcollectionUid\x12\x1f\n" +
+	"\vstale_count\x18\x04 \x01(\rR\n" +
+	"staleCount\"\xb2\x03\n" +
 	"\x11ListImagesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2498,12 +2561,13 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x0emissing_counts\x18\x04 \x03(\v28.omma.v1.DeleteMatchingImagesResponse.MissingCountsEntryR\rmissingCounts\x1a@\n" +
 	"\x12MissingCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01*{\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01*\x93\x01\n" +
 	"\vWriteEffect\x12\x1c\n" +
 	"\x18WRITE_EFFECT_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14WRITE_EFFECT_CREATED\x10\x01\x12\x18\n" +
 	"\x14WRITE_EFFECT_UPDATED\x10\x02\x12\x1a\n" +
-	"\x16WRITE_EFFECT_UNCHANGED\x10\x03*S\n" +
+	"\x16WRITE_EFFECT_UNCHANGED\x10\x03\x12\x16\n" +
+	"\x12WRITE_EFFECT_STALE\x10\x04*S\n" +
 	"\x06Period\x12\x16\n" +
 	"\x12PERIOD_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -2536,7 +2600,7 @@ func file_omma_v1_image_service_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_image_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_omma_v1_image_service_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_omma_v1_image_service_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_omma_v1_image_service_proto_goTypes = []any{
 	(WriteEffect)(0),                     // 0: omma.v1.WriteEffect
 	(Period)(0),                          // 1: omma.v1.Period
@@ -2574,101 +2638,103 @@ var file_omma_v1_image_service_proto_goTypes = []any{
 	nil,                                  // 33: omma.v1.UpdateMatchingImagesRequest.SetEntry
 	nil,                                  // 34: omma.v1.UpdateMatchingImagesResponse.MissingCountsEntry
 	nil,                                  // 35: omma.v1.DeleteImagesRequest.IfMatchEntry
-	nil,                                  // 36: omma.v1.ListImagesResponse.MissingCountsEntry
-	nil,                                  // 37: omma.v1.CountImagesResponse.MissingCountsEntry
-	nil,                                  // 38: omma.v1.DeleteMatchingImagesResponse.MissingCountsEntry
-	(*Embedding)(nil),                    // 39: omma.v1.Embedding
-	(*BoundingBox)(nil),                  // 40: omma.v1.BoundingBox
-	(*Status)(nil),                       // 41: omma.v1.Status
-	(*Duplicate)(nil),                    // 42: omma.v1.Duplicate
-	(*SessionToken)(nil),                 // 43: omma.v1.SessionToken
-	(*Filter)(nil),                       // 44: omma.v1.Filter
-	(*Job)(nil),                          // 45: omma.v1.Job
-	(Consistency)(0),                     // 46: omma.v1.Consistency
-	(*Image)(nil),                        // 47: omma.v1.Image
-	(*AttributeValue)(nil),               // 48: omma.v1.AttributeValue
+	nil,                                  // 36: omma.v1.DeleteImagesRequest.ExternalVersionsEntry
+	nil,                                  // 37: omma.v1.ListImagesResponse.MissingCountsEntry
+	nil,                                  // 38: omma.v1.CountImagesResponse.MissingCountsEntry
+	nil,                                  // 39: omma.v1.DeleteMatchingImagesResponse.MissingCountsEntry
+	(*Embedding)(nil),                    // 40: omma.v1.Embedding
+	(*BoundingBox)(nil),                  // 41: omma.v1.BoundingBox
+	(*Status)(nil),                       // 42: omma.v1.Status
+	(*Duplicate)(nil),                    // 43: omma.v1.Duplicate
+	(*SessionToken)(nil),                 // 44: omma.v1.SessionToken
+	(*Filter)(nil),                       // 45: omma.v1.Filter
+	(*Job)(nil),                          // 46: omma.v1.Job
+	(Consistency)(0),                     // 47: omma.v1.Consistency
+	(*Image)(nil),                        // 48: omma.v1.Image
+	(*AttributeValue)(nil),               // 49: omma.v1.AttributeValue
 }
 var file_omma_v1_image_service_proto_depIdxs = []int32{
-	39, // 0: omma.v1.NewImage.embedding:type_name -> omma.v1.Embedding
+	40, // 0: omma.v1.NewImage.embedding:type_name -> omma.v1.Embedding
 	28, // 1: omma.v1.NewImage.attributes:type_name -> omma.v1.NewImage.AttributesEntry
 	29, // 2: omma.v1.NewImage.embeddings:type_name -> omma.v1.NewImage.EmbeddingsEntry
 	30, // 3: omma.v1.NewImage.file_attributes:type_name -> omma.v1.NewImage.FileAttributesEntry
-	40, // 4: omma.v1.NewImage.boxes:type_name -> omma.v1.BoundingBox
+	41, // 4: omma.v1.NewImage.boxes:type_name -> omma.v1.BoundingBox
 	0,  // 5: omma.v1.WriteResult.effect:type_name -> omma.v1.WriteEffect
-	41, // 6: omma.v1.WriteResult.error:type_name -> omma.v1.Status
-	42, // 7: omma.v1.WriteResult.duplicates:type_name -> omma.v1.Duplicate
+	42, // 6: omma.v1.WriteResult.error:type_name -> omma.v1.Status
+	43, // 7: omma.v1.WriteResult.duplicates:type_name -> omma.v1.Duplicate
 	2,  // 8: omma.v1.UpsertImagesRequest.images:type_name -> omma.v1.NewImage
 	3,  // 9: omma.v1.UpsertImagesResponse.results:type_name -> omma.v1.WriteResult
-	43, // 10: omma.v1.UpsertImagesResponse.session_token:type_name -> omma.v1.SessionToken
-	2,  // 11: omma.v1.IngestImagesRequest.image:type_name -> omma.v1.NewImage
-	3,  // 12: omma.v1.IngestImagesResponse.result:type_name -> omma.v1.WriteResult
-	43, // 13: omma.v1.IngestImagesResponse.session_token:type_name -> omma.v1.SessionToken
+	44, // 10: omma.v1.UpsertImagesResponse.session_token:type_name -> omma.v1.SessionToken
+	2,  // 11: omma.v1.IngestImagesRequest.images:type_name -> omma.v1.NewImage
+	3,  // 12: omma.v1.IngestImagesResponse.results:type_name -> omma.v1.WriteResult
+	44, // 13: omma.v1.IngestImagesResponse.session_token:type_name -> omma.v1.SessionToken
 	31, // 14: omma.v1.AttributeUpdate.set:type_name -> omma.v1.AttributeUpdate.SetEntry
-	44, // 15: omma.v1.AttributeUpdate.condition:type_name -> omma.v1.Filter
+	45, // 15: omma.v1.AttributeUpdate.condition:type_name -> omma.v1.Filter
 	32, // 16: omma.v1.AttributeUpdate.file_attributes:type_name -> omma.v1.AttributeUpdate.FileAttributesEntry
 	8,  // 17: omma.v1.UpdateAttributesRequest.updates:type_name -> omma.v1.AttributeUpdate
 	3,  // 18: omma.v1.UpdateAttributesResponse.results:type_name -> omma.v1.WriteResult
-	43, // 19: omma.v1.UpdateAttributesResponse.session_token:type_name -> omma.v1.SessionToken
-	44, // 20: omma.v1.UpdateMatchingImagesRequest.filter:type_name -> omma.v1.Filter
+	44, // 19: omma.v1.UpdateAttributesResponse.session_token:type_name -> omma.v1.SessionToken
+	45, // 20: omma.v1.UpdateMatchingImagesRequest.filter:type_name -> omma.v1.Filter
 	33, // 21: omma.v1.UpdateMatchingImagesRequest.set:type_name -> omma.v1.UpdateMatchingImagesRequest.SetEntry
-	45, // 22: omma.v1.UpdateMatchingImagesResponse.job:type_name -> omma.v1.Job
+	46, // 22: omma.v1.UpdateMatchingImagesResponse.job:type_name -> omma.v1.Job
 	34, // 23: omma.v1.UpdateMatchingImagesResponse.missing_counts:type_name -> omma.v1.UpdateMatchingImagesResponse.MissingCountsEntry
-	46, // 24: omma.v1.GetImageRequest.consistency:type_name -> omma.v1.Consistency
-	43, // 25: omma.v1.GetImageRequest.session_tokens:type_name -> omma.v1.SessionToken
-	47, // 26: omma.v1.GetImageResponse.image:type_name -> omma.v1.Image
-	46, // 27: omma.v1.BatchGetImagesRequest.consistency:type_name -> omma.v1.Consistency
-	43, // 28: omma.v1.BatchGetImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
-	47, // 29: omma.v1.BatchGetImagesResponse.images:type_name -> omma.v1.Image
+	47, // 24: omma.v1.GetImageRequest.consistency:type_name -> omma.v1.Consistency
+	44, // 25: omma.v1.GetImageRequest.session_tokens:type_name -> omma.v1.SessionToken
+	48, // 26: omma.v1.GetImageResponse.image:type_name -> omma.v1.Image
+	47, // 27: omma.v1.BatchGetImagesRequest.consistency:type_name -> omma.v1.Consistency
+	44, // 28: omma.v1.BatchGetImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
+	48, // 29: omma.v1.BatchGetImagesResponse.images:type_name -> omma.v1.Image
 	35, // 30: omma.v1.DeleteImagesRequest.if_match:type_name -> omma.v1.DeleteImagesRequest.IfMatchEntry
-	43, // 31: omma.v1.DeleteImagesResponse.session_token:type_name -> omma.v1.SessionToken
-	44, // 32: omma.v1.ListImagesRequest.filter:type_name -> omma.v1.Filter
-	20, // 33: omma.v1.ListImagesRequest.order:type_name -> omma.v1.ImageOrder
-	46, // 34: omma.v1.ListImagesRequest.consistency:type_name -> omma.v1.Consistency
-	43, // 35: omma.v1.ListImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
-	47, // 36: omma.v1.ListImagesResponse.images:type_name -> omma.v1.Image
-	36, // 37: omma.v1.ListImagesResponse.missing_counts:type_name -> omma.v1.ListImagesResponse.MissingCountsEntry
-	44, // 38: omma.v1.CountImagesRequest.filter:type_name -> omma.v1.Filter
-	46, // 39: omma.v1.CountImagesRequest.consistency:type_name -> omma.v1.Consistency
-	43, // 40: omma.v1.CountImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
-	1,  // 41: omma.v1.CountImagesRequest.period:type_name -> omma.v1.Period
-	24, // 42: omma.v1.CountImagesResponse.attributes:type_name -> omma.v1.AttributeCounts
-	37, // 43: omma.v1.CountImagesResponse.missing_counts:type_name -> omma.v1.CountImagesResponse.MissingCountsEntry
-	25, // 44: omma.v1.AttributeCounts.values:type_name -> omma.v1.ValueCount
-	48, // 45: omma.v1.ValueCount.value:type_name -> omma.v1.AttributeValue
-	44, // 46: omma.v1.DeleteMatchingImagesRequest.filter:type_name -> omma.v1.Filter
-	45, // 47: omma.v1.DeleteMatchingImagesResponse.job:type_name -> omma.v1.Job
-	38, // 48: omma.v1.DeleteMatchingImagesResponse.missing_counts:type_name -> omma.v1.DeleteMatchingImagesResponse.MissingCountsEntry
-	48, // 49: omma.v1.NewImage.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	39, // 50: omma.v1.NewImage.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
-	48, // 51: omma.v1.NewImage.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	48, // 52: omma.v1.AttributeUpdate.SetEntry.value:type_name -> omma.v1.AttributeValue
-	48, // 53: omma.v1.AttributeUpdate.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	48, // 54: omma.v1.UpdateMatchingImagesRequest.SetEntry.value:type_name -> omma.v1.AttributeValue
-	4,  // 55: omma.v1.ImageService.UpsertImages:input_type -> omma.v1.UpsertImagesRequest
-	6,  // 56: omma.v1.ImageService.IngestImages:input_type -> omma.v1.IngestImagesRequest
-	9,  // 57: omma.v1.ImageService.UpdateAttributes:input_type -> omma.v1.UpdateAttributesRequest
-	11, // 58: omma.v1.ImageService.UpdateMatchingImages:input_type -> omma.v1.UpdateMatchingImagesRequest
-	13, // 59: omma.v1.ImageService.GetImage:input_type -> omma.v1.GetImageRequest
-	15, // 60: omma.v1.ImageService.BatchGetImages:input_type -> omma.v1.BatchGetImagesRequest
-	17, // 61: omma.v1.ImageService.DeleteImages:input_type -> omma.v1.DeleteImagesRequest
-	19, // 62: omma.v1.ImageService.ListImages:input_type -> omma.v1.ListImagesRequest
-	22, // 63: omma.v1.ImageService.CountImages:input_type -> omma.v1.CountImagesRequest
-	26, // 64: omma.v1.ImageService.DeleteMatchingImages:input_type -> omma.v1.DeleteMatchingImagesRequest
-	5,  // 65: omma.v1.ImageService.UpsertImages:output_type -> omma.v1.UpsertImagesResponse
-	7,  // 66: omma.v1.ImageService.IngestImages:output_type -> omma.v1.IngestImagesResponse
-	10, // 67: omma.v1.ImageService.UpdateAttributes:output_type -> omma.v1.UpdateAttributesResponse
-	12, // 68: omma.v1.ImageService.UpdateMatchingImages:output_type -> omma.v1.UpdateMatchingImagesResponse
-	14, // 69: omma.v1.ImageService.GetImage:output_type -> omma.v1.GetImageResponse
-	16, // 70: omma.v1.ImageService.BatchGetImages:output_type -> omma.v1.BatchGetImagesResponse
-	18, // 71: omma.v1.ImageService.DeleteImages:output_type -> omma.v1.DeleteImagesResponse
-	21, // 72: omma.v1.ImageService.ListImages:output_type -> omma.v1.ListImagesResponse
-	23, // 73: omma.v1.ImageService.CountImages:output_type -> omma.v1.CountImagesResponse
-	27, // 74: omma.v1.ImageService.DeleteMatchingImages:output_type -> omma.v1.DeleteMatchingImagesResponse
-	65, // [65:75] is the sub-list for method output_type
-	55, // [55:65] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	36, // 31: omma.v1.DeleteImagesRequest.external_versions:type_name -> omma.v1.DeleteImagesRequest.ExternalVersionsEntry
+	44, // 32: omma.v1.DeleteImagesResponse.session_token:type_name -> omma.v1.SessionToken
+	45, // 33: omma.v1.ListImagesRequest.filter:type_name -> omma.v1.Filter
+	20, // 34: omma.v1.ListImagesRequest.order:type_name -> omma.v1.ImageOrder
+	47, // 35: omma.v1.ListImagesRequest.consistency:type_name -> omma.v1.Consistency
+	44, // 36: omma.v1.ListImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
+	48, // 37: omma.v1.ListImagesResponse.images:type_name -> omma.v1.Image
+	37, // 38: omma.v1.ListImagesResponse.missing_counts:type_name -> omma.v1.ListImagesResponse.MissingCountsEntry
+	45, // 39: omma.v1.CountImagesRequest.filter:type_name -> omma.v1.Filter
+	47, // 40: omma.v1.CountImagesRequest.consistency:type_name -> omma.v1.Consistency
+	44, // 41: omma.v1.CountImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
+	1,  // 42: omma.v1.CountImagesRequest.period:type_name -> omma.v1.Period
+	24, // 43: omma.v1.CountImagesResponse.attributes:type_name -> omma.v1.AttributeCounts
+	38, // 44: omma.v1.CountImagesResponse.missing_counts:type_name -> omma.v1.CountImagesResponse.MissingCountsEntry
+	25, // 45: omma.v1.AttributeCounts.values:type_name -> omma.v1.ValueCount
+	49, // 46: omma.v1.ValueCount.value:type_name -> omma.v1.AttributeValue
+	45, // 47: omma.v1.DeleteMatchingImagesRequest.filter:type_name -> omma.v1.Filter
+	46, // 48: omma.v1.DeleteMatchingImagesResponse.job:type_name -> omma.v1.Job
+	39, // 49: omma.v1.DeleteMatchingImagesResponse.missing_counts:type_name -> omma.v1.DeleteMatchingImagesResponse.MissingCountsEntry
+	49, // 50: omma.v1.NewImage.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	40, // 51: omma.v1.NewImage.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
+	49, // 52: omma.v1.NewImage.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	49, // 53: omma.v1.AttributeUpdate.SetEntry.value:type_name -> omma.v1.AttributeValue
+	49, // 54: omma.v1.AttributeUpdate.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	49, // 55: omma.v1.UpdateMatchingImagesRequest.SetEntry.value:type_name -> omma.v1.AttributeValue
+	4,  // 56: omma.v1.ImageService.UpsertImages:input_type -> omma.v1.UpsertImagesRequest
+	6,  // 57: omma.v1.ImageService.IngestImages:input_type -> omma.v1.IngestImagesRequest
+	9,  // 58: omma.v1.ImageService.UpdateAttributes:input_type -> omma.v1.UpdateAttributesRequest
+	11, // 59: omma.v1.ImageService.UpdateMatchingImages:input_type -> omma.v1.UpdateMatchingImagesRequest
+	13, // 60: omma.v1.ImageService.GetImage:input_type -> omma.v1.GetImageRequest
+	15, // 61: omma.v1.ImageService.BatchGetImages:input_type -> omma.v1.BatchGetImagesRequest
+	17, // 62: omma.v1.ImageService.DeleteImages:input_type -> omma.v1.DeleteImagesRequest
+	19, // 63: omma.v1.ImageService.ListImages:input_type -> omma.v1.ListImagesRequest
+	22, // 64: omma.v1.ImageService.CountImages:input_type -> omma.v1.CountImagesRequest
+	26, // 65: omma.v1.ImageService.DeleteMatchingImages:input_type -> omma.v1.DeleteMatchingImagesRequest
+	5,  // 66: omma.v1.ImageService.UpsertImages:output_type -> omma.v1.UpsertImagesResponse
+	7,  // 67: omma.v1.ImageService.IngestImages:output_type -> omma.v1.IngestImagesResponse
+	10, // 68: omma.v1.ImageService.UpdateAttributes:output_type -> omma.v1.UpdateAttributesResponse
+	12, // 69: omma.v1.ImageService.UpdateMatchingImages:output_type -> omma.v1.UpdateMatchingImagesResponse
+	14, // 70: omma.v1.ImageService.GetImage:output_type -> omma.v1.GetImageResponse
+	16, // 71: omma.v1.ImageService.BatchGetImages:output_type -> omma.v1.BatchGetImagesResponse
+	18, // 72: omma.v1.ImageService.DeleteImages:output_type -> omma.v1.DeleteImagesResponse
+	21, // 73: omma.v1.ImageService.ListImages:output_type -> omma.v1.ListImagesResponse
+	23, // 74: omma.v1.ImageService.CountImages:output_type -> omma.v1.CountImagesResponse
+	27, // 75: omma.v1.ImageService.DeleteMatchingImages:output_type -> omma.v1.DeleteMatchingImagesResponse
+	66, // [66:76] is the sub-list for method output_type
+	56, // [56:66] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_image_service_proto_init() }
@@ -2684,13 +2750,14 @@ func file_omma_v1_image_service_proto_init() {
 		(*NewImage_Content)(nil),
 		(*NewImage_Embedding)(nil),
 	}
+	file_omma_v1_image_service_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_image_service_proto_rawDesc), len(file_omma_v1_image_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   37,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

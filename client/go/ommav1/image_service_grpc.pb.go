@@ -45,10 +45,11 @@ type ImageServiceClient interface {
 	// default), the images that have been processed are stored, and the others fail with OVERLOADED. Resend those, or
 	// retry the request to resume it. If no image has been processed, the whole request fails with OVERLOADED.
 	UpsertImages(ctx context.Context, in *UpsertImagesRequest, opts ...grpc.CallOption) (*UpsertImagesResponse, error)
-	// Upserts a stream of images. Each is acknowledged when it is durable, in any order. Images with the same ID are
-	// written in the order in which they were sent. An invalid image gets an error, but does not end the stream. The
-	// server applies backpressure while too many images are in flight. It ends the stream with UNAVAILABLE if it shuts
-	// down or the connection is too old. In that case, resend the unacknowledged images on a new stream.
+	// Upserts a stream of batches. Each message gets one response when its images are durable, in any order. Images with
+	// the same ID are written in the order in which they were sent. An invalid image gets an error, but affects neither
+	// its batch nor the stream. The server applies backpressure while too many messages are in flight. It ends the stream
+	// with UNAVAILABLE if it shuts down or the connection is too old. In that case, resend the unacknowledged messages
+	// unchanged on a new stream.
 	IngestImages(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[IngestImagesRequest, IngestImagesResponse], error)
 	// Sets and removes attributes of stored images (a partial update). Each update is atomic and has its own result, so
 	// concurrent updates of different attributes all take effect.
@@ -197,10 +198,11 @@ type ImageServiceServer interface {
 	// default), the images that have been processed are stored, and the others fail with OVERLOADED. Resend those, or
 	// retry the request to resume it. If no image has been processed, the whole request fails with OVERLOADED.
 	UpsertImages(context.Context, *UpsertImagesRequest) (*UpsertImagesResponse, error)
-	// Upserts a stream of images. Each is acknowledged when it is durable, in any order. Images with the same ID are
-	// written in the order in which they were sent. An invalid image gets an error, but does not end the stream. The
-	// server applies backpressure while too many images are in flight. It ends the stream with UNAVAILABLE if it shuts
-	// down or the connection is too old. In that case, resend the unacknowledged images on a new stream.
+	// Upserts a stream of batches. Each message gets one response when its images are durable, in any order. Images with
+	// the same ID are written in the order in which they were sent. An invalid image gets an error, but affects neither
+	// its batch nor the stream. The server applies backpressure while too many messages are in flight. It ends the stream
+	// with UNAVAILABLE if it shuts down or the connection is too old. In that case, resend the unacknowledged messages
+	// unchanged on a new stream.
 	IngestImages(grpc.BidiStreamingServer[IngestImagesRequest, IngestImagesResponse]) error
 	// Sets and removes attributes of stored images (a partial update). Each update is atomic and has its own result, so
 	// concurrent updates of different attributes all take effect.

@@ -488,9 +488,11 @@ type Image struct {
 	// request, and empty if the image has no values to carry over.
 	RenameToken []byte `protobuf:"bytes,11,opt,name=rename_token,json=renameToken,proto3" json:"rename_token,omitempty"`
 	// The lines of the TEXT fields, in reading order.
-	Lines         []*TextLine `protobuf:"bytes,12,rep,name=lines,proto3" json:"lines,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Lines []*TextLine `protobuf:"bytes,12,rep,name=lines,proto3" json:"lines,omitempty"`
+	// The version of the latest write that had one: see NewImage.external_version. It does not affect the etag.
+	ExternalVersion *uint64 `protobuf:"varint,13,opt,name=external_version,json=externalVersion,proto3,oneof" json:"external_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Image) Reset() {
@@ -605,6 +607,13 @@ func (x *Image) GetLines() []*TextLine {
 		return x.Lines
 	}
 	return nil
+}
+
+func (x *Image) GetExternalVersion() uint64 {
+	if x != nil && x.ExternalVersion != nil {
+		return *x.ExternalVersion
+	}
+	return 0
 }
 
 // A line of text in an image.
@@ -925,7 +934,7 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	"\x06values\x18\x01 \x03(\x01R\x06values\"$\n" +
 	"\n" +
 	"StringList\x12\x16\n" +
-	"\x06values\x18\x01 \x03(\tR\x06values\"\xfa\x06\n" +
+	"\x06values\x18\x01 \x03(\tR\x06values\"\xbf\a\n" +
 	"\x05Image\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12>\n" +
 	"\n" +
@@ -944,7 +953,8 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	"\x0ffile_attributes\x18\n" +
 	" \x03(\v2\".omma.v1.Image.FileAttributesEntryR\x0efileAttributes\x12!\n" +
 	"\frename_token\x18\v \x01(\fR\vrenameToken\x12'\n" +
-	"\x05lines\x18\f \x03(\v2\x11.omma.v1.TextLineR\x05lines\x1aV\n" +
+	"\x05lines\x18\f \x03(\v2\x11.omma.v1.TextLineR\x05lines\x12.\n" +
+	"\x10external_version\x18\r \x01(\x04H\x00R\x0fexternalVersion\x88\x01\x01\x1aV\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\x1aQ\n" +
@@ -956,7 +966,8 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\x1aZ\n" +
 	"\x13FileAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
-	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\"F\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01B\x13\n" +
+	"\x11_external_version\"F\n" +
 	"\bTextLine\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12&\n" +
 	"\x03box\x18\x02 \x01(\v2\x14.omma.v1.BoundingBoxR\x03box\"$\n" +
@@ -1052,6 +1063,7 @@ func file_omma_v1_types_proto_init() {
 		(*AttributeValue_StringListValue)(nil),
 		(*AttributeValue_NumberListValue)(nil),
 	}
+	file_omma_v1_types_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -1,6 +1,6 @@
-import { clientError, unwrapSingle } from "./error.js";
+import { clientError, OmmaError, unwrapSingle } from "./error.js";
 import { splitIntoBatches, upsertBatch } from "./ingest.js";
-import { toJson } from "./json.js";
+import { checkExternalVersion, toJson } from "./json.js";
 import {
   type Api,
   type CallOptions,
@@ -61,20 +61,23 @@ export class Collection {
   }
 
   /**
-   * Upserts any number of images in batches of up to 64. Invalid images are returned in `failed`, and do not affect the
-   * others. Resumes after a lost connection, and throws if the server does not respond within `timeout`. Calls
-   * `onResult` for each result, in order.
+   * Upserts any number of images in batches. Invalid images are returned in `failed`, and do not affect the others.
+   * Resumes after a lost connection. Throws if the server does not respond within `timeout`, and with
+   * `VECTOR_SPACE_MISMATCH` for embeddings of the wrong model. Calls `onResult` for each result, in order.
    *
+   * `stale` counts the images that were ignored because of their `external_version`.
    * `warnings` maps the IDs of images that were stored, but could not be rendered or read in full, to their warnings.
    */
   async ingest(
     images: Iterable<NewImage> | AsyncIterable<NewImage>,
     options: CallOptions & { onResult?: (result: WriteResult) => void } = {},
-  ): Promise<{ stored: number; failed: WriteResult[]; warnings: Map<string, string[]> }> {
-    const report = { stored: 0, failed: [] as WriteResult[], warnings: new Map<string, string[]>() };
+  ): Promise<{ stored: number; stale: number; failed: WriteResult[]; warnings: Map<string, string[]> }> {
+    const report = { stored: 0, stale: 0, failed: [] as WriteResult[], warnings: new Map<string, string[]>() };
     for await (const batch of splitIntoBatches(images)) {
       for (const result of await upsertBatch(batch, (subset, requestId) => this.upsertMany(subset, { ...options, requestId }))) {
+        if (result.error?.reason === "VECTOR_SPACE_MISMATCH") throw new OmmaError(result.error);
         if (result.error) report.failed.push(result);
+        else if (result.effect === "stale") report.stale++;
         else report.stored++;
         if (result.warnings?.length) report.warnings.set(result.id, result.warnings);
         options.onResult?.(result);
@@ -107,6 +110,20 @@ export class Collection {
   async delete(ids: readonly string[], options?: WriteOptions): Promise<number> {
     const call = this.#api.POST(`${PATH}/delete`, { ...this.#requestInit(options), body: await toJson({ ids }) });
     return (await responseBody(call)).deleted_count;
+  }
+
+  /**
+   * Deletes 1 to 1000 images, unless they have the same or a greater external version. `versions` maps each ID to the
+   * version of its deletion, which is remembered for the collection's `tombstone_retention`.
+   */
+  async deleteVersioned(
+    versions: Readonly<Record<string, number>>,
+    options?: WriteOptions,
+  ): Promise<{ deleted: number; stale: number }> {
+    for (const version of Object.values(versions)) checkExternalVersion(version);
+    const body = { ids: Object.keys(versions), external_versions: versions };
+    const response = await responseBody(this.#api.POST(`${PATH}/delete`, { ...this.#requestInit(options), body }));
+    return { deleted: response.deleted_count, stale: response.stale_count ?? 0 };
   }
 
   /** Starts a job that deletes the images that match a filter: see `Omma.waitForJob`. */

@@ -37,12 +37,22 @@ async function convert(value: unknown, name: string): Promise<unknown> {
   const undefinedEntry = name === "set" && Object.entries(value).find(([, item]) => item === undefined);
   if (undefinedEntry) throw invalidArgument(`set.${undefinedEntry[0]} is undefined: leave it out, or name it in remove`);
 
-  // `if_match` is the etag precondition of a write. Inside `set` and `attributes`, however, all keys are user-defined
-  // attribute names, so the check does not apply there.
-  if (name !== "set" && name !== "attributes" && "if_match" in value && !value.if_match) {
-    throw invalidArgument("if_match is empty, which would make the write unconditional");
-  }
+  // Inside `set` and `attributes`, all keys are user-defined attribute names.
+  if (name !== "set" && name !== "attributes") checkPreconditions(value);
   return Object.fromEntries(await Promise.all(Object.entries(value).map(async ([key, item]) => [key, await convert(item, key)])));
+}
+
+function checkPreconditions(write: object): void {
+  if ("if_match" in write && !write.if_match)
+    throw invalidArgument("if_match is empty, which would make the write unconditional");
+  if ("external_version" in write) checkExternalVersion(write.external_version);
+}
+
+/** Rejects a missing version, which would make a write unconditional, and one that JavaScript may have rounded. */
+export function checkExternalVersion(version: unknown): void {
+  if (!Number.isSafeInteger(version)) {
+    throw invalidArgument(`an external version must be a whole number below 2^53, not ${version} (${typeof version})`);
+  }
 }
 
 function isoString(date: Date, name: string): string {

@@ -550,7 +550,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Upserts a stream of images. Each is acknowledged when it is durable, in any order. Images with the same ID are written in the order in which they were sent. An invalid image gets an error, but does not end the stream. The server applies backpressure while too many images are in flight. It ends the stream with UNAVAILABLE if it shuts down or the connection is too old. In that case, resend the unacknowledged images on a new stream. */
+        /** @description Upserts a stream of images, one on each line. Each is acknowledged when it is durable, in any order. Images with the same ID are written in order. An invalid image gets an error, but does not end the stream. Embeddings are written in batches, unless the request has an Idempotency-Key. */
         post: operations["IngestImages"];
         delete?: never;
         options?: never;
@@ -1085,6 +1085,12 @@ export interface components {
              */
             thumbnail_bytes?: number;
             /**
+             * Format: double
+             * @description How long the external version of a deleted image is kept, from 1 second to 365 days. Until then, an older write
+             *     cannot recreate the image: see NewImage.external_version. Absent: 7 days.
+             */
+            tombstone_retention?: number;
+            /**
              * Format: uint64
              * @description A unique ID that is never reused, even after the collection is deleted.
              * @default 0
@@ -1130,6 +1136,11 @@ export interface components {
              */
             condition?: components["schemas"]["Filter"];
             /**
+             * Format: uint64
+             * @description See NewImage.external_version. An update that fails does not advance the version.
+             */
+            external_version?: number;
+            /**
              * @description The file attributes to add or overwrite, except boxes: see NewImage.file_attributes. The image must have been
              *     stored from a file.
              * @default {}
@@ -1171,7 +1182,7 @@ export interface components {
             /** Format: date-time */
             time: string;
         };
-        /** @description A complete stored image. */
+        /** @description A complete stored image, or the tombstone of a deleted one. */
         BackupImage: {
             /**
              * @description See Image.content_digest.
@@ -1184,10 +1195,21 @@ export interface components {
              */
             create_time?: string;
             /**
+             * Format: uint64
+             * @description See Image.external_version.
+             */
+            external_version?: number;
+            /**
              * @description See Image.id.
              * @default
              */
             id?: string;
+            /**
+             * @description The image was deleted, and only id and external_version are set. Restoring a tombstone deletes any image with its
+             *     ID, and restarts its retention period: see Collection.tombstone_retention.
+             * @default false
+             */
+            is_tombstone?: boolean;
             /**
              * @description The values of all fields, including the built-in ones.
              * @default []
@@ -1542,6 +1564,12 @@ export interface components {
              */
             thumbnail_bytes?: number;
             /**
+             * Format: double
+             * @description How long the external version of a deleted image is kept, from 1 second to 365 days. Until then, an older write
+             *     cannot recreate the image: see NewImage.external_version. Absent: 7 days.
+             */
+            tombstone_retention?: number;
+            /**
              * Format: uint64
              * @description A unique ID that is never reused, even after the collection is deleted.
              * @default 0
@@ -1735,6 +1763,12 @@ export interface components {
              */
             thumbnail_bytes?: number;
             /**
+             * Format: double
+             * @description How long the external version of a deleted image is kept, from 1 second to 365 days. Until then, an older write
+             *     cannot recreate the image: see NewImage.external_version. Absent: 7 days.
+             */
+            tombstone_retention?: number;
+            /**
              * Format: uint64
              * @description A unique ID that is never reused, even after the collection is deleted.
              * @default 0
@@ -1796,6 +1830,11 @@ export interface components {
              */
             deleted_count: number;
             session_token?: string;
+            /**
+             * Format: uint32
+             * @description Number of deletions that were ignored, because the ID already has the same or a greater external version.
+             */
+            stale_count: number;
         };
         DeleteMatchingImagesResponse: {
             /**
@@ -1942,6 +1981,12 @@ export interface components {
              * @description The size of all thumbnails, without replication. Returned together with image_count.
              */
             thumbnail_bytes?: number;
+            /**
+             * Format: double
+             * @description How long the external version of a deleted image is kept, from 1 second to 365 days. Until then, an older write
+             *     cannot recreate the image: see NewImage.external_version. Absent: 7 days.
+             */
+            tombstone_retention?: number;
             /**
              * Format: uint64
              * @description A unique ID that is never reused, even after the collection is deleted.
@@ -2556,6 +2601,12 @@ export interface components {
              */
             thumbnail_bytes?: number;
             /**
+             * Format: double
+             * @description How long the external version of a deleted image is kept, from 1 second to 365 days. Until then, an older write
+             *     cannot recreate the image: see NewImage.external_version. Absent: 7 days.
+             */
+            tombstone_retention?: number;
+            /**
              * Format: uint64
              * @description A unique ID that is never reused, even after the collection is deleted.
              * @default 0
@@ -2590,6 +2641,11 @@ export interface components {
             };
             /** @description Changes whenever the attributes, the content or a client-supplied embedding change. See NewImage.if_match. */
             etag: string;
+            /**
+             * Format: uint64
+             * @description The version of the latest write that had one: see NewImage.external_version. It does not affect the etag.
+             */
+            external_version?: number;
             /**
              * @description The computed values. NUMBER, KEYWORDS and TEXT fields appear under their field names, and ATTRIBUTES fields under
              *     the names in Field.attributes. The dominant colors appear as omma.colors.
@@ -2693,7 +2749,10 @@ export interface components {
             backup_token: string;
             /** Format: uint32 */
             group_id: number;
-            /** Format: uint64 */
+            /**
+             * Format: uint64
+             * @description Excludes tombstones.
+             */
             image_count: number;
         };
         /** @description Why a shard group is missing from a result. */
@@ -2794,6 +2853,11 @@ export interface components {
             };
             /** @description Changes whenever the attributes, the content or a client-supplied embedding change. See NewImage.if_match. */
             etag: string;
+            /**
+             * Format: uint64
+             * @description The version of the latest write that had one: see NewImage.external_version. It does not affect the etag.
+             */
+            external_version?: number;
             /**
              * @description The computed values. NUMBER, KEYWORDS and TEXT fields appear under their field names, and ATTRIBUTES fields under
              *     the names in Field.attributes. The dominant colors appear as omma.colors.
@@ -3224,7 +3288,7 @@ export interface components {
          * @enum {string}
          */
         MoveReason: "unspecified" | "drain" | "offline" | "replaced" | "rebalance";
-        /** @description An image to store, given as an image file or as precomputed embeddings. */
+        /** @description An image to store, given as an image file, as precomputed embeddings, or as both. */
         NewImage: {
             /**
              * @description The image's attributes, which replace all existing ones.
@@ -3245,12 +3309,18 @@ export interface components {
             /** @description An embedding for the field that the collection was created with. */
             embedding?: number[];
             /**
-             * @description Embeddings by field name. If `content` is set, only client-supplied fields are allowed.
+             * @description Embeddings by field name. If `content` is set, the models of these fields only check a sample of the images.
              * @default {}
              */
             embeddings?: {
                 [key: string]: number[];
             };
+            /**
+             * Format: uint64
+             * @description The image's version in the source system. The write is ignored as stale unless it is greater than the stored one.
+             *     Also accepted as a query parameter or form field.
+             */
+            external_version?: number;
             /**
              * @description File metadata from the client, such as `folder`. It overrides the metadata that the server extracts.
              * @default {}
@@ -3810,6 +3880,12 @@ export interface components {
              */
             thumbnail_bytes?: number;
             /**
+             * Format: double
+             * @description How long the external version of a deleted image is kept, from 1 second to 365 days. Until then, an older write
+             *     cannot recreate the image: see NewImage.external_version. Absent: 7 days.
+             */
+            tombstone_retention?: number;
+            /**
              * Format: uint64
              * @description A unique ID that is never reused, even after the collection is deleted.
              * @default 0
@@ -3824,7 +3900,10 @@ export interface components {
             without_thumbnails?: boolean;
         };
         RestoreImagesResponse: {
-            /** Format: uint32 */
+            /**
+             * Format: uint32
+             * @description Excludes tombstones.
+             */
             restored_count: number;
         };
         /** @description A long-running operation on the images of a collection. */
@@ -4191,7 +4270,7 @@ export interface components {
             node_id: string;
         };
         UpdateAttributesResponse: {
-            /** @description In the order of the request. Each has the effect UPDATED or UNCHANGED, or an error. */
+            /** @description In the order of the request. Each has the effect UPDATED, UNCHANGED or STALE, or an error. */
             results: components["schemas"]["WriteResult"][];
             session_token?: string;
         };
@@ -4312,6 +4391,12 @@ export interface components {
              * @description The size of all thumbnails, without replication. Returned together with image_count.
              */
             thumbnail_bytes?: number;
+            /**
+             * Format: double
+             * @description How long the external version of a deleted image is kept, from 1 second to 365 days. Until then, an older write
+             *     cannot recreate the image: see NewImage.external_version. Absent: 7 days.
+             */
+            tombstone_retention?: number;
             /**
              * Format: uint64
              * @description A unique ID that is never reused, even after the collection is deleted.
@@ -4484,10 +4569,11 @@ export interface components {
          * @description The effect of an upsert or an update.
          *     - "created": There was no image with this ID.
          *     - "updated": The image with this ID was replaced, or updated.
-         *     - "unchanged": The same content and attributes were already stored.
+         *     - "unchanged": The same content and attributes were already stored. The external version still advances.
+         *     - "stale": The write was ignored, because the ID already has the same or a greater external version.
          * @enum {string}
          */
-        WriteEffect: "unspecified" | "created" | "updated" | "unchanged";
+        WriteEffect: "unspecified" | "created" | "updated" | "unchanged" | "stale";
         /** @description The result for one image. */
         WriteResult: {
             /**
@@ -5057,6 +5143,11 @@ export interface operations {
                      * @default []
                      */
                     text_attributes?: string[];
+                    /**
+                     * Format: double
+                     * @description See Collection.tombstone_retention.
+                     */
+                    tombstone_retention?: number;
                     /** @description Shorthand for one entry in fields with this vector space. */
                     vector_space?: components["schemas"]["VectorSpace"];
                     /**
@@ -5195,6 +5286,11 @@ export interface operations {
                      * @default []
                      */
                     text_attributes?: string[];
+                    /**
+                     * Format: double
+                     * @description See Collection.tombstone_retention. It also applies to existing tombstones. Absent: unchanged.
+                     */
+                    tombstone_retention?: number;
                 };
             };
         };
@@ -5478,7 +5574,15 @@ export interface operations {
                      */
                     collection_uid?: number;
                     /**
-                     * @description 1 to 1000.
+                     * @description Optional versions of the deletions, by ID: see NewImage.external_version. A deletion with a version leaves a
+                     *     tombstone even if the image does not exist, so that an older upsert that arrives later is stale.
+                     * @default {}
+                     */
+                    external_versions?: {
+                        [key: string]: number;
+                    };
+                    /**
+                     * @description 1 to 1000. An ID that is repeated counts once.
                      * @default []
                      */
                     ids?: string[];
@@ -6096,7 +6200,9 @@ export interface operations {
     };
     UpsertImage: {
         parameters: {
-            query?: never;
+            query?: {
+                external_version?: number;
+            };
             header?: {
                 "Idempotency-Key"?: string;
                 "If-Match"?: string;
@@ -6141,7 +6247,9 @@ export interface operations {
     };
     DeleteImage: {
         parameters: {
-            query?: never;
+            query?: {
+                external_version?: number;
+            };
             header?: {
                 "Idempotency-Key"?: string;
                 "If-Match"?: string;
@@ -6176,7 +6284,9 @@ export interface operations {
     };
     UpdateImage: {
         parameters: {
-            query?: never;
+            query?: {
+                external_version?: number;
+            };
             header?: {
                 "Idempotency-Key"?: string;
                 "If-Match"?: string;
@@ -7063,7 +7173,7 @@ export interface operations {
                      * @default 0
                      */
                     collection_uid?: number;
-                    /** @description 1 to 1000 updates with different IDs. Their conditions may have 256 KiB in total. */
+                    /** @description 1 to 1000 updates. Their conditions may have 256 KiB in total. IDs may repeat: see UpsertImagesRequest.images. */
                     updates?: components["schemas"]["AttributeUpdate"][];
                 };
             };

@@ -65,6 +65,26 @@ test("ingest isolates invalid images, and the last write to an ID wins", async (
   await assert.rejects(shop.ingest(images()), { reason: "COLLECTION_NOT_FOUND" });
 });
 
+test("older writes are stale", async () => {
+  const shop = await create("versions");
+  const { stored, stale } = await shop.ingest([0, 2, 1].map((external_version) => ({ id: "a", embedding, external_version })));
+  assert.deepEqual([stored, stale, (await shop.get("a"))?.external_version], [2, 1, 2]);
+  assert.equal((await shop.update({ id: "a", set: { n: 1 }, external_version: 2 })).effect, "stale");
+  assert.deepEqual(await shop.deleteVersioned({ a: 2 }), { deleted: 0, stale: 1 });
+  assert.deepEqual(await shop.deleteVersioned({ a: 4 }), { deleted: 1, stale: 0 });
+  assert.equal((await shop.upsert({ id: "a", embedding, external_version: 3 })).effect, "stale");
+});
+
+test("an image is stored with its embedding, unless the model is wrong", async () => {
+  const shop = await omma.createCollection("precomputed");
+  const content = await photo("cat");
+  const computed = (await shop.embed({ inputs: [{ image: content }] })).results[0]?.embedding ?? [];
+  await shop.upsert({ id: "a", content, embedding: computed });
+  assert.ok((await shop.get("a", { include_thumbnail: true }))?.thumbnail);
+  const wrong = computed.map((value) => -value);
+  await assert.rejects(shop.ingest([{ id: "b", content, embedding: wrong }]), { reason: "VECTOR_SPACE_MISMATCH" });
+});
+
 test("ingest reports the warnings of documents", async () => {
   const papers = await omma.createCollection("papers");
   const shapes = "<circle r='40'/><image width='9' height='9' href='photo.png'/>";

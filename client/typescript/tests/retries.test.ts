@@ -93,6 +93,29 @@ test("batches are limited in bytes", async () => {
   );
 });
 
+test("a batch has more embeddings than files", async () => {
+  const sizes = async (image: object) =>
+    (await take(splitIntoBatches(Array(260).fill({ id: "a", ...image })))).map((batch) => batch.length);
+  assert.deepEqual(await sizes({ embedding: new Float32Array(768) }), [256, 4]);
+  assert.deepEqual(await sizes({ content: new ArrayBuffer(1) }), [64, 64, 64, 64, 4]);
+});
+
+test("a paused source does not hold back images", async () => {
+  async function* source() {
+    yield* images;
+    await new Promise(() => {});
+  }
+  assert.deepEqual(await take(splitIntoBatches(source()), 1), [images]);
+});
+
+test("a missing or rounded external version is not sent", async () => {
+  const { shop } = mockCollection();
+  for (const version of [2 ** 53, undefined as never]) {
+    await assert.rejects(shop.upsert({ id: "a", embedding: [1], external_version: version }), /external version/);
+    await assert.rejects(shop.deleteVersioned({ a: version }), /external version/);
+  }
+});
+
 test("images that did not fit into a response are fetched", async () => {
   const first = () => Response.json({ images: [{ id: "a" }], remaining_ids: ["b"] });
   const { shop } = mockCollection(first, () => Response.json({ images: [{ id: "b" }] }));
