@@ -23,6 +23,7 @@ from omma._queries import Fields, Query, WeightedTarget
 from omma._settings import Consistency
 from omma._sources import Source
 from omma._sync._attributes import CollectionAttributes
+from omma._sync._bulk import CollectionTables
 from omma._sync._client import Client, connect, local
 from omma._sync._collection import Collection
 from omma._sync._duplicates import Comparison, Duplicates
@@ -51,6 +52,7 @@ __all__ = [
     "CollectionExploration",
     "CollectionFields",
     "CollectionLearning",
+    "CollectionTables",
     "CollectionWrites",
     "Comparison",
     "Condition",

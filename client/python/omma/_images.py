@@ -13,7 +13,7 @@ from typing import Any, Protocol, TypeAlias
 
 from omma._boxes import extract_boxes
 from omma._proto import api_pb2 as pb
-from omma._values import attributes_to_proto, check_string
+from omma._values import attributes_to_proto, check_external_version, check_string
 from omma.errors import file_not_found_error, invalid_argument
 
 # Default limits of the server.
@@ -32,6 +32,9 @@ _NUMERIC_DTYPE_KINDS = "buif"
 _PNG_BIT_DEPTH = 8
 _PNG_COLOR_TYPE_BY_CHANNELS = {1: 0, 3: 2, 4: 6}
 _MAX_JPEG_SEGMENT_BYTES = 65_000
+
+# In `NewImage.embeddings`, this name stands for the collection's first vector field.
+_FIRST_FIELD = ""
 
 _BASE64_HINT = "if this is an image in base64, pass base64.b64decode(…)"
 
@@ -76,34 +79,59 @@ Ambiguous arrays are rejected: a 2D array of floats, or a single row or column o
 """
 
 
-def new_image(id: str, content: Any, *attributes: Mapping[str, Any] | None) -> pb.NewImage:
+def new_image(
+    id: str, content: Any, *attributes: Mapping[str, Any] | None, embedding: Any = None, external_version: Any = None
+) -> pb.NewImage:
     """Builds the message for an image to upsert. Raises InvalidArgumentError for unsupported content or attributes.
+
+    `content` is an `ImageInput`, or a message to start from. `embedding` is for the collection's first vector field.
 
     Two attribute keys are special. A dict under `embeddings` maps field names to embeddings, and makes `content`
     optional. A list of rectangles under `boxes` selects parts of the image to index separately.
     """
-    image = pb.NewImage(id=check_string("the ID", id))
+    image = pb.NewImage()
+    if isinstance(content, pb.NewImage):
+        image.CopyFrom(content)
+    image.id = check_string("the ID", id)
+    if external_version is not None:
+        image.external_version = check_external_version(external_version)
     for attribute_set in attributes:
-        if embeddings := extract_embeddings(attribute_set):
-            for name, values in embeddings.items():
-                image.embeddings[check_string("the name of a model", name)].CopyFrom(to_embedding(values))
         if attribute_set is not None:
-            plain_attributes = {**attribute_set, "embeddings": None} if embeddings else attribute_set
-            if (boxes := extract_boxes(attribute_set)) is not None:
-                image.boxes.extend(boxes)
-                plain_attributes = {**plain_attributes, "boxes": None}
-            for name, value in attributes_to_proto(plain_attributes).items():
-                image.attributes[name].CopyFrom(value)
+            _add_attributes(image, attribute_set)
 
-    if content is not None or not image.embeddings:
-        data = to_bytes_or_embedding(content)
-        image.MergeFrom(pb.NewImage(content=data) if isinstance(data, bytes) else pb.NewImage(embedding=data))
+    if embedding is not None:
+        image.embeddings[_FIRST_FIELD].CopyFrom(to_embedding(embedding))
+    if not isinstance(content, pb.NewImage) and (content is not None or not image.embeddings):
+        _set_content(image, content)
+    if embedding is not None and image.HasField("embedding"):
+        raise invalid_argument("the image is itself an embedding; pass further ones in `embeddings`, by field name")
+    return image
+
+
+def _add_attributes(image: pb.NewImage, attributes: Mapping[str, Any]) -> None:
+    if embeddings := extract_embeddings(attributes):
+        for name, values in embeddings.items():
+            image.embeddings[check_string("the name of a model", name)].CopyFrom(to_embedding(values))
+        attributes = {**attributes, "embeddings": None}
+    if (boxes := extract_boxes(attributes)) is not None:
+        image.boxes.extend(boxes)
+        attributes = {**attributes, "boxes": None}
+    for name, value in attributes_to_proto(attributes).items():
+        image.attributes[name].CopyFrom(value)
+
+
+def _set_content(image: pb.NewImage, content: Any) -> None:
+    data = to_bytes_or_embedding(content)
+    if isinstance(data, bytes):
+        image.content = data
+    else:
+        image.embedding.CopyFrom(data)
+
     if hasattr(content, "getexif") and min(content.size) > 2 * _DOWNSCALED_SHORT_SIDE:
         # Send the original size, so that duplicate detection does not mistake the downscaled image for a smaller copy.
         # EXIF orientations 5 to 8 swap width and height.
         size = content.size[::-1] if content.getexif().get(_EXIF_ORIENTATION) in (5, 6, 7, 8) else content.size
         image.file_attributes["width"].integer_value, image.file_attributes["height"].integer_value = size
-    return image
 
 
 def extract_embeddings(attributes: Any) -> Mapping[Any, Any]:
@@ -129,7 +157,7 @@ def to_embedding(values: Any) -> pb.Embedding:
         if packed := _serialize_float32(values):
             return pb.Embedding.FromString(packed)
         return pb.Embedding(values=values.tolist() if hasattr(values, "tolist") else values)
-    except (TypeError, ValueError) as error:
+    except (TypeError, ValueError, OverflowError) as error:
         hint = "pass images one by one, or use search_many or ingest"
         raise invalid_argument(f"a list must be an embedding, with floats only: {error}; {hint}") from None
 
@@ -232,10 +260,11 @@ def _encode(image: Any) -> bytes:
 
 def _read_file(path: str | os.PathLike[str]) -> bytes:
     try:
-        return Path(path).expanduser().read_bytes()
+        # `Path.expanduser` raises RuntimeError for a file name such as "~draft.jpg".
+        return Path(os.path.expanduser(path)).read_bytes()  # noqa: PTH111
     except FileNotFoundError:
         if str(path).startswith(("http://", "https://")):
-            raise invalid_argument(f"{path} is a URL; download the image and pass its bytes") from None
+            raise invalid_argument(f"{path} is a URL; download the image and pass its bytes, or use import_table") from None
         if str(path).startswith("data:"):
             raise invalid_argument(f"{str(path)[:40]}… is not a path; {_BASE64_HINT}") from None
         raise file_not_found_error(path) from None

@@ -132,6 +132,8 @@ class CollectionInfo:
     """The declared types of attributes."""
     index: IndexType = "auto"
     """The type of the vector indexes."""
+    tombstone_retention: timedelta = timedelta(days=7)
+    """How long the external version of a deleted image is remembered."""
     target_recall: float = 0.97
     """The recall@10 that the vector index is tuned for."""
     recalls: dict[str, float] = field(default_factory=dict, compare=False)
@@ -165,6 +167,7 @@ class CollectionInfo:
             languages=tuple(collection.languages),
             synonyms=tuple(tuple(map(str.strip, words.split(","))) for words in collection.synonyms),
             attribute_types=attribute_types_from_proto(collection.attribute_types),
+            tombstone_retention=collection.tombstone_retention.ToTimedelta() or CollectionInfo.tombstone_retention,
             target_recall=collection.target_recall or CollectionInfo.target_recall,
             recalls=dict(collection.recalls),
             memory_bytes=collection.memory_bytes if collection.HasField("memory_bytes") else None,

@@ -2,8 +2,8 @@
 
 The window is the bounded set of images that have been read but not yet acknowledged. The caller's thread reads the
 source while the window has room. A second thread looks up which images are already stored, and a third thread sends
-the rest. If the stream breaks, the unacknowledged images are resent on a new stream with the same request IDs, so
-each write takes effect once. The Rust client uses the same design.
+the rest: embeddings in batches, and image files one by one. If the stream breaks, the unacknowledged batches are resent
+on a new stream with the same request IDs, so each write takes effect once.
 """
 
 from __future__ import annotations
@@ -21,30 +21,30 @@ from google.protobuf.message import Message
 
 from omma import _images, _sources, errors
 from omma._boxes import stored_boxes
+from omma._ingest_batch import Entry, split_into_batches
 from omma._outage import (
     FATAL_REASONS,
     INITIAL_CONNECT_SECONDS,
     MAX_OUTAGE_SECONDS,
     RESPONSE_TIMEOUT,
     OutageTracker,
-    resend_delay,
+    is_outage,
 )
 from omma._progress import ProgressLine, format_ingest_progress
 from omma._proto import api_pb2 as pb
 from omma._session import Session
 from omma._settings import Settings
 from omma._sync._connection import Connection
-from omma._window import Entry, Window
+from omma._window import Window
 from omma.results import Failure, Report
 
 _Response = TypeVar("_Response", bound=Message)
 
 # The timeout of one lookup, in seconds.
 _LOOKUP_TIMEOUT = 40.0
-_LOOKUP_BATCH_SIZE = 250
 # The maximum number of lookups for an image that other clients keep changing.
 _MAX_LOOKUPS = 20
-
+RESUME_ADVICE = "Run ingest again to continue."
 _CONFLICT_MESSAGE = (
     "a different image is stored under this ID, possibly from another folder: prefix= keeps both, "
     "and replace=True replaces it"
@@ -70,6 +70,8 @@ class Ingest:
         reencode: bool = False,
         find_duplicates: bool = False,
         progress: bool | None,
+        connect_seconds: float = INITIAL_CONNECT_SECONDS,
+        abort_on_outage: bool = False,
     ) -> None:
         if not (attributes is None or callable(attributes)):
             raise errors.invalid_argument(f"attributes= must be a function of an ID: lambda id: {attributes!r:.60}")
@@ -79,6 +81,8 @@ class Ingest:
         self._session = session
         self._collection = collection
         self._server = settings.server
+        self._connect_seconds = connect_seconds
+        self._abort_on_outage = abort_on_outage
         self._source = _sources.open_source(source, ids)
         self._prefix = prefix
         self._attributes = attributes
@@ -122,17 +126,17 @@ class Ingest:
             # The name may be an alias. Resolve it once, so that repointing it cannot redirect the rest of the ingest.
             request = pb.GetCollectionRequest(collection=self._collection)
             response = self._call_with_retries(
-                "CollectionService/GetCollection", request, pb.GetCollectionResponse, INITIAL_CONNECT_SECONDS
+                "CollectionService/GetCollection", request, pb.GetCollectionResponse, self._connect_seconds
             )
             self._collection = response.collection.name
-            for item in self._source.items:
-                self._add(item)
+            for index, item in enumerate(self._source.items):
+                self._add(index, item)
                 self._progress.update(self._format_progress)
             with self._lock:
                 self._wait_until(self._window.is_empty)
         except (errors.OmmaError, KeyboardInterrupt) as error:
             if processed_count := self._report.processed:
-                error.add_note(f"{processed_count:,} images were processed before this. Run ingest again to continue.")
+                error.add_note(f"{processed_count:,} images were processed before this. {RESUME_ADVICE}")
             raise
         finally:
             self._report.seconds = time.monotonic() - started
@@ -164,33 +168,47 @@ class Ingest:
 
     # The caller's thread reads the source and fills the window.
 
-    def _add(self, item: _sources.Item) -> None:
+    def _add(self, index: int, item: _sources.Item) -> None:
         """Reads an item's image file into the window, or records a failure in the report."""
-        image_id = self._prefix + item.id
         try:
-            if item.error:
-                raise errors.invalid_argument(item.error, reason=item.reason)
-            extra_attributes = self._attributes(item.id) if self._attributes else None
-            named_embeddings = {"embeddings": item.embeddings} if item.embeddings else None
-            image = _images.new_image(image_id, item.content, named_embeddings, item.attributes, extra_attributes)
-            image.reencode = self._reencode
-            image.find_duplicates = self._find_duplicates
-            image.drop_content = self._drop_content and not image.content
+            entry = self._read(index, item)
         except ValueError as error:
             # InvalidArgumentError is a ValueError, too. protobuf raises a ValueError if an ID is not valid UTF-8.
-            return self._add_failure(image_id.encode(errors="replace").decode(), error)
+            return self._add_failure(index, (self._prefix + item.id).encode(errors="replace").decode(), error)
 
-        has_attributes = item.attributes is not None or self._attributes is not None
         with self._lock:
             # Once the window is full, wait until there is room for many images instead of waking up for each one.
             can_continue = self._window.has_room if self._window.has_room() else self._window.is_below_low_watermark
             self._wait_until(can_continue)
-            self._window.push(self._collection, image, has_attributes and self._replace_attributes)
+            self._window.push(entry)
             self._lookup_ready.notify()
 
-    def _add_failure(self, image_id: str, error: Exception) -> None:
+    def _read(self, index: int, item: _sources.Item) -> Entry:
+        if item.error:
+            raise errors.invalid_argument(item.error, reason=item.reason)
+
+        extra_attributes = self._attributes(item.id) if self._attributes else None
+        image = _images.new_image(
+            self._prefix + item.id,
+            item.content,
+            item.attributes,
+            extra_attributes,
+            embedding=item.embedding,
+            external_version=item.external_version,
+        )
+        has_file = image.HasField("content")
+        image.reencode = self._reencode
+        image.find_duplicates = self._find_duplicates
+        image.drop_content = self._drop_content and not has_file
+
+        replaces_attributes = self._replace_attributes and (item.attributes is not None or self._attributes is not None)
+        # A versioned row is the image's complete state. Merging would make the result depend on the order of delivery.
+        needs_lookup = not image.HasField("external_version") and (has_file or not replaces_attributes)
+        return Entry(image, index, replaces_attributes, needs_lookup)
+
+    def _add_failure(self, index: int, image_id: str, error: Exception) -> None:
         with self._lock:
-            self._report.failed.append(Failure._from_error(image_id, error))
+            self._report.failed.append(Failure._from_error(image_id, error, index))
 
     def _wait_until(self, condition: Callable[[], bool]) -> None:
         """Waits for `condition`, and cancels the stream if it stalls. The caller must hold the lock."""
@@ -210,24 +228,24 @@ class Ingest:
         self._window.remove(entry)
         if self._window.is_below_low_watermark():
             self._window_drained.notify()
-        if self._window.has_pending_lookup():
-            self._lookup_ready.notify()
+        self._lookup_ready.notify()
 
     # A second thread looks up which images are stored.
 
     def _look_up_images(self) -> None:
         while True:
             with self._lock:
-                self._lookup_ready.wait_for(lambda: self._error or self._window.has_pending_lookup())
+                while not self._error and (delay := self._window.lookup_delay()) != 0:
+                    self._lookup_ready.wait(delay)
                 if self._error:
                     return
-                entries = self._window.take_for_lookup(_LOOKUP_BATCH_SIZE)
+                entries = self._window.take_for_lookup()
             self._send_changed_images(entries)
 
     def _send_changed_images(self, entries: Sequence[Entry]) -> None:
         """Sends the images that are new or changed. Merges in stored attributes, unless `replace_attributes` is set."""
         try:
-            stored_images = self._look_up([entry.request.image.id for entry in entries])
+            stored_images = self._look_up([entry.image.id for entry in entries if entry.needs_lookup])
         except errors.InvalidArgumentError as error:
             if not any(field.field.startswith("ids") for field in error.fields):
                 raise
@@ -238,15 +256,19 @@ class Ingest:
                 return self._send_changed_images(entries[middle:])
 
             with self._lock:
-                self._add_failure(entries[0].request.image.id, error)
+                self._add_failure(entries[0].index, entries[0].image.id, error)
                 return self._remove(entries[0])
 
         unchanged: list[Entry] = []
         changed: list[Entry] = []
         conflicts: list[Entry] = []
         for entry in entries:
-            image = entry.request.image
-            stored = stored_images.get(entry.request.image.id)
+            if not entry.needs_lookup:
+                changed.append(entry)
+                continue
+
+            image = entry.image
+            stored = stored_images.get(image.id)
             has_same_content = bool(stored and image.content and blake3(image.content).digest() == stored.content_digest)
             # If the image was stored without a file and the server needs the file, uploading it is not an ID conflict.
             awaits_first_upload = stored and image.content and stored.needs_content and not stored.content_digest
@@ -254,7 +276,8 @@ class Ingest:
                 conflicts.append(entry)
                 continue
             if stored and not entry.replaces_attributes:
-                for name in set(stored.attributes) - set(image.attributes):
+                entry.merged_attributes = set(stored.attributes) - set(image.attributes)
+                for name in entry.merged_attributes:
                     image.attributes[name].CopyFrom(stored.attributes[name])
 
             # Make the write conditional, because another client may change the image after the lookup.
@@ -271,14 +294,15 @@ class Ingest:
         with self._lock:
             self._report.unchanged += len(unchanged)
             for entry in conflicts:
-                self._add_failure(entry.request.image.id, errors.invalid_argument(_CONFLICT_MESSAGE, reason="ID_CONFLICT"))
+                conflict = errors.invalid_argument(_CONFLICT_MESSAGE, reason="ID_CONFLICT")
+                self._add_failure(entry.index, entry.image.id, conflict)
             for entry in unchanged + conflicts:
                 self._remove(entry)
             if not self._window.unacknowledged:
                 self._last_response_at = time.monotonic()
 
-            for entry in changed:
-                self._window.send(entry)
+            for batch in split_into_batches(changed):
+                self._window.send(batch)
             self._send_queue_changed.notify_all()
 
     def _look_up(self, ids: Sequence[str]) -> Mapping[str, pb.Image]:
@@ -360,35 +384,43 @@ class Ingest:
                 while True:
                     if self._error or self._stream_id != stream_id:
                         return
-                    now = time.monotonic()
-                    request = self._window.next_request(now)
-                    if request:
+                    if request := self._window.next_request(self._collection):
                         break
-                    retry_at = self._window.next_retry_at()
-                    self._send_queue_changed.wait(None if retry_at is None else retry_at - now)
+                    self._send_queue_changed.wait(self._window.retry_delay())
             yield request
 
     def _handle_response(self, response: pb.IngestImagesResponse) -> None:
-        """Adds the outcome of an image to the report, or schedules a retry."""
+        """Adds the results of a batch to the report, or schedules a retry."""
         self._session.record(response.session_token)
-        error = errors.from_status(response.result.error)
         with self._lock:
             now = self._last_response_at = time.monotonic()
-            entry = self._window.unacknowledged.get(response.sequence)
-            if entry is None:
+            batch = self._window.unacknowledged.get(response.sequence)
+            if batch is None:
                 return
-            if error and error.reason == "IMAGE_CHANGED" and entry.lookup_count < _MAX_LOOKUPS:
-                self._window.look_up_again(entry)
-                return self._lookup_ready.notify()
-            if error:
-                entry.first_rejected_at = entry.first_rejected_at or now
-                delay = resend_delay(error, entry.rejection_count, now - entry.first_rejected_at)
-                if delay is not None:
-                    self._window.schedule_retry(entry, now + delay)
-                    return self._send_queue_changed.notify_all()
-                if error.reason in FATAL_REASONS:
-                    return self._abort(error)
-                self._add_failure(response.result.id, error)
-            else:
-                self._report._record_success(response.result)
-            self._remove(entry)
+
+            # All images stay in the window until the last retry, which could otherwise overwrite a later write.
+            batch.record(response.results)
+            if (delay := batch.next_retry_delay(now)) is not None:
+                self._window.schedule_retry(response.sequence, delay)
+                return self._send_queue_changed.notify_all()
+
+            del self._window.unacknowledged[response.sequence]
+            for entry, result in zip(batch.entries, batch.results, strict=True):
+                self._handle_result(entry, result)
+
+    def _handle_result(self, entry: Entry, result: pb.WriteResult) -> None:
+        """Adds the final result of a write to the report. The caller must hold the lock."""
+        error = errors.from_status(result.error)
+        if not error:
+            self._report._record_success(result)
+            return self._remove(entry)
+        if error.reason == "IMAGE_CHANGED" and entry.lookup_count < _MAX_LOOKUPS:
+            self._window.look_up_again(entry)
+            return self._lookup_ready.notify()
+        if error.reason in FATAL_REASONS:
+            error.add_note(f"The image {entry.image.id!r} failed.")
+            return self._abort(error)
+        if self._abort_on_outage and is_outage(error, has_file=entry.image.HasField("content")):
+            return self._abort(error)
+        self._add_failure(entry.index, entry.image.id, error)
+        self._remove(entry)

@@ -27,6 +27,7 @@ FATAL_REASONS = frozenset(
     {
         "DISK_FULL",
         "MEMORY_FULL",
+        "QUOTA_EXCEEDED",
         "UNAUTHENTICATED",
         "PERMISSION_DENIED",
         "COLLECTION_NOT_FOUND",
@@ -73,6 +74,11 @@ def resend_delay(error: errors.OmmaError, rejection_count: int, age: float) -> f
     base_delay = max(error.retry_after or 0, _MIN_RESEND_DELAY_SECONDS)
     delay = min(base_delay * 2 ** min(rejection_count, _MAX_DELAY_DOUBLINGS), _MAX_RESEND_DELAY_SECONDS)
     return delay if age + delay < RESPONSE_TIMEOUT else None
+
+
+def is_outage(error: errors.OmmaError, *, has_file: bool) -> bool:
+    """Whether a write failed because of the cluster's state. A timeout may instead be due to an expensive file."""
+    return _is_transient(error) and not (has_file and error.reason == "DEADLINE_EXCEEDED")
 
 
 def _is_transient(error: errors.OmmaError) -> bool:

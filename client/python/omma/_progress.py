@@ -16,6 +16,31 @@ def format_ingest_progress(report: Report, total: int | None, seconds: float) ->
     return f"{report.processed:,}{total_suffix} images, {report.processed / seconds:.0f}/s{failed}"
 
 
+class RowProgress:
+    """Counts and shows the rows of an import or an export. `count` starts with the rows of earlier runs."""
+
+    def __init__(self, enabled: bool | None, count: int, total: int | None) -> None:
+        self._line = ProgressLine(enabled)
+        self._initial_count = count
+        self._total = total
+        self.count = count
+        self.rejected = 0
+
+    def advance(self, count: int) -> None:
+        """Adds rows to the count."""
+        self.count += count
+        self._line.update(self._format)
+
+    def close(self) -> None:
+        """Clears the line."""
+        self._line.clear()
+
+    def _format(self, seconds: float) -> str:
+        total = f" of {self._total:,}" if self._total is not None else ""
+        rejected = f", {self.rejected:,} rejected" if self.rejected else ""
+        return f"{self.count:,}{total} rows, {(self.count - self._initial_count) / seconds:,.0f}/s{rejected}"
+
+
 class ProgressLine:
     """Shows progress in a single line, in terminals or in a notebook."""
 

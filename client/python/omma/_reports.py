@@ -12,13 +12,15 @@ from omma._relations import Duplicate
 from omma.errors import OmmaError
 
 _MAX_DISPLAYED_FAILURES = 10
-Effect: TypeAlias = Literal["created", "updated", "unchanged"]
-"""The effect of an upsert or an update. `unchanged` means that the same content and attributes were already stored."""
+Effect: TypeAlias = Literal["created", "updated", "unchanged", "stale"]
+"""The effect of an upsert or an update. `unchanged` means that the same content and attributes were already stored.
+`stale` means that the write was ignored, because the ID already has the same or a greater external version."""
 
 EFFECTS: Mapping[int, Effect] = {
     pb.WRITE_EFFECT_CREATED: "created",
     pb.WRITE_EFFECT_UPDATED: "updated",
     pb.WRITE_EFFECT_UNCHANGED: "unchanged",
+    pb.WRITE_EFFECT_STALE: "stale",
 }
 
 
@@ -39,6 +41,16 @@ class WriteResult:
 
 
 @dataclass(frozen=True)
+class DeleteResult:
+    """The result of `delete_versioned`."""
+
+    deleted: int
+    """Number of images that existed and were deleted."""
+    stale: int
+    """Number of deletions that were ignored, because the ID already has the same or a greater external version."""
+
+
+@dataclass(frozen=True)
 class Failure:
     """An image that `ingest` could not store, or `update_many` could not change."""
 
@@ -47,16 +59,18 @@ class Failure:
     """A stable identifier, such as `INVALID_IMAGE`: see `omma.errors`."""
     message: str
     """What went wrong, and what to do."""
+    index: int | None = None
+    """For `ingest`: the position of the image in the source, starting at 0."""
 
     def __str__(self) -> str:
         printable = "".join(char if char.isprintable() else "\N{REPLACEMENT CHARACTER}" for char in self.id)
         return f"{printable}: {self.message} [{self.reason}]"
 
     @staticmethod
-    def _from_error(id: str, error: Exception) -> Failure:
+    def _from_error(id: str, error: Exception, index: int | None = None) -> Failure:
         if not isinstance(error, OmmaError):
-            return Failure(id, "INVALID_ARGUMENT", str(error))
-        return Failure(id, error.reason, f"{error.message}: {error.advice}" if error.advice else error.message)
+            return Failure(id, "INVALID_ARGUMENT", str(error), index)
+        return Failure(id, error.reason, f"{error.message}: {error.advice}" if error.advice else error.message, index)
 
 
 @dataclass
@@ -68,6 +82,8 @@ class Report:
     """Number of images whose file or attributes changed."""
     unchanged: int = 0
     """Number of images that were already stored."""
+    stale: int = 0
+    """Number of writes that were ignored, because the ID already has the same or a greater external version."""
     failed: list[Failure] = field(default_factory=list)
     """Images that could not be stored."""
     skipped: int = 0
@@ -86,11 +102,13 @@ class Report:
 
     @property
     def processed(self) -> int:
-        """Number of images that were stored, unchanged or failed."""
-        return self.created + self.updated + self.unchanged + len(self.failed)
+        """Number of images that were stored, unchanged, stale or failed."""
+        return self.created + self.updated + self.unchanged + self.stale + len(self.failed)
 
     def __repr__(self) -> str:
         counts = f"{self.created:,} new, {self.updated:,} updated, {self.unchanged:,} unchanged, {len(self.failed):,} failed"
+        if self.stale:
+            counts += f", {self.stale:,} stale"
         if self.duplicates:
             counts += f", {len(self.duplicates):,} with copies or similar shots"
         if self.duplicates_incomplete:
@@ -110,11 +128,12 @@ class Report:
 
     def _record_success(self, result: pb.WriteResult) -> None:
         """Counts a successful write."""
-        outcome = WriteResult._from_proto(result)
-        setattr(self, outcome.effect, getattr(self, outcome.effect) + 1)
-        self.dropped_fields.update(result.dropped_fields)
+        effect = EFFECTS[result.effect]
+        setattr(self, effect, getattr(self, effect) + 1)
+        if result.dropped_fields:
+            self.dropped_fields.update(result.dropped_fields)
         if result.warnings:
             self.warnings[result.id] = list(result.warnings)
-        self.duplicates_incomplete += outcome.incomplete
-        if outcome.duplicates:
-            self.duplicates[result.id] = outcome.duplicates
+        self.duplicates_incomplete += result.duplicates_incomplete
+        if result.duplicates:
+            self.duplicates[result.id] = [*map(Duplicate._from_proto, result.duplicates)]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import struct
 import threading
+from typing import Any
 
 from omma._proto import api_pb2 as pb
 
@@ -21,6 +22,13 @@ class Session:
         self._lock = threading.Lock()
         self._log_index_by_group: dict[int, int] = {}
         self._opaque_tokens: list[bytes] = []
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Session, (), [token.value for token in self.tokens()]
+
+    def __setstate__(self, tokens: list[bytes]) -> None:
+        for value in tokens:
+            self.record(pb.SessionToken(value=value))
 
     def record(self, token: pb.SessionToken) -> None:
         """Adds the token of a write."""

@@ -1,4 +1,4 @@
-"""Reads the sources of an ingest: folders, files, tables, Parquet files, datasets and iterables."""
+"""Reads the sources of an ingest: folders, files, tables, datasets and iterables."""
 
 from __future__ import annotations
 
@@ -38,17 +38,20 @@ Source: TypeAlias = str | os.PathLike[str] | Table | Array | Iterable[_Entry]
 - a folder: all images in it and its subfolders. The ID of an image is its path in the folder;
 - an iterable of paths, which are also the IDs, `(id, image)`, `(id, image, attributes)`, or dicts;
 - a matrix of floats with an embedding in each row. The IDs come from `ids=`, and default to the row numbers;
-- a pandas DataFrame or a Hugging Face dataset;
-- the path of a `.parquet` file, or an iterable of such paths. Requires pyarrow. Files are read as tables in which
-  `embeddings` is a struct. For an iterable, default IDs include the path: `part-1.parquet#0`.
+- a pandas DataFrame or a Hugging Face dataset.
 
 Dicts, tables and datasets need a column `image`, `path`, `file`, `filename` or `embedding`. The column `id` has
 the ID; if it is missing, the ID is the path or the row number. All other columns become attributes, except for a
 column `embeddings` that holds dicts and a column `boxes` that holds lists of rectangles: see
-`CollectionWrites.upsert`."""
+`CollectionWrites.upsert`. A column `external_version` has each row's version.
+
+To store an image together with its precomputed embedding, use the columns `image` and `embedding`. Beside an
+`embedding`, the columns `path`, `file` and `filename` are ordinary attributes. The attributes of a tuple may also have
+the keys `embedding`, `embeddings`, `boxes` and `external_version`."""
 
 _IMAGE_COLUMNS = ("image", "embedding", "path", "file", "filename")
 _TABLE_EXTENSIONS = (".csv", ".tsv", ".json", ".jsonl", ".xlsx")
+_IMPORT_ADVICE = "use import_table for Parquet files, Arrow data and dicts of columns"
 
 
 @dataclass(frozen=True)
@@ -63,8 +66,9 @@ class Item:
     """Why the image cannot be read, if that is already known."""
     reason: str | None = None
     """The reason code of `error`."""
-    embeddings: Mapping[str, Any] | None = None
-    """Embeddings by field name. Kept separately because the source may also have an attribute named `embeddings`."""
+    embedding: Any = None
+    """The precomputed embedding of `content`."""
+    external_version: Any = None
 
 
 @dataclass
@@ -82,29 +86,28 @@ class Items:
 
 def open_source(source: Any, ids: Iterable[str | int] | None = None) -> Items:
     """Opens a source. `ids` names the rows of a matrix. Raises InvalidArgumentError for unsupported sources."""
+    if isinstance(source, Items):
+        return source
+    if _is_parquet(source) or (type(source).__module__.startswith(("pyarrow", "polars")) and hasattr(source, "schema")):
+        raise invalid_argument(_IMPORT_ADVICE)
     if (matrix := to_embedding_matrix(source)) is not None:
         return _read_matrix(matrix, range(len(matrix)) if ids is None else ids)
     if ids is not None:
         raise invalid_argument("ids= is for the rows of a matrix; a table has them in its column id")
     if isinstance(source, (str, os.PathLike)):
         path = Path(source).expanduser()
-        if path.is_dir() and _is_parquet(path):
-            # Spark and pyarrow write a table as a folder of Parquet files. If the folder has no such files, open the
-            # literal path `*.parquet`, which raises a "file not found" error.
-            return open_source(sorted(path.glob("*.parquet")) or path / "*.parquet")
         if path.is_dir():
             return _read_folder(path)
         if path.suffix.lower() in _TABLE_EXTENSIONS:
             raise invalid_argument(
                 f"{path} is a table; read it first, for example with pandas.read_csv, and pass the DataFrame"
             )
-        if path.is_file() and _is_parquet(path):
-            return _read_parquet(path)
         if path.is_file():
             return Items([Item(path.name, path)], total=1, has_derived_ids=True)
         if "://" in str(source):
             raise invalid_argument(
-                f"{source} is not a folder of this machine; the command `omma index` reads buckets and URLs"
+                f"{source} is not a folder of this machine; the command `omma index` reads buckets and URLs",
+                advice=_IMPORT_ADVICE,
             )
         raise file_not_found_error(
             source, "for a pattern, pass the paths: Path('.').glob(…)" if "*" in str(source) else None
@@ -120,13 +123,10 @@ def open_source(source: Any, ids: Iterable[str | int] | None = None) -> Items:
         hint = (
             "its items()" if isinstance(source, Mapping) else "a folder, a table, or an iterable; `upsert` stores one image"
         )
-        raise invalid_argument(f"cannot ingest an object of type {type(source).__name__}; pass {hint}")
+        raise invalid_argument(f"cannot ingest an object of type {type(source).__name__}; pass {hint}; {_IMPORT_ADVICE}")
 
     total = len(source) if hasattr(source, "__len__") else None
-    if isinstance(source, (list, tuple, set)) and any(map(_is_parquet, source)):
-        # Counting the rows also detects an unreadable file before the first image is sent.
-        total = sum(_read_parquet(entry).total or 0 if _is_parquet(entry) else 1 for entry in source)
-    return Items(_read_entries(source), total)
+    return Items((_to_item(row_number, entry) for row_number, entry in enumerate(source)), total)
 
 
 def _read_matrix(matrix: Any, ids: Iterable[str | int]) -> Items:
@@ -136,23 +136,17 @@ def _read_matrix(matrix: Any, ids: Iterable[str | int]) -> Items:
     return Items((new_item(row_number, id, matrix[row_number]) for row_number, id in enumerate(all_ids)), len(matrix))
 
 
-def _read_entries(entries: Iterable[Any]) -> Iterator[Item]:
-    for row_number, entry in enumerate(entries):
-        if _is_parquet(entry):
-            # Include the path in default IDs, so that they do not depend on the arbitrary order of a glob.
-            yield from _read_parquet(entry, f"{Path(entry).as_posix()}#").items
-        else:
-            yield _to_item(row_number, entry)
-
-
 def _to_item(row_number: int, entry: Any) -> Item:
+    if _is_parquet(entry):
+        raise invalid_argument(_IMPORT_ADVICE)
+
     match entry:
         case str() | os.PathLike():
             return Item(Path(entry).as_posix(), entry)
         case (image_id, content):
             return new_item(row_number, image_id, content)
         case (image_id, content, attributes) if attributes is None or hasattr(attributes, "keys"):
-            return new_item(row_number, image_id, content, {} if attributes is None else attributes)
+            return _extract_options(new_item(row_number, image_id, content, {} if attributes is None else attributes))
         case Mapping():
             return _row_to_item(row_number, entry)
 
@@ -160,7 +154,7 @@ def _to_item(row_number: int, entry: Any) -> Item:
     raise invalid_argument(f"entry {row_number} of the source is of type {type(entry).__name__}, but must be {expected}")
 
 
-def new_item(row_number: int | str, image_id: Any, content: Any, attributes: Mapping[str, Any] | None = None) -> Item:
+def new_item(row_number: int, image_id: Any, content: Any, attributes: Mapping[str, Any] | None = None) -> Item:
     """Creates an item with a string ID. If the ID is invalid, the item has an error and is identified by `row_number`."""
     if is_missing(image_id):
         return Item(f"entry {row_number}", content=None, error="it has no ID")
@@ -177,12 +171,24 @@ def _is_vector(value: Any) -> bool:
     return getattr(value, "ndim", 0) > 0
 
 
-def _row_to_item(row_number: int | str, row: Mapping[Any, Any], image_column: str | None = None) -> Item:
+def _extract_options(item: Item) -> Item:
+    """Moves the external version and the embedding out of an item's attributes."""
+    if item.attributes is None or not ("external_version" in item.attributes or "embedding" in item.attributes):
+        return item
+
+    attributes = dict(item.attributes)
+    version = attributes.pop("external_version", None)
+    embedding = attributes.pop("embedding") if _is_vector(attributes.get("embedding")) else None
+    return replace(
+        item, attributes=attributes, embedding=embedding, external_version=None if is_missing(version) else version
+    )
+
+
+def _row_to_item(row_number: int, row: Mapping[Any, Any], image_column: str | None = None) -> Item:
     column = image_column or next((name for name in _IMAGE_COLUMNS if not is_missing(row.get(name))), None)
     if column is None and extract_embeddings(row):
-        return new_item(
-            row_number, row.get("id", row_number), None, {name: value for name, value in row.items() if name != "id"}
-        )
+        attributes = {name: value for name, value in row.items() if name != "id"}
+        return _extract_options(new_item(row_number, row.get("id", row_number), None, attributes))
     if column is None:
         return Item(
             str(row.get("id", row_number)), content=None, error=f"no image in the columns {', '.join(_IMAGE_COLUMNS)}"
@@ -192,11 +198,10 @@ def _row_to_item(row_number: int | str, row: Mapping[Any, Any], image_column: st
     path = content.get("path") if isinstance(content, Mapping) else content
     default_id = path if isinstance(path, (str, os.PathLike)) else row_number
     attributes = {name: value for name, value in row.items() if name not in ("id", column)}
-    item = new_item(row_number, row.get("id", default_id), content, attributes)
+    item = _extract_options(new_item(row_number, row.get("id", default_id), content, attributes))
     # Such a vector would silently be stored as a list of numbers.
-    if _is_vector(attributes.get("embedding")) or _is_vector(attributes.get("embeddings")):
-        advice = "put supplied embeddings in the column `embeddings`, as a dict or struct by field name"
-        return replace(item, error=f"it has an image and an embedding; {advice}")
+    if _is_vector(attributes.get("embeddings")):
+        return replace(item, error="the column `embeddings` needs a dict by field name; put one vector in `embedding`")
 
     try:
         return replace(item, content=to_embedding(content)) if column == "embedding" else item
@@ -222,29 +227,6 @@ def _is_parquet(entry: Any) -> bool:
     return isinstance(entry, (str, os.PathLike)) and extension(os.fspath(entry)) == "parquet"
 
 
-def _read_parquet(path: str | os.PathLike[str], id_prefix: str = "") -> Items:
-    from omma import _parquet
-
-    total, columns, image_columns = _parquet.read_row_count_and_columns(path)
-    image_column = image_columns[0] if image_columns and not {*columns} & {"image", "embedding"} else None
-    if len({*columns}) < len(columns):
-        raise invalid_argument(f"{path} has several columns with one name: {', '.join(columns)}")
-    if not (image_column or {*columns} & {*_IMAGE_COLUMNS, "embeddings"}):
-        raise invalid_argument(f"{path} needs one of the columns {', '.join(_IMAGE_COLUMNS)}; it has {', '.join(columns)}")
-
-    def items() -> Iterator[Item]:
-        for row_number, (row, attributes, embeddings) in enumerate(_parquet.read_rows(path)):
-            if embeddings:
-                row["embeddings"] = embeddings
-            item = _row_to_item(f"{id_prefix}{row_number}", row, image_column)
-            # `_row_to_item` has put the embeddings among the attributes. Clear that entry, because they are passed
-            # separately. Then add the columns that the file's metadata explicitly marks as attributes.
-            attributes = {**(item.attributes or {}), **({"embeddings": None} if embeddings else {}), **attributes}
-            yield replace(item, attributes=attributes, embeddings=embeddings)
-
-    return Items(items(), total)
-
-
 def _read_dataset(dataset: Any) -> Items:
     """Reads a Hugging Face dataset without decoding its images. Converts integer class labels to class names."""
     features = dataset.features or {}
@@ -267,6 +249,8 @@ def _read_dataset(dataset: Any) -> Items:
 def _read_folder(root: Path) -> Items:
     listing = list_folder(root)
     if not listing.images and not listing.unreadable:
+        if any(root.rglob("*.parquet")):
+            raise invalid_argument(f"the folder {root} has no images; {_IMPORT_ADVICE}")
         warnings.warn(f"the folder {root} has no images", stacklevel=2)
 
     failures = [

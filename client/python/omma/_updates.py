@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
+from omma._filters import Filter, to_filter_keeping_empty
 from omma._proto import api_pb2 as pb
 from omma._reports import Failure, Report
 from omma._sources import new_item
 from omma._tables import with_id_column
-from omma._values import attributes_to_proto, is_missing, to_string_list
+from omma._values import attributes_to_proto, check_external_version, is_missing, to_string_list
 from omma.errors import invalid_argument
 
 _MAX_BATCH_UPDATES = 1000
 # Stays below the server's limit of 4 MiB.
 _MAX_BATCH_BYTES = 3 << 20
+_MAX_BATCH_CONDITION_BYTES = 256 << 10
 
 
 def attribute_update_fields(attributes: Mapping[str, Any] | None, remove: str | Iterable[str]) -> dict[str, Any]:
@@ -32,7 +34,12 @@ def _names_without_value(attributes: Mapping[Any, Any]) -> list[str]:
     return [str(name) for name, value in attributes.items() if is_missing(value)]
 
 
-def read_updates(source: Any, remove_missing: bool, report: Report) -> Iterator[pb.AttributeUpdate]:
+def read_updates(
+    source: Any,
+    remove_missing: bool,
+    condition: Filter | Callable[[str, Mapping[str, Any]], Filter | None] | None,
+    report: Report,
+) -> Iterator[pb.AttributeUpdate]:
     """Yields an update for each row of an `update_many` source. Invalid and empty rows are recorded in `report`."""
     for row_number, row in enumerate(_rows(source)):
         if not (isinstance(row, (tuple, list)) and len(row) == 2 and hasattr(row[1], "items")):
@@ -41,17 +48,29 @@ def read_updates(source: Any, remove_missing: bool, report: Report) -> Iterator[
             )
 
         item = new_item(row_number, row[0], content=None)
-        attributes = row[1]
+        row_condition = to_filter_keeping_empty(condition(item.id, row[1]) if callable(condition) else condition)
         try:
             if item.error:
                 raise invalid_argument(item.error)
-            remove = _names_without_value(attributes) if remove_missing else []
-            if (values := attributes_to_proto(attributes)) or remove:
-                yield pb.AttributeUpdate(id=item.id, set=values, remove=remove)
+            update = _row_to_update(item.id, row[1], remove_missing, row_condition)
+            if update.set or update.remove or update.HasField("external_version"):
+                yield update
             else:
                 report.unchanged += 1
         except ValueError as error:
             report.failed.append(Failure._from_error(item.id.encode(errors="replace").decode(), error))
+
+
+def _row_to_update(id: str, row: Mapping[str, Any], remove_missing: bool, condition: pb.Filter | None) -> pb.AttributeUpdate:
+    attributes = dict(row.items())
+    version = attributes.pop("external_version", None)
+    return pb.AttributeUpdate(
+        id=id,
+        set=attributes_to_proto(attributes),
+        remove=_names_without_value(attributes) if remove_missing else [],
+        condition=condition,
+        external_version=None if is_missing(version) else check_external_version(version),
+    )
 
 
 def _rows(source: Any) -> Iterable[Any]:
@@ -74,18 +93,21 @@ def _rows(source: Any) -> Iterable[Any]:
 
 
 def split_into_batches(updates: Iterable[pb.AttributeUpdate]) -> Iterator[list[pb.AttributeUpdate]]:
-    """Splits updates into batches that fit into one request. A repeated ID starts a new batch, so that updates to the
-    same image are applied in order.
-    """
-    batch: dict[str, pb.AttributeUpdate] = {}
-    size = 0
+    """Splits updates into batches that fit into one request."""
+    batch: list[pb.AttributeUpdate] = []
+    total_bytes = condition_bytes = 0
     for update in updates:
-        if batch and (update.id in batch or len(batch) == _MAX_BATCH_UPDATES or size + update.ByteSize() > _MAX_BATCH_BYTES):
-            yield [*batch.values()]
-            batch = {}
-            size = 0
-        batch[update.id] = update
-        size += update.ByteSize()
+        size = update.ByteSize()
+        condition_size = update.condition.ByteSize()
+        is_too_large = total_bytes + size > _MAX_BATCH_BYTES or condition_bytes + condition_size > _MAX_BATCH_CONDITION_BYTES
+        if batch and (is_too_large or len(batch) == _MAX_BATCH_UPDATES):
+            yield batch
+            batch = []
+            total_bytes = condition_bytes = 0
+
+        batch.append(update)
+        total_bytes += size
+        condition_bytes += condition_size
 
     if batch:
-        yield [*batch.values()]
+        yield batch

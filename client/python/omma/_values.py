@@ -9,6 +9,8 @@ from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Any, TypeAlias
 
+from google.protobuf.duration_pb2 import Duration
+
 from omma._proto import api_pb2 as pb
 from omma.errors import invalid_argument
 
@@ -61,6 +63,29 @@ def check_positive_int(name: str, value: Any, maximum: int) -> int:
     if value not in range(1, maximum + 1):
         raise invalid_argument(f"{name} must be a number from 1 to {maximum}, not {value!r:.60}")
     return int(value)
+
+
+def check_external_version(value: Any) -> int:
+    """Returns an integer from 0 to 2**63 - 1. Raises InvalidArgumentError for other values."""
+    if type(value).__module__ == "numpy":
+        value = _from_numpy(value)
+    # pandas turns integers into floats if one of them is missing, which rounds large ones.
+    if isinstance(value, float) and value.is_integer() and value < _MAX_EXACT_INTEGER:
+        value = int(value)
+    if isinstance(value, bool) or not isinstance(value, int) or not 0 <= value < _INT64_RANGE.stop:
+        raise invalid_argument(f"an external version must be an integer from 0 to 2**63 - 1, not {value!r:.60}")
+    return value
+
+
+def duration_to_proto(name: str, value: Any) -> Duration | None:
+    """Converts a timedelta, and returns None unchanged. Raises InvalidArgumentError for other types."""
+    if value is None:
+        return None
+    if not isinstance(value, timedelta):
+        raise invalid_argument(f"{name} must be a timedelta, not {value!r:.60}")
+    duration = Duration()
+    duration.FromTimedelta(value)
+    return duration
 
 
 def value_to_proto(name: str, value: Any) -> pb.AttributeValue:

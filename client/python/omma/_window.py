@@ -3,55 +3,48 @@
 from __future__ import annotations
 
 import heapq
+import time
 from collections import deque
-from dataclasses import dataclass
+from collections.abc import Callable
 
+from omma._ingest_batch import MAX_BATCH_IMAGES, Batch, Entry
 from omma._proto import api_pb2 as pb
-from omma._settings import new_request_id
 
-_MAX_IMAGES = 256
+_MAX_IMAGES = 4 * MAX_BATCH_IMAGES
+_MAX_UNBATCHED_IMAGES = 256
 _MAX_BYTES = 32 << 20
-# Approximate size of IDs, attributes and framing.
-_OVERHEAD_BYTES = 512
-
-_FLOAT32_BYTES = 4
-
-
-@dataclass
-class Entry:
-    """An image to store."""
-
-    request: pb.IngestImagesRequest
-    replaces_attributes: bool
-    """Whether to drop the attributes of a stored image with the same ID."""
-    size_bytes: int
-    supplied_attributes: frozenset[str] = frozenset()
-    """The names of the attributes that the caller supplied, as opposed to those merged from the stored image."""
-    lookup_count: int = 1
-    rejection_count: int = 0
-    first_rejected_at: float | None = None
-    """When the server rejected the image for the first time."""
+# How long a partial batch waits for more images, in seconds.
+_MAX_LINGER = 0.1
+# A source that yields nothing for this many seconds is assumed to have nothing ready.
+_SOURCE_PAUSE = 0.005
 
 
 class Window:
     """A bounded set of in-flight images.
 
     An image passes through these steps: `push` adds it, `take_for_lookup` hands it out to check whether it is already
-    stored, `send` queues it, `next_request` hands it to the stream, and `remove` frees its space. Times are in seconds.
+    stored, `send` queues its batch, `next_request` hands the batch to the stream, and `remove` frees the image's space.
+    Writes to the same ID take these steps one after another, so that the last one wins. Times are in seconds.
     """
 
-    def __init__(self, max_images: int = _MAX_IMAGES, max_bytes: int = _MAX_BYTES) -> None:
+    def __init__(
+        self, max_images: int = _MAX_IMAGES, max_bytes: int = _MAX_BYTES, clock: Callable[[], float] = time.monotonic
+    ) -> None:
         self._max_images = max_images
         self._max_bytes = max_bytes
+        self._clock = clock
         self._image_count = 0
         self._bytes = 0
-        self._last_sequence = 0
-        self._lookup_queue: deque[Entry] = deque()
+        self._last_changed_at = 0.0
 
-        # The IDs of the images between `take_for_lookup` and `remove`.
-        self._in_flight_ids: set[str] = set()
-        self.unacknowledged: dict[int, Entry] = {}
-        """Queued and sent images that await a response, by sequence number."""
+        # Images with distinct IDs, and the times at which they were queued.
+        self._lookup_queue: deque[tuple[Entry, float]] = deque()
+        # For each ID in the window, the images that wait for an earlier write to that ID.
+        self._waiting_by_id: dict[str, list[Entry]] = {}
+
+        self._last_sequence = 0
+        self.unacknowledged: dict[int, Batch] = {}
+        """Queued and sent batches that await a response, by sequence number."""
         self._send_queue: deque[int] = deque()
         # A min-heap of (time when the retry is due, sequence number).
         self._retry_queue: list[tuple[float, int]] = []
@@ -68,81 +61,95 @@ class Window:
         """Whether at least a quarter of the window is free. Refilling it in bursts is cheaper than one image at a time."""
         return self._image_count <= self._max_images * 3 // 4 and self._bytes <= self._max_bytes * 3 // 4
 
-    def push(self, collection: str, image: pb.NewImage, replaces_attributes: bool = False) -> None:
+    def push(self, entry: Entry) -> None:
         """Adds an image that was read."""
-        self._last_sequence += 1
-        request = pb.IngestImagesRequest(
-            collection=collection, sequence=self._last_sequence, image=image, request_id=new_request_id()
-        )
-        size_bytes = len(image.content) + _FLOAT32_BYTES * len(image.embedding.values) + _OVERHEAD_BYTES
-        self._lookup_queue.append(Entry(request, replaces_attributes, size_bytes, frozenset(image.attributes)))
+        min_bytes = 0 if entry.is_batchable else self._max_bytes // _MAX_UNBATCHED_IMAGES
+        entry.reserved_bytes = max(entry.image.ByteSize(), min_bytes)
         self._image_count += 1
-        self._bytes += size_bytes
+        self._bytes += entry.reserved_bytes
+        self._last_changed_at = self._clock()
 
-    def has_pending_lookup(self) -> bool:
-        """Whether `take_for_lookup` returns any images."""
-        return bool(self._lookup_queue) and self._lookup_queue[0].request.image.id not in self._in_flight_ids
+        if entry.image.id in self._waiting_by_id:
+            self._waiting_by_id[entry.image.id].append(entry)
+        else:
+            self._waiting_by_id[entry.image.id] = []
+            self._lookup_queue.append((entry, self._last_changed_at))
 
-    def take_for_lookup(self, max_images: int) -> list[Entry]:
-        """Returns the next images to look up. Writes to the same ID are serialized, so that the last one wins."""
-        entries: list[Entry] = []
-        while self.has_pending_lookup() and len(entries) < max_images:
-            entries.append(self._lookup_queue.popleft())
-            self._in_flight_ids.add(entries[-1].request.image.id)
-        return entries
+    def lookup_delay(self) -> float | None:
+        """Returns how long to wait for more images before `take_for_lookup`. None means until the window changes.
 
-    def send(self, entry: Entry) -> None:
-        """Adds an image to the send queue."""
-        self.unacknowledged[entry.request.sequence] = entry
-        self._send_queue.append(entry.request.sequence)
+        As in Nagle's algorithm, images accumulate while others are in flight. A single image never waits for an idle
+        server, and a busy server receives full batches.
+        """
+        if not self._lookup_queue:
+            return None
 
-    def next_request(self, now: float) -> pb.IngestImagesRequest | None:
+        oldest, queued_at = self._lookup_queue[0]
+        in_flight_count = len(self._waiting_by_id) - len(self._lookup_queue)
+        is_only_id = len(self._waiting_by_id) == 1
+        if is_only_id or not oldest.is_batchable or len(self._lookup_queue) >= MAX_BATCH_IMAGES:
+            return 0
+        if in_flight_count >= MAX_BATCH_IMAGES:
+            return None
+
+        due_at = queued_at + _MAX_LINGER
+        if not in_flight_count:
+            due_at = min(due_at, self._last_changed_at + _SOURCE_PAUSE)
+        return max(0, due_at - self._clock())
+
+    def take_for_lookup(self) -> list[Entry]:
+        """Returns the next images to look up, at most one batch of them."""
+        count = min(len(self._lookup_queue), MAX_BATCH_IMAGES)
+        return [self._lookup_queue.popleft()[0] for _ in range(count)]
+
+    def send(self, batch: Batch) -> None:
+        """Adds a batch to the send queue."""
+        self._last_sequence += 1
+        self.unacknowledged[self._last_sequence] = batch
+        self._send_queue.append(self._last_sequence)
+
+    def next_request(self, collection: str) -> pb.IngestImagesRequest | None:
         """Removes and returns the next request to send; None if nothing is due."""
-        while self._retry_queue and self._retry_queue[0][0] <= now:
+        while self._retry_queue and self._retry_queue[0][0] <= self._clock():
             self._send_queue.append(heapq.heappop(self._retry_queue)[1])
         while self._send_queue:
-            # The queue may contain a stale entry if the server responded twice for one image.
-            if entry := self.unacknowledged.get(self._send_queue.popleft()):
-                return entry.request
+            sequence = self._send_queue.popleft()
+            # The queue may contain a finished batch if the server responded twice for it.
+            if batch := self.unacknowledged.get(sequence):
+                images = [entry.image for entry in batch.entries]
+                return pb.IngestImagesRequest(
+                    collection=collection, sequence=sequence, images=images, request_id=batch.request_id
+                )
         return None
 
-    def next_retry_at(self) -> float | None:
-        """When the next retry is due; None if no image waits for one."""
-        return self._retry_queue[0][0] if self._retry_queue else None
+    def retry_delay(self) -> float | None:
+        """Returns the time until the next retry is due; None if no batch waits for one."""
+        return self._retry_queue[0][0] - self._clock() if self._retry_queue else None
 
-    def schedule_retry(self, entry: Entry, time: float) -> None:
-        """Schedules a retry of an image that the server rejected."""
-        entry.rejection_count += 1
-        heapq.heappush(self._retry_queue, (time, entry.request.sequence))
+    def schedule_retry(self, sequence: int, delay: float) -> None:
+        """Schedules a retry of a batch of which the server rejected some images."""
+        heapq.heappush(self._retry_queue, (self._clock() + delay, sequence))
 
     def look_up_again(self, entry: Entry) -> None:
-        """Requeues an image for lookup, because another client has changed the stored image since the last lookup.
-
-        The image goes to the front of the queue, so that it still precedes later writes to the same ID.
-        """
-        request = entry.request
-        image = entry.request.image
-        del self.unacknowledged[request.sequence]
-        self._in_flight_ids.remove(image.id)
-
-        # Remove the attributes that the previous lookup copied from the stored image, because they may be outdated.
-        for name in set(image.attributes) - entry.supplied_attributes:
-            del image.attributes[name]
-
-        self._last_sequence += 1
-        request.sequence = self._last_sequence
-        request.request_id = new_request_id()
+        """Requeues an image for lookup, because another client has changed the stored image since the last lookup."""
+        for name in entry.merged_attributes:
+            del entry.image.attributes[name]
+        entry.merged_attributes = ()
         entry.lookup_count += 1
-        self._lookup_queue.appendleft(entry)
+        self._lookup_queue.append((entry, self._clock()))
 
     def remove(self, entry: Entry) -> None:
-        """Removes an image that is done."""
-        self.unacknowledged.pop(entry.request.sequence, None)
-        self._in_flight_ids.remove(entry.request.image.id)
+        """Removes an image that is done, and queues the next write to its ID."""
         self._image_count -= 1
-        self._bytes -= entry.size_bytes
+        self._bytes -= entry.reserved_bytes
+        self._last_changed_at = self._clock()
+
+        if waiting := self._waiting_by_id[entry.image.id]:
+            self._lookup_queue.append((waiting.pop(0), self._last_changed_at))
+        else:
+            del self._waiting_by_id[entry.image.id]
 
     def requeue_all(self) -> None:
-        """Queues all unacknowledged images in their original order, for a new stream. They keep their request IDs."""
+        """Queues all unacknowledged batches in their original order, for a new stream. They keep their request IDs."""
         self._send_queue = deque(sorted(self.unacknowledged))
         self._retry_queue = []

@@ -153,7 +153,9 @@ class OmmaError(Exception):
         self.fields = fields
         self.retry_after = retry_after
         self.metadata = metadata or {}
-        self.advice = advice or _ADVICE.get(self.reason) or _ADVICE.get(code)
+        # The message about a precomputed embedding that does not match its image already says what to do.
+        default_advice = None if "similarity" in self.metadata else _ADVICE.get(self.reason) or _ADVICE.get(code)
+        self.advice = advice or default_advice
 
     def __str__(self) -> str:
         fields = "".join(f"; {f.field} {f.description}" for f in self.fields if f.field not in self.message)
@@ -170,8 +172,11 @@ class InvalidArgumentError(OmmaError, ValueError):
     - `UNSUPPORTED_IMAGE`: the format of the image is not supported.
     - `IMAGE_TOO_LARGE`: the image has too many bytes or pixels.
     - `MESSAGE_TOO_LARGE`: the request or its response has too many bytes.
-    - `INVALID_EMBEDDING`: the embedding has the wrong dimension, or only zeros.
+    - `INVALID_EMBEDDING`: the embedding has the wrong dimension or only zeros, or does not match its image.
+    - `DATABASE_NOT_READABLE`: a migration cannot read from Qdrant or PostgreSQL.
     - `FILE_NOT_FOUND`, `FILE_NOT_READABLE`: there is no file at the path, or it cannot be read.
+    - `DOWNLOAD_FAILED`: `import_table` could not download the image of a row.
+    - `TOO_MANY_REJECTED_ROWS`: `import_table` has rejected more rows than `max_rejected` allows.
     - `ID_CONFLICT`: `ingest` skipped a file because a different image is already stored under its ID.
     """
 
@@ -201,7 +206,8 @@ class PreconditionError(OmmaError):
     """The request is valid, but the current state of the cluster does not allow it.
 
     - `NO_ENCODER`: no model can encode the input, for example because none supports text.
-    - `VECTOR_SPACE_MISMATCH`: the collection's embeddings come from a different model, or are supplied by clients.
+    - `VECTOR_SPACE_MISMATCH`: the collection's embeddings come from a different model, or are supplied by clients;
+      or a precomputed embedding comes from a different model than the field's.
     - `NOT_CALIBRATED`: `min_relevance` requires a model with calibrated scores.
     - `IMAGE_CHANGED`: another client has written the image since it was read. See `CollectionWrites.upsert_if`.
     - `CONDITION_NOT_MET`: the image does not match the `condition` of an update.
@@ -282,7 +288,7 @@ def invalid_argument(message: str, *, reason: str | None = None, advice: str | N
 
 def file_not_found_error(path: object, advice: str | None = None) -> InvalidArgumentError:
     """Creates the error for a missing path. It includes the working directory, which is often unexpected in notebooks."""
-    location = "" if Path(str(path)).is_absolute() else f" in the folder {Path.cwd()}"
+    location = "" if Path(str(path)).is_absolute() or "://" in str(path) else f" in the folder {Path.cwd()}"
     return invalid_argument(f"{str(path)!r} does not exist{location}", reason=FILE_NOT_FOUND, advice=advice)
 
 

@@ -12,6 +12,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, SupportsIndex, TypeVar, overload
 
 from omma._boxes import Box, box_from_proto
+from omma._bulk.report import ImportReport
 from omma._evaluation import Evaluation
 from omma._explanations import Explanation, SearchStep, TermScore
 from omma._facets import FacetCounts, FacetRange, Total
@@ -20,7 +21,7 @@ from omma._learning import Event, LearnResult, ProjectionMethod, RankingMetrics,
 from omma._matrices import Classification, Embeddings
 from omma._proto import api_pb2 as pb
 from omma._relations import Duplicate, DuplicateCount, DuplicateGroup, DuplicateImage, DuplicateKind, Relation
-from omma._reports import Effect, Failure, Report, WriteResult
+from omma._reports import DeleteResult, Effect, Failure, Report, WriteResult
 from omma._tables import BASE_NAMESPACE, to_frame
 from omma._texts import TextLine, TextMatch
 from omma._values import Value, attributes_from_proto, to_datetime
@@ -39,6 +40,7 @@ __all__ = [
     "Box",
     "Classification",
     "CollectionInfo",
+    "DeleteResult",
     "Duplicate",
     "DuplicateCount",
     "DuplicateGroup",
@@ -58,6 +60,7 @@ __all__ = [
     "Hits",
     "Image",
     "Images",
+    "ImportReport",
     "IndexType",
     "Job",
     "LearnResult",
@@ -193,6 +196,8 @@ class Image(_Displayable):
     """The values of computed fields other than vectors, such as `tags` and `map.x`. They can be used in filters."""
     lines: tuple[TextLine, ...] = field(default=(), repr=False)
     """The lines of text that OCR recognized."""
+    external_version: int | None = field(default=None, repr=False)
+    """The version of the latest write that had one. See `CollectionWrites.upsert`."""
 
     @property
     def embedding(self) -> Sequence[float] | None:
@@ -228,6 +233,7 @@ class Image(_Displayable):
             file_attributes=attributes_from_proto(image.file_attributes),
             fields=attributes_from_proto(image.fields),
             lines=tuple(map(TextLine._from_proto, image.lines)),
+            external_version=image.external_version if image.HasField("external_version") else None,
         )
 
 

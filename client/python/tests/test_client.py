@@ -136,7 +136,7 @@ def test_facet_and_order_warn_about_unknown_attributes(photos: omma.Collection) 
     assert photos.get("a").attributes == {"odd name": 1, "price": 5}
     with pytest.warns(UserWarning, match="no image has an attribute 'prize'"):
         assert photos.facet("prize") == []
-    with pytest.warns(UserWarning, match="no image has an attribute 'prize' to order by"):
+    with pytest.warns(UserWarning, match="no image has an attribute 'prize'"):
         assert photos.page(order_by="-prize") == []
 
 
@@ -236,7 +236,7 @@ def test_filters_warn_about_unknown_attributes(photos: omma.Collection) -> None:
         lambda: photos.search(draw(1), filter="colur = 'red'"),
         lambda: photos.search_many([{"image_id": "a"}, {"image": draw(1), "filter": {"colur": "red"}}]),
         lambda: photos.count("colur = 'red'"),
-        lambda: photos.page("colur = 'red'", order_by="price"),
+        lambda: photos.page("colur = 'red'", order_by="color"),
         lambda: [*photos.list("colur = 'red'")],
         lambda: photos.delete(filter="colur = 'red'"),
         lambda: photos.facet("colur"),

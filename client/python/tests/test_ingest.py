@@ -19,11 +19,12 @@ import pytest
 
 import omma
 from omma import _folders, _ingest, _outage, _server, errors
+from omma._ingest_batch import Batch
 from omma._program import find_binary
 from omma._proto import api_pb2 as pb
 from omma._session import Session
 from omma._settings import Settings
-from omma._window import Entry, Window
+from omma._window import Window
 from tests.drawing import draw, jpeg
 
 
@@ -52,9 +53,9 @@ def test_unchanged_files_are_only_uploaded_for_reencoding(
     sent: list[bool] = []
     send = Window.send
 
-    def record(window: Window, entry: Entry) -> None:
-        sent.append(entry.request.image.reencode)
-        send(window, entry)
+    def record(window: Window, batch: Batch) -> None:
+        sent.extend(entry.image.reencode for entry in batch.entries)
+        send(window, batch)
 
     assert photos.ingest(folder).created == 12
     monkeypatch.setattr(Window, "send", record)
@@ -179,6 +180,7 @@ def test_report_has_one_line_per_failure(photos: omma.Collection) -> None:
     report = photos.ingest([*source[:9], *bad[:2], *source[9:], *bad[2:]])
     assert (report.created, {failure.id for failure in report.failed}) == (20, {entry[0] for entry in bad})
     assert len(str(report).splitlines()) == 5
+    assert {failure.index for failure in report.failed} == {9, 10, 22, 23}
 
 
 def test_slow_source_does_not_delay_earlier_images(photos: omma.Collection) -> None:
@@ -244,7 +246,8 @@ def start_server(tmp_path: Path) -> Iterator[Callable[[], tuple[str, subprocess.
 
 def test_ingest_survives_server_restart(start_server: Callable[[], tuple[str, subprocess.Popen[bytes]]]) -> None:
     address, server = start_server()
-    total = 800
+    # The first half is larger than the window, so the server is killed with batches in flight.
+    total = 2400
 
     def kill_and_restart() -> None:
         server.kill()
@@ -305,34 +308,6 @@ def test_ingest_resumes_after_client_crash(start_server: Callable[[], tuple[str,
         assert images.facet("hundred") == [(hundred, 100) for hundred in range(8)]
 
 
-def image(id: str, size: int = 1) -> pb.NewImage:
-    return pb.NewImage(id=id, content=b"x" * size)
-
-
-def test_window_is_bounded_but_accepts_one_large_image() -> None:
-    window = Window(2, 10_000)
-    window.push("c", image("large", 20_000))
-    assert not window.has_room()
-
-    window.remove(*window.take_for_lookup(9))
-    assert window.is_empty() and window.has_room()
-    window.push("c", image("a"))
-    assert window.has_room()
-
-    window.push("c", image("b"))
-    assert not window.has_room()
-
-
-def test_images_with_the_same_id_wait_for_each_other() -> None:
-    window = Window()
-    for id in ("a", "a", "b"):
-        window.push("c", image(id))
-    (first,) = window.take_for_lookup(9)
-    assert not window.has_pending_lookup()
-    window.remove(first)
-    assert [entry.request.image.id for entry in window.take_for_lookup(9)] == ["a", "b"]
-
-
 def test_last_write_to_an_id_wins(photos: omma.Collection) -> None:
     photos.upsert("a", draw(2))
     report = photos.ingest([("a", draw(1)), ("a", draw(2))])
@@ -341,25 +316,23 @@ def test_last_write_to_an_id_wins(photos: omma.Collection) -> None:
 
 
 class FlakyServer:
-    """A fake connection that rejects each image once per status code, and ends each stream after 50 responses."""
-
-    rejections = ("UNAVAILABLE", "DEADLINE_EXCEEDED")
+    """A fake connection that stores each batch in three attempts, and ends each stream after five responses."""
 
     def __init__(self) -> None:
-        self.sent: dict[str, list[str]] = {}
+        self.attempts: dict[str, list[list[str]]] = {}
 
     def call(self, _method: str, _request: Any, response_type: Any, **_: Any) -> Any:
         return response_type()
 
     def stream(self, _method: str, requests: Iterator[pb.IngestImagesRequest], _type: Any) -> Iterator[Any]:
-        for request in itertools.islice(requests, 50):
-            ids = self.sent.setdefault(request.image.id, [])
-            ids.append(request.request_id)
-            result = pb.WriteResult(id=request.image.id, effect=pb.WRITE_EFFECT_CREATED)
-            if len(ids) <= len(self.rejections):
-                code = grpc.StatusCode[self.rejections[len(ids) - 1]].value[0]
-                result.error.CopyFrom(pb.Status(code=code))
-            yield pb.IngestImagesResponse(sequence=request.sequence, result=result)
+        for request in itertools.islice(requests, 5):
+            attempts = self.attempts.setdefault(request.request_id, [])
+            attempts.append([image.id for image in request.images])
+            status = grpc.StatusCode.UNAVAILABLE if len(attempts) == 1 else grpc.StatusCode.DEADLINE_EXCEEDED
+            created = pb.WriteResult(effect=pb.WRITE_EFFECT_CREATED)
+            rejected = pb.WriteResult(error=pb.Status(code=status.value[0]))
+            results = [created if int(id) % 3 == len(attempts) % 3 else rejected for id in attempts[-1]]
+            yield pb.IngestImagesResponse(sequence=request.sequence, results=results)
 
     def pause(self, delay: float) -> None:
         time.sleep(delay)
@@ -370,16 +343,16 @@ class FlakyServer:
 
 def test_retries_keep_their_request_id() -> None:
     settings = Settings.create("127.0.0.1:1", None, None, 1, "any")
-    source = [(str(number), [1.0]) for number in range(40)]
+    source = [(str(number), [1.0]) for number in range(600)]
     ingest = _ingest.Ingest(
         settings, Session(), "c", source, prefix="", attributes=None, replace_attributes=False, progress=False
     )
     server = FlakyServer()
     ingest._connection = server  # type: ignore[assignment]
     report = ingest.run()
-    assert (report.created, report.failed) == (40, [])
-    assert all(len(ids) == 3 and len({*ids}) == 1 for ids in server.sent.values())
-    assert len({ids[0] for ids in server.sent.values()}) == 40
+    assert (report.created, report.failed) == (600, [])
+    assert all(ids == attempts[0] for attempts in server.attempts.values() for ids in attempts)
+    assert sum(len(attempts[0]) for attempts in server.attempts.values()) == 600
 
 
 def test_rejection_backoff_grows_and_expires() -> None:

@@ -45,10 +45,10 @@ def test_learned_projection_removes_within_class_variance(db: omma.Client, tmp_p
 
     embedding = collection.get("3", embeddings=True).embeddings["default"]
     assert {hit["kind"] for hit in collection.search(embedding=embedding)} == {3}
-    with pytest.warns(UserWarning, match="the file lacks .*: learned"):
+    with pytest.warns(UserWarning, match="the export lacks .*: learned"):
         collection.to_parquet(tmp_path / "all.parquet")
 
-    report = collection.ingest(tmp_path / "all.parquet")
+    report = collection.import_table(tmp_path / "all.parquet")
     assert (report.processed, report.failed) == (200, [])
 
     hits = collection.recommend(["1", "11", "2"], ["21"], k=6)

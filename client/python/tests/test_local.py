@@ -117,17 +117,18 @@ def test_crashed_server_is_restarted(tmp_path: Path, caplog: pytest.LogCaptureFi
         address = db.address
 
         def source() -> Iterator[tuple[str, list[float], dict[str, int]]]:
-            for number in range(900):
-                if number in (300, 600):
+            for number in range(6000):
+                # The kills are more than an ingest window apart, so the server must restart between them.
+                if number in (2000, 5000):
                     kill(db)
-                yield str(number), [1.0, number / 900], {"hundred": number // 100}
+                yield str(number), [1.0, number / 6000], {"thousand": number // 1000}
 
         report = images.ingest(source())
-        assert (report.created, report.updated, report.failed) == (900, 0, [])
-        assert images.facet("hundred") == [(hundred, 100) for hundred in range(9)]
+        assert (report.created, report.updated, report.failed) == (6000, 0, [])
+        assert images.facet("thousand") == [(thousand, 1000) for thousand in range(6)]
 
         kill(db)
-        assert images.count() == 900 and db.address == address
+        assert images.count() == 6000 and db.address == address
         assert caplog.text.count("the server exited and is being restarted: it was killed") == 3
     with pytest.raises(errors.UnavailableError, match=r"was stopped.*SERVER_STOPPED.*call omma.local again"):
         images.count()

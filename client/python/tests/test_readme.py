@@ -12,7 +12,7 @@ from tests.drawing import draw, jpeg
 def test_readme_examples_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     text = (Path(__file__).resolve().parents[1] / "README.md").read_text()
     blocks = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
-    assert len(blocks) == 17
+    assert len(blocks) == 18
 
     monkeypatch.chdir(tmp_path)
     (tmp_path / "Pictures").mkdir()

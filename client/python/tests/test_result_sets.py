@@ -67,7 +67,7 @@ def test_declared_types_and_number_lists_survive_parquet(db: omma.Client, shop: 
     assert shop.info().attribute_types == {"price": float, "added": datetime}
     shop.to_parquet(tmp_path / "shop.parquet")
     copy = db.collection("result-sets-copy", create=True, dimension=2)
-    copy.ingest(tmp_path / "shop.parquet")
+    copy.import_table(tmp_path / "shop.parquet")
 
     image = copy.get("a")
     assert repr([image["price"], image["sizes"]]) == "[10.0, [38, 38.5]]"
@@ -76,7 +76,7 @@ def test_declared_types_and_number_lists_survive_parquet(db: omma.Client, shop: 
 
 
 def test_a_misplaced_embedding_does_not_become_a_number_list(shop: omma.Collection) -> None:
-    [failure] = shop.ingest([{"id": "x", "image": b"x", "embedding": [1.0, 0.0]}]).failed
+    [failure] = shop.ingest([{"id": "x", "image": b"x", "embeddings": [1.0, 0.0]}]).failed
     assert "`embeddings`" in str(failure)
 
 

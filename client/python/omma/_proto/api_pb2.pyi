@@ -88,6 +88,7 @@ class WriteEffect(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     WRITE_EFFECT_CREATED: _ClassVar[WriteEffect]
     WRITE_EFFECT_UPDATED: _ClassVar[WriteEffect]
     WRITE_EFFECT_UNCHANGED: _ClassVar[WriteEffect]
+    WRITE_EFFECT_STALE: _ClassVar[WriteEffect]
 
 class Period(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -262,6 +263,7 @@ WRITE_EFFECT_UNSPECIFIED: WriteEffect
 WRITE_EFFECT_CREATED: WriteEffect
 WRITE_EFFECT_UPDATED: WriteEffect
 WRITE_EFFECT_UNCHANGED: WriteEffect
+WRITE_EFFECT_STALE: WriteEffect
 PERIOD_UNSPECIFIED: Period
 PERIOD_DAY: Period
 PERIOD_MONTH: Period
@@ -391,7 +393,7 @@ class StringList(_message.Message):
     def __init__(self, values: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Image(_message.Message):
-    __slots__ = ("id", "attributes", "content_digest", "embeddings", "thumbnail", "create_time", "etag", "fields", "needs_content", "file_attributes", "rename_token", "lines")
+    __slots__ = ("id", "attributes", "content_digest", "embeddings", "thumbnail", "create_time", "etag", "fields", "needs_content", "file_attributes", "rename_token", "lines", "external_version")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -432,6 +434,7 @@ class Image(_message.Message):
     FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     RENAME_TOKEN_FIELD_NUMBER: _ClassVar[int]
     LINES_FIELD_NUMBER: _ClassVar[int]
+    EXTERNAL_VERSION_FIELD_NUMBER: _ClassVar[int]
     id: str
     attributes: _containers.MessageMap[str, AttributeValue]
     content_digest: bytes
@@ -444,7 +447,8 @@ class Image(_message.Message):
     file_attributes: _containers.MessageMap[str, AttributeValue]
     rename_token: bytes
     lines: _containers.RepeatedCompositeFieldContainer[TextLine]
-    def __init__(self, id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., content_digest: _Optional[bytes] = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., thumbnail: _Optional[bytes] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., etag: _Optional[str] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., needs_content: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., rename_token: _Optional[bytes] = ..., lines: _Optional[_Iterable[_Union[TextLine, _Mapping]]] = ...) -> None: ...
+    external_version: int
+    def __init__(self, id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., content_digest: _Optional[bytes] = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., thumbnail: _Optional[bytes] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., etag: _Optional[str] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., needs_content: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., rename_token: _Optional[bytes] = ..., lines: _Optional[_Iterable[_Union[TextLine, _Mapping]]] = ..., external_version: _Optional[int] = ...) -> None: ...
 
 class TextLine(_message.Message):
     __slots__ = ("text", "box")
@@ -917,7 +921,7 @@ class Relation(_message.Message):
     def __init__(self, kind: _Optional[_Union[DuplicateKind, str]] = ..., is_whole: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., transform: _Optional[_Iterable[float]] = ..., differences: _Optional[_Iterable[_Union[Difference, str]]] = ..., is_edited: bool = ..., other_is_edited: bool = ...) -> None: ...
 
 class Collection(_message.Message):
-    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "digest", "thumbnail_bytes", "fields", "default_field", "keep_gps", "memory_bytes", "embedding_field", "tenant", "text_attributes", "target_recall", "recalls", "index", "languages", "synonyms", "attribute_types")
+    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "digest", "thumbnail_bytes", "fields", "default_field", "keep_gps", "memory_bytes", "embedding_field", "tenant", "text_attributes", "target_recall", "recalls", "index", "languages", "synonyms", "attribute_types", "tombstone_retention")
     class RecallsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -949,6 +953,7 @@ class Collection(_message.Message):
     LANGUAGES_FIELD_NUMBER: _ClassVar[int]
     SYNONYMS_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTE_TYPES_FIELD_NUMBER: _ClassVar[int]
+    TOMBSTONE_RETENTION_FIELD_NUMBER: _ClassVar[int]
     name: str
     uid: int
     vector_space: VectorSpace
@@ -973,7 +978,8 @@ class Collection(_message.Message):
     languages: _containers.RepeatedScalarFieldContainer[str]
     synonyms: _containers.RepeatedScalarFieldContainer[str]
     attribute_types: _containers.RepeatedCompositeFieldContainer[AttributeDeclaration]
-    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., memory_bytes: _Optional[int] = ..., embedding_field: _Optional[str] = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., recalls: _Optional[_Mapping[str, float]] = ..., index: _Optional[_Union[IndexType, str]] = ..., languages: _Optional[_Iterable[str]] = ..., synonyms: _Optional[_Iterable[str]] = ..., attribute_types: _Optional[_Iterable[_Union[AttributeDeclaration, _Mapping]]] = ...) -> None: ...
+    tombstone_retention: _duration_pb2.Duration
+    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., memory_bytes: _Optional[int] = ..., embedding_field: _Optional[str] = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., recalls: _Optional[_Mapping[str, float]] = ..., index: _Optional[_Union[IndexType, str]] = ..., languages: _Optional[_Iterable[str]] = ..., synonyms: _Optional[_Iterable[str]] = ..., attribute_types: _Optional[_Iterable[_Union[AttributeDeclaration, _Mapping]]] = ..., tombstone_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class AttributeDeclaration(_message.Message):
     __slots__ = ("attribute", "type")
@@ -984,7 +990,7 @@ class AttributeDeclaration(_message.Message):
     def __init__(self, attribute: _Optional[str] = ..., type: _Optional[_Union[AttributeType, str]] = ...) -> None: ...
 
 class CreateCollectionRequest(_message.Message):
-    __slots__ = ("collection", "vector_space", "request_id", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "fields", "keep_gps", "tenant", "text_attributes", "target_recall", "index", "languages", "synonyms", "attribute_types")
+    __slots__ = ("collection", "vector_space", "request_id", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "fields", "keep_gps", "tenant", "text_attributes", "target_recall", "index", "languages", "synonyms", "attribute_types", "tombstone_retention")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1001,6 +1007,7 @@ class CreateCollectionRequest(_message.Message):
     LANGUAGES_FIELD_NUMBER: _ClassVar[int]
     SYNONYMS_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTE_TYPES_FIELD_NUMBER: _ClassVar[int]
+    TOMBSTONE_RETENTION_FIELD_NUMBER: _ClassVar[int]
     collection: str
     vector_space: VectorSpace
     request_id: str
@@ -1017,7 +1024,8 @@ class CreateCollectionRequest(_message.Message):
     languages: _containers.RepeatedScalarFieldContainer[str]
     synonyms: _containers.RepeatedScalarFieldContainer[str]
     attribute_types: _containers.RepeatedCompositeFieldContainer[AttributeDeclaration]
-    def __init__(self, collection: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., index: _Optional[_Union[IndexType, str]] = ..., languages: _Optional[_Iterable[str]] = ..., synonyms: _Optional[_Iterable[str]] = ..., attribute_types: _Optional[_Iterable[_Union[AttributeDeclaration, _Mapping]]] = ...) -> None: ...
+    tombstone_retention: _duration_pb2.Duration
+    def __init__(self, collection: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., index: _Optional[_Union[IndexType, str]] = ..., languages: _Optional[_Iterable[str]] = ..., synonyms: _Optional[_Iterable[str]] = ..., attribute_types: _Optional[_Iterable[_Union[AttributeDeclaration, _Mapping]]] = ..., tombstone_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class CreateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -1066,7 +1074,7 @@ class DeleteCollectionResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class UpdateCollectionRequest(_message.Message):
-    __slots__ = ("collection", "expiry_attribute", "image_url", "request_id", "default_field", "keep_gps", "tenant", "text_attributes", "clear_text_attributes", "target_recall", "languages", "synonyms", "clear_synonyms", "attribute_types", "clear_attribute_types")
+    __slots__ = ("collection", "expiry_attribute", "image_url", "request_id", "default_field", "keep_gps", "tenant", "text_attributes", "clear_text_attributes", "target_recall", "languages", "synonyms", "clear_synonyms", "attribute_types", "clear_attribute_types", "tombstone_retention")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     EXPIRY_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     IMAGE_URL_FIELD_NUMBER: _ClassVar[int]
@@ -1082,6 +1090,7 @@ class UpdateCollectionRequest(_message.Message):
     CLEAR_SYNONYMS_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTE_TYPES_FIELD_NUMBER: _ClassVar[int]
     CLEAR_ATTRIBUTE_TYPES_FIELD_NUMBER: _ClassVar[int]
+    TOMBSTONE_RETENTION_FIELD_NUMBER: _ClassVar[int]
     collection: str
     expiry_attribute: str
     image_url: str
@@ -1097,7 +1106,8 @@ class UpdateCollectionRequest(_message.Message):
     clear_synonyms: bool
     attribute_types: _containers.RepeatedCompositeFieldContainer[AttributeDeclaration]
     clear_attribute_types: bool
-    def __init__(self, collection: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., image_url: _Optional[str] = ..., request_id: _Optional[str] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., clear_text_attributes: bool = ..., target_recall: _Optional[float] = ..., languages: _Optional[_Iterable[str]] = ..., synonyms: _Optional[_Iterable[str]] = ..., clear_synonyms: bool = ..., attribute_types: _Optional[_Iterable[_Union[AttributeDeclaration, _Mapping]]] = ..., clear_attribute_types: bool = ...) -> None: ...
+    tombstone_retention: _duration_pb2.Duration
+    def __init__(self, collection: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., image_url: _Optional[str] = ..., request_id: _Optional[str] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., clear_text_attributes: bool = ..., target_recall: _Optional[float] = ..., languages: _Optional[_Iterable[str]] = ..., synonyms: _Optional[_Iterable[str]] = ..., clear_synonyms: bool = ..., attribute_types: _Optional[_Iterable[_Union[AttributeDeclaration, _Mapping]]] = ..., clear_attribute_types: bool = ..., tombstone_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class UpdateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -1283,7 +1293,7 @@ class DeleteAliasResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class NewImage(_message.Message):
-    __slots__ = ("id", "content", "embedding", "attributes", "reencode", "if_match", "if_absent", "embeddings", "update_mask", "file_attributes", "find_duplicates", "boxes", "rename_token", "drop_content")
+    __slots__ = ("id", "content", "embedding", "attributes", "reencode", "if_match", "if_absent", "embeddings", "update_mask", "file_attributes", "find_duplicates", "boxes", "rename_token", "drop_content", "external_version")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1319,6 +1329,7 @@ class NewImage(_message.Message):
     BOXES_FIELD_NUMBER: _ClassVar[int]
     RENAME_TOKEN_FIELD_NUMBER: _ClassVar[int]
     DROP_CONTENT_FIELD_NUMBER: _ClassVar[int]
+    EXTERNAL_VERSION_FIELD_NUMBER: _ClassVar[int]
     id: str
     content: bytes
     embedding: Embedding
@@ -1333,7 +1344,8 @@ class NewImage(_message.Message):
     boxes: _containers.RepeatedCompositeFieldContainer[BoundingBox]
     rename_token: bytes
     drop_content: bool
-    def __init__(self, id: _Optional[str] = ..., content: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., update_mask: _Optional[_Iterable[str]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., find_duplicates: bool = ..., boxes: _Optional[_Iterable[_Union[BoundingBox, _Mapping]]] = ..., rename_token: _Optional[bytes] = ..., drop_content: bool = ...) -> None: ...
+    external_version: int
+    def __init__(self, id: _Optional[str] = ..., content: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., update_mask: _Optional[_Iterable[str]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., find_duplicates: bool = ..., boxes: _Optional[_Iterable[_Union[BoundingBox, _Mapping]]] = ..., rename_token: _Optional[bytes] = ..., drop_content: bool = ..., external_version: _Optional[int] = ...) -> None: ...
 
 class WriteResult(_message.Message):
     __slots__ = ("id", "effect", "error", "duplicates", "dropped_fields", "duplicates_incomplete", "warnings")
@@ -1372,33 +1384,33 @@ class UpsertImagesResponse(_message.Message):
     def __init__(self, results: _Optional[_Iterable[_Union[WriteResult, _Mapping]]] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
 
 class IngestImagesRequest(_message.Message):
-    __slots__ = ("collection", "sequence", "image", "request_id", "collection_uid")
+    __slots__ = ("collection", "sequence", "images", "request_id", "collection_uid")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
-    IMAGE_FIELD_NUMBER: _ClassVar[int]
+    IMAGES_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
     collection: str
     sequence: int
-    image: NewImage
+    images: _containers.RepeatedCompositeFieldContainer[NewImage]
     request_id: str
     collection_uid: int
-    def __init__(self, collection: _Optional[str] = ..., sequence: _Optional[int] = ..., image: _Optional[_Union[NewImage, _Mapping]] = ..., request_id: _Optional[str] = ..., collection_uid: _Optional[int] = ...) -> None: ...
+    def __init__(self, collection: _Optional[str] = ..., sequence: _Optional[int] = ..., images: _Optional[_Iterable[_Union[NewImage, _Mapping]]] = ..., request_id: _Optional[str] = ..., collection_uid: _Optional[int] = ...) -> None: ...
 
 class IngestImagesResponse(_message.Message):
-    __slots__ = ("sequence", "result", "session_token", "collection_uid")
+    __slots__ = ("sequence", "results", "session_token", "collection_uid")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
-    RESULT_FIELD_NUMBER: _ClassVar[int]
+    RESULTS_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKEN_FIELD_NUMBER: _ClassVar[int]
     COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
     sequence: int
-    result: WriteResult
+    results: _containers.RepeatedCompositeFieldContainer[WriteResult]
     session_token: SessionToken
     collection_uid: int
-    def __init__(self, sequence: _Optional[int] = ..., result: _Optional[_Union[WriteResult, _Mapping]] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ..., collection_uid: _Optional[int] = ...) -> None: ...
+    def __init__(self, sequence: _Optional[int] = ..., results: _Optional[_Iterable[_Union[WriteResult, _Mapping]]] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ..., collection_uid: _Optional[int] = ...) -> None: ...
 
 class AttributeUpdate(_message.Message):
-    __slots__ = ("id", "set", "remove", "remove_others", "if_match", "condition", "file_attributes")
+    __slots__ = ("id", "set", "remove", "remove_others", "if_match", "condition", "file_attributes", "external_version")
     class SetEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1420,6 +1432,7 @@ class AttributeUpdate(_message.Message):
     IF_MATCH_FIELD_NUMBER: _ClassVar[int]
     CONDITION_FIELD_NUMBER: _ClassVar[int]
     FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    EXTERNAL_VERSION_FIELD_NUMBER: _ClassVar[int]
     id: str
     set: _containers.MessageMap[str, AttributeValue]
     remove: _containers.RepeatedScalarFieldContainer[str]
@@ -1427,7 +1440,8 @@ class AttributeUpdate(_message.Message):
     if_match: str
     condition: Filter
     file_attributes: _containers.MessageMap[str, AttributeValue]
-    def __init__(self, id: _Optional[str] = ..., set: _Optional[_Mapping[str, AttributeValue]] = ..., remove: _Optional[_Iterable[str]] = ..., remove_others: bool = ..., if_match: _Optional[str] = ..., condition: _Optional[_Union[Filter, _Mapping]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ...) -> None: ...
+    external_version: int
+    def __init__(self, id: _Optional[str] = ..., set: _Optional[_Mapping[str, AttributeValue]] = ..., remove: _Optional[_Iterable[str]] = ..., remove_others: bool = ..., if_match: _Optional[str] = ..., condition: _Optional[_Union[Filter, _Mapping]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., external_version: _Optional[int] = ...) -> None: ...
 
 class UpdateAttributesRequest(_message.Message):
     __slots__ = ("collection", "updates", "request_id", "collection_uid")
@@ -1544,7 +1558,7 @@ class BatchGetImagesResponse(_message.Message):
     def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ..., remaining_ids: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class DeleteImagesRequest(_message.Message):
-    __slots__ = ("collection", "ids", "request_id", "collection_uid", "if_match")
+    __slots__ = ("collection", "ids", "request_id", "collection_uid", "if_match", "external_versions")
     class IfMatchEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1552,27 +1566,38 @@ class DeleteImagesRequest(_message.Message):
         key: str
         value: str
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    class ExternalVersionsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     IDS_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
     IF_MATCH_FIELD_NUMBER: _ClassVar[int]
+    EXTERNAL_VERSIONS_FIELD_NUMBER: _ClassVar[int]
     collection: str
     ids: _containers.RepeatedScalarFieldContainer[str]
     request_id: str
     collection_uid: int
     if_match: _containers.ScalarMap[str, str]
-    def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., request_id: _Optional[str] = ..., collection_uid: _Optional[int] = ..., if_match: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    external_versions: _containers.ScalarMap[str, int]
+    def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., request_id: _Optional[str] = ..., collection_uid: _Optional[int] = ..., if_match: _Optional[_Mapping[str, str]] = ..., external_versions: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class DeleteImagesResponse(_message.Message):
-    __slots__ = ("deleted_count", "session_token", "collection_uid")
+    __slots__ = ("deleted_count", "session_token", "collection_uid", "stale_count")
     DELETED_COUNT_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKEN_FIELD_NUMBER: _ClassVar[int]
     COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
+    STALE_COUNT_FIELD_NUMBER: _ClassVar[int]
     deleted_count: int
     session_token: SessionToken
     collection_uid: int
-    def __init__(self, deleted_count: _Optional[int] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ..., collection_uid: _Optional[int] = ...) -> None: ...
+    stale_count: int
+    def __init__(self, deleted_count: _Optional[int] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ..., collection_uid: _Optional[int] = ..., stale_count: _Optional[int] = ...) -> None: ...
 
 class ListImagesRequest(_message.Message):
     __slots__ = ("collection", "filter", "id_prefix", "order", "page_size", "page_token", "include_embeddings", "include_thumbnail", "consistency", "session_tokens")

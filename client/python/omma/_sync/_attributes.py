@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import time
 import warnings
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from omma import _updates
@@ -15,7 +15,7 @@ from omma._proto import api_pb2 as pb
 from omma._reports import EFFECTS
 from omma._settings import new_request_id
 from omma._sources import Table
-from omma._values import check_string
+from omma._values import check_external_version, check_string
 from omma._sync._base import CollectionBase, warn_about_filter
 from omma.errors import OmmaError, from_status, invalid_argument
 from omma.results import Effect, Failure, Report
@@ -37,16 +37,18 @@ class CollectionAttributes(CollectionBase):
         remove_others: bool = False,
         if_match: str | None = None,
         condition: Filter | None = None,
+        external_version: int | None = None,
     ) -> Effect:
-        """Sets attributes of one image: `update_attributes("a.jpg", {"price": 9.5})`. Returns `updated` or `unchanged`.
+        """Sets attributes of one image: `update_attributes("a.jpg", {"price": 9.5})`.
 
         - `remove`: the names of attributes to remove.
         - `remove_others`: remove all attributes that are not in `attributes`.
         - `if_match`: update the image only if its `Image.etag` still has this value.
         - `condition`: update the image only if it matches this filter, such as `revision < 7`.
+        - `external_version`: see `CollectionWrites.upsert`. It is checked before `if_match` and `condition`.
 
-        Raises NotFoundError if there is no such image, and PreconditionError with the reason `IMAGE_CHANGED` or
-        `CONDITION_NOT_MET`.
+        Returns `updated`, `unchanged` or `stale`. Raises NotFoundError if there is no such image, and PreconditionError
+        with the reason `IMAGE_CHANGED` or `CONDITION_NOT_MET`.
         """
         if if_match == "":
             raise invalid_argument("if_match= is empty, which would make the update unconditional")
@@ -56,6 +58,7 @@ class CollectionAttributes(CollectionBase):
             remove_others=remove_others,
             if_match=None if if_match is None else check_string("if_match=", if_match),
             condition=to_filter_keeping_empty(condition),
+            external_version=None if external_version is None else check_external_version(external_version),
             **_updates.attribute_update_fields(attributes, remove),
         )
         [result] = self._update([update])
@@ -68,6 +71,7 @@ class CollectionAttributes(CollectionBase):
         source: Table | pandas.Series[Any] | Mapping[str, Mapping[str, Any]] | Iterable[tuple[str, Mapping[str, Any]]],
         *,
         remove_missing: bool = False,
+        condition: Filter | Callable[[str, Mapping[str, Any]], Filter | None] | None = None,
     ) -> Report:
         """Sets attributes of any number of images.
 
@@ -77,14 +81,17 @@ class CollectionAttributes(CollectionBase):
         - `source`: one of the following:
           a DataFrame with the IDs in its index or in a column `id`, and a column for each attribute;
           a Series that is indexed by ID and named after the attribute;
-          a dict from IDs to dicts of attributes; or an iterable of `(id, attributes)` pairs.
+          a dict from IDs to dicts of attributes; or an iterable of `(id, attributes)` pairs. Updates of the same ID are
+          applied in order. The column or key `external_version` holds the version: see `CollectionWrites.upsert`.
         - `remove_missing`: None and NaN remove an attribute. By default they leave it as it is.
+        - `condition`: a filter that each image must match, or a function that returns one for an ID and its row. Other
+          images fail with `CONDITION_NOT_MET`.
         """
         report = Report()
         started = time.monotonic()
         # The name may be an alias. Resolve it once, so that repointing it cannot redirect later batches.
         collection = CollectionAttributes(self._connection, (self._info()).name)
-        batches = _updates.split_into_batches(_updates.read_updates(source, remove_missing, report))
+        batches = _updates.split_into_batches(_updates.read_updates(source, remove_missing, condition, report))
 
         try:
             while batch := next(batches, None):

@@ -49,6 +49,9 @@ class CollectionBase:
         self.name = name
         self._thumbnail_loader = ThumbnailLoader(connection.settings, name)
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self._connection, self.name)
+
     def _info(self) -> CollectionInfo:
         request = pb.GetCollectionRequest(collection=self.name)
         response = self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
@@ -88,13 +91,17 @@ class CollectionBase:
                 return response
             self._connection.pause(delay)
 
-    def _list_pages(self, filter: Filter | None, *, embeddings: bool = False) -> Iterator[pb.ListImagesResponse]:
+    def _list_pages(
+        self, filter: Filter | None, *, embeddings: bool = False, thumbnails: bool = False, page_token: str = ""
+    ) -> Iterator[pb.ListImagesResponse]:
         """Yields all images that match the filter, using the maximum page size."""
         request = pb.ListImagesRequest(
             collection=self.name, filter=_filters.to_filter(filter), **self._consistency_options()
         )
         request.page_size = MAX_PAGE_SIZE
         request.include_embeddings = embeddings
+        request.include_thumbnail = thumbnails
+        request.page_token = page_token
         while True:
             page = self._connection.call("ImageService/ListImages", request, pb.ListImagesResponse)
             warn_about_filter(page, stacklevel=4)

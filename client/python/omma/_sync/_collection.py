@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Iterator, Iterable, Mapping
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 from omma import _filters, _queries
@@ -16,10 +17,11 @@ from omma._images import Array, ImageInput, to_embedding_matrix
 from omma._proto import api_pb2 as pb
 from omma._queries import Fields, Order, Query, WeightedTarget
 from omma._settings import new_request_id
-from omma._values import check_ids, check_positive_int, check_string
+from omma._values import check_ids, check_positive_int, check_string, duration_to_proto
 from omma._sync._attributes import CollectionAttributes
 from omma._sync._base import MAX_PAGE_SIZE, warn_about_filter
 from omma._sync._batches import fetch_full_page, fetch_images, search_in_batches
+from omma._sync._bulk import CollectionTables
 from omma._sync._duplicates import Duplicates
 from omma._sync._exploration import CollectionExploration
 from omma._sync._learning import CollectionLearning
@@ -36,7 +38,9 @@ if TYPE_CHECKING:
 _PAGE_SIZE = 250
 
 
-class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, CollectionLearning, CollectionEmbeddings):
+class Collection(
+    CollectionWrites, CollectionAttributes, CollectionExploration, CollectionLearning, CollectionEmbeddings, CollectionTables
+):
     """A named set of images. `Client.collection` returns one.
 
     An `ImageInput` can be a path, the bytes of an image file, an open file, a Pillow image, or an array of shape
@@ -47,7 +51,8 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
 
     More methods are inherited from `CollectionWrites` (upsert and delete), `CollectionAttributes` (attribute updates),
     `CollectionFields` (models, regions and other fields), `CollectionLearning` (learn, evaluate and recommend),
-    `CollectionEmbeddings` (embeddings) and `CollectionExploration` (tags, a 2D map of the images, and outliers).
+    `CollectionEmbeddings` (embeddings), `CollectionExploration` (tags, a 2D map of the images, and outliers) and
+    `CollectionTables` (import and export with Arrow and Parquet).
     """
 
     def __repr__(self) -> str:
@@ -87,6 +92,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         synonyms: Iterable[str | Iterable[str]] | None = None,
         attribute_types: Mapping[str, AttributeType] | None = None,
         target_recall: float | None = None,
+        tombstone_retention: timedelta | None = None,
     ) -> CollectionInfo:
         """Updates the settings that `Client.collection` describes. None keeps a setting, and an empty value clears it.
 
@@ -104,6 +110,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
             clear_synonyms=synonyms is not None,
             clear_attribute_types=attribute_types is not None,
             target_recall=target_recall,
+            tombstone_retention=duration_to_proto("tombstone_retention=", tombstone_retention),
             request_id=new_request_id(),
             **attribute_settings_to_proto(text_attributes, languages, synonyms, attribute_types),
         )
@@ -383,12 +390,6 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, 
         )
         response = self._connection.call("ImageService/ListImages", request, pb.ListImagesResponse)
         warn_about_filter(response)
-        if (
-            order_by
-            and not (response.images or after or prefix)
-            and (self._count(_filters.to_filter(filter))).image_count
-        ):
-            warnings.warn(f"no image has an attribute {request.order.attribute!r} to order by", stacklevel=2)
 
         images = Images((Image._from_proto(image) for image in response.images), self._thumbnail_loader)
         images.next_page = response.next_page_token

@@ -13,7 +13,6 @@ from omma._classes import ClassEmbeddings, Classes, combine_embeddings, to_defin
 from omma._filters import Filter
 from omma._images import ImageInput, to_bytes_or_embedding
 from omma._matrices import stack_embeddings
-from omma._progress import ProgressLine
 from omma._proto import api_pb2 as pb
 from omma._queries import split_into_batches
 from omma._values import to_string_list
@@ -89,48 +88,6 @@ class CollectionEmbeddings(CollectionBase):
         return Classification(
             [id for ids, _ in parts for id in ids], embedded.names, np.concatenate([scores for _, scores in parts])
         )
-
-    def to_parquet(
-        self, path: str | os.PathLike[str], filter: Filter | None = None, *, progress: bool | None = None
-    ) -> int:
-        """Writes the images that match the filter to a file that `ingest` reads. Returns their number. Requires
-        pyarrow.
-
-        The columns are `id`, `embedding` (the first field), `embeddings` (a struct of other fields), the attributes and
-        the file metadata. Missing values are null. An attribute with a reserved name gets a column such as
-        `attribute_id`, and one with several types gets columns such as `price_float` and `price_integer`. Both cause a
-        warning, and `ingest` restores the names.
-
-        Thumbnails, colors, duplicates, regions and computed fields are not exported. Use `omma backup` to keep
-        everything.
-
-        The export uses constant memory, and temporarily needs about twice the file's size on disk. The file is created
-        or replaced atomically.
-        """
-        from omma._export import export_to
-
-        info = self._info()
-        projection_fields = {field.name for field in info.fields.values() if field.source == "projection"}
-        progress_line = ProgressLine(progress)
-        try:
-            with export_to(path) as export:
-                for page in self._list_pages(filter, embeddings=True):
-                    export.add(page, info.embedding_field, projection_fields)
-                    progress_line.show(f"{export.count:,} images")
-                renamed = export.write()
-        finally:
-            progress_line.clear()
-
-        if computed := [
-            field.name for field in info.fields.values() if field.name in projection_fields or field.kind != "vector"
-        ]:
-            warnings.warn(f"the file lacks the fields that `ingest` cannot store: {', '.join(computed)}", stacklevel=2)
-        if renamed:
-            message = (
-                f"attributes with several types or reserved names were written to renamed columns: {', '.join(renamed)}"
-            )
-            warnings.warn(message, stacklevel=2)
-        return export.count
 
     def _vector_field(self, name: str) -> Field:
         """Returns the vector field `name`. If `name` is empty, the collection must have exactly one vector field."""

@@ -13,10 +13,10 @@ from omma._images import ImageInput, new_image
 from omma._proto import api_pb2 as pb
 from omma._settings import new_request_id
 from omma._sources import Source
-from omma._values import flatten_ids
+from omma._values import check_external_version, check_ids, flatten_ids
 from omma._sync._base import CollectionBase
 from omma.errors import invalid_argument
-from omma.results import Effect, Image, Report, WriteResult
+from omma.results import DeleteResult, Effect, Image, Report, WriteResult
 
 _MAX_IDS_PER_DELETE = 1000
 
@@ -44,8 +44,10 @@ class CollectionWrites(CollectionBase):
         content: ImageInput | None,
         attributes: Mapping[str, Any] | None = None,
         *,
+        embedding: Any = None,
         embeddings: Mapping[str, Any] | None = None,
         boxes: Iterable[Any] | None = None,
+        external_version: int | None = None,
         drop_content: bool = False,
         find_duplicates: Literal[True],
     ) -> WriteResult: ...
@@ -56,8 +58,10 @@ class CollectionWrites(CollectionBase):
         content: ImageInput | None,
         attributes: Mapping[str, Any] | None = None,
         *,
+        embedding: Any = None,
         embeddings: Mapping[str, Any] | None = None,
         boxes: Iterable[Any] | None = None,
+        external_version: int | None = None,
         drop_content: bool = False,
         find_duplicates: Literal[False] = False,
     ) -> Effect: ...
@@ -68,8 +72,10 @@ class CollectionWrites(CollectionBase):
         content: ImageInput | None,
         attributes: Mapping[str, Any] | None = None,
         *,
+        embedding: Any = None,
         embeddings: Mapping[str, Any] | None = None,
         boxes: Iterable[Any] | None = None,
+        external_version: int | None = None,
         drop_content: bool = False,
         find_duplicates: bool,
     ) -> Effect | WriteResult: ...
@@ -79,8 +85,10 @@ class CollectionWrites(CollectionBase):
         content: ImageInput | None,
         attributes: Mapping[str, Any] | None = None,
         *,
+        embedding: Any = None,
         embeddings: Mapping[str, Any] | None = None,
         boxes: Iterable[Any] | None = None,
+        external_version: int | None = None,
         drop_content: bool = False,
         find_duplicates: bool = False,
     ) -> Effect | WriteResult:
@@ -90,20 +98,27 @@ class CollectionWrites(CollectionBase):
         - `id`: 1 to 256 bytes of UTF-8 without control characters.
         - `attributes`: a dict of up to 64 strings, numbers, booleans, times, or lists of strings or numbers. Times
           without a time zone are in UTC. None is skipped. Keyword arguments are always options, never attributes.
+        - `embedding=[0.1, …]`: the image's precomputed embedding for the collection's first vector field. The server
+          checks it against the model. `ingest` is much faster, because only a sample of its images is checked.
         - `embeddings={"mine": [0.1, …]}`: embeddings that you computed, by field name. With them, `content` may be
           None.
         - `boxes=[(left, top, width, height), …]`: up to 16 parts of the image to index separately, in fractions from 0
           to 1. Requires `add_regions`, which by default splits each image into a fixed grid. The boxes replace that grid
           until the image file changes.
+        - `external_version`: the image's version in your source system, from 0 to 2**63 - 1. Unless it is greater than
+          the version of the stored or recently deleted image, the upsert is `stale` and changes nothing.
         - `find_duplicates`: also search for duplicates of the image. It is stored either way.
         - `drop_content`: allow an embeddings-only upsert to overwrite an image that was uploaded as a file. This deletes
           its thumbnail. To change only attributes, use `update_attributes`.
 
-        Returns `created`, `updated` or `unchanged`, or a `WriteResult` if `find_duplicates` is set. Raises
+        Returns `created`, `updated`, `unchanged` or `stale`, or a `WriteResult` if `find_duplicates` is set. Raises
         InvalidArgumentError if the file cannot be decoded. Warns if replacing the image drops field values.
         """
+        row = _to_ingest_row(embeddings, boxes)
         # Reading and encoding an image would block the event loop.
-        image = new_image(id, content, attributes, _to_ingest_row(embeddings, boxes))
+        image = new_image(
+            id, content, attributes, row, embedding=embedding, external_version=external_version
+        )
         image.find_duplicates = find_duplicates
         image.drop_content = drop_content and not image.content
         result = self._upsert(image)
@@ -116,8 +131,10 @@ class CollectionWrites(CollectionBase):
         content: ImageInput | None,
         attributes: Mapping[str, Any] | None = None,
         *,
+        embedding: Any = None,
         embeddings: Mapping[str, Any] | None = None,
         boxes: Iterable[Any] | None = None,
+        external_version: int | None = None,
         drop_content: bool = False,
     ) -> Effect:
         """Like `upsert`, but with optimistic concurrency control.
@@ -125,7 +142,10 @@ class CollectionWrites(CollectionBase):
         `stored` is the image as you last read it, or None if it must not exist. If another client has changed it, this
         raises PreconditionError with the reason `IMAGE_CHANGED`. Read the image again, and retry.
         """
-        image = new_image(id, content, attributes, _to_ingest_row(embeddings, boxes))
+        row = _to_ingest_row(embeddings, boxes)
+        image = new_image(
+            id, content, attributes, row, embedding=embedding, external_version=external_version
+        )
         image.if_match = stored.etag if stored else ""
         image.if_absent = not stored
         image.drop_content = drop_content and not image.content
@@ -145,16 +165,17 @@ class CollectionWrites(CollectionBase):
         find_duplicates: bool = False,
         progress: bool | None = None,
     ) -> Report:
-        """Stores many images.
+        """Stores many images. Embeddings are batched automatically.
 
-        - `source`: a folder, a matrix, a DataFrame, a Hugging Face dataset, Parquet files, or an iterable of
-          `(id, image)` or `(id, image, attributes)`. See `Source`.
+        - `source`: a folder, a matrix, a DataFrame, a Hugging Face dataset, or an iterable of `(id, image)` or
+          `(id, image, attributes)`. See `Source`. For Arrow, Parquet and URLs, use `CollectionTables.import_table`.
         - `ids`: the IDs of the rows of a matrix. Default: the row numbers.
         - `prefix`: prepended to each ID, such as `camera-b/`.
         - `attributes`: a function that returns more attributes for an ID.
         - `replace`: let a folder's files overwrite different images with the same IDs, for example after editing. By
           default, such files fail with `ID_CONFLICT`. Tables and iterables always overwrite.
         - `replace_attributes`: replace the attributes of stored images. By default, new attributes are added to them.
+          A row with an `external_version` always replaces them.
         - `drop_content`: see `upsert`.
         - `reencode`: recompute the embeddings of unchanged files, for example after an upgrade that improves decoding.
           Images whose embedding changes count as updated.
@@ -166,7 +187,7 @@ class CollectionWrites(CollectionBase):
         continues after the server restarts. Run it again at any time: images that are already stored are skipped,
         unless a new model needs their files.
 
-        Raises errors that affect all images, such as a full disk.
+        Raises errors that affect all images, such as a full disk, an exceeded quota, or embeddings of the wrong model.
         """
         ingest = _ingest.Ingest(
             self._connection.settings,
@@ -201,22 +222,40 @@ class CollectionWrites(CollectionBase):
             raise invalid_argument("pass either IDs or filter=")
         if filter is not None:
             return self._delete_matching(filter)
+        return (self._delete(flatten_ids(ids), {})).deleted
 
-        all_ids = flatten_ids(ids)
+    def delete_versioned(self, versions: Mapping[str, int]) -> DeleteResult:
+        """Deletes images unless they have the same or a greater external version: `delete_versioned({"a.jpg": 7})`.
+
+        Each version is remembered for the collection's `tombstone_retention`, even if the image does not exist. An older
+        upsert that arrives in that time is stale.
+        """
+        if not hasattr(versions, "items"):
+            raise invalid_argument(f"pass a dict from IDs to versions, such as {{'a.jpg': 7}}, not {versions!r:.60}")
+        checked_versions = {id: check_external_version(version) for id, version in versions.items()}
+        return self._delete(check_ids(checked_versions), checked_versions)
+
+    def _delete(self, ids: list[str], versions: Mapping[str, int]) -> DeleteResult:
         # The name may be an alias that is repointed during the loop. Later batches therefore send the collection UID
         # from the first response. 0 means that the UID is not known yet.
         collection_uid = 0
         deleted_count = 0
-        for begin in range(0, len(all_ids), _MAX_IDS_PER_DELETE):
-            batch = all_ids[begin : begin + _MAX_IDS_PER_DELETE]
+        stale_count = 0
+        for begin in range(0, len(ids), _MAX_IDS_PER_DELETE):
+            batch = ids[begin : begin + _MAX_IDS_PER_DELETE]
             request = pb.DeleteImagesRequest(
-                collection=self.name, collection_uid=collection_uid, ids=batch, request_id=new_request_id()
+                collection=self.name,
+                collection_uid=collection_uid,
+                ids=batch,
+                external_versions={id: versions[id] for id in batch if id in versions},
+                request_id=new_request_id(),
             )
             response = self._connection.call("ImageService/DeleteImages", request, pb.DeleteImagesResponse)
             self._connection.session.record(response.session_token)
             deleted_count += response.deleted_count
+            stale_count += response.stale_count
             collection_uid = response.collection_uid
-        return deleted_count
+        return DeleteResult(deleted_count, stale_count)
 
     def delete_if(self, stored: Image) -> bool:
         """Deletes an image if it has not changed since it was read. Returns whether it was deleted."""

@@ -12,6 +12,7 @@ Instead of `len(photos)`, use `await photos.count()`.
 """
 
 from omma.aio._attributes import CollectionAttributes
+from omma.aio._bulk import CollectionTables
 from omma.aio._client import Client, connect, local
 from omma.aio._collection import Collection
 from omma.aio._duplicates import Comparison, Duplicates
@@ -31,6 +32,7 @@ __all__ = [
     "CollectionExploration",
     "CollectionFields",
     "CollectionLearning",
+    "CollectionTables",
     "CollectionWrites",
     "Comparison",
     "Duplicates",

@@ -48,6 +48,9 @@ class CollectionBase:
         self.name = name
         self._thumbnail_loader = ThumbnailLoader(connection.settings, name)
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self._connection, self.name)
+
     async def _info(self) -> CollectionInfo:
         request = pb.GetCollectionRequest(collection=self.name)
         response = await self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
@@ -87,13 +90,17 @@ class CollectionBase:
                 return response
             await self._connection.pause(delay)
 
-    async def _list_pages(self, filter: Filter | None, *, embeddings: bool = False) -> AsyncIterator[pb.ListImagesResponse]:
+    async def _list_pages(
+        self, filter: Filter | None, *, embeddings: bool = False, thumbnails: bool = False, page_token: str = ""
+    ) -> AsyncIterator[pb.ListImagesResponse]:
         """Yields all images that match the filter, using the maximum page size."""
         request = pb.ListImagesRequest(
             collection=self.name, filter=_filters.to_filter(filter), **self._consistency_options()
         )
         request.page_size = MAX_PAGE_SIZE
         request.include_embeddings = embeddings
+        request.include_thumbnail = thumbnails
+        request.page_token = page_token
         while True:
             page = await self._connection.call("ImageService/ListImages", request, pb.ListImagesResponse)
             warn_about_filter(page, stacklevel=4)

@@ -6,6 +6,7 @@ import os
 from asyncio import to_thread
 from collections.abc import Generator, Iterable, Mapping, Sequence
 from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -16,7 +17,7 @@ from omma._proto import api_pb2 as pb
 from omma._server import Server
 from omma._session import Session
 from omma._settings import Consistency, Settings, new_request_id
-from omma._values import MAX_DIMENSION, check_positive_int, check_string
+from omma._values import MAX_DIMENSION, check_positive_int, check_string, duration_to_proto
 from omma.aio._collection import Collection
 from omma.aio._connection import Connection
 from omma.aio._fields import ensure_model, set_query_sample
@@ -53,7 +54,7 @@ def connect(
     - `consistency`: which writes a read sees. See `Consistency`.
 
     Failed requests are retried if that may help. Each write takes effect only once. Threads and tasks may share the
-    client.
+    client. The client and its collections can be pickled for other processes. The pickle contains the API key.
     """
     return Client(Connection(Settings.create(endpoint, api_key, ca, timeout, consistency), Session()))
 
@@ -94,6 +95,9 @@ class Client:
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
         self._server = connection.settings.server
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self._connection,)
 
     def __await__(self) -> Generator[object, None, Self]:
         """`await omma.aio.connect(…)` checks the connection, as `async with` does."""
@@ -166,6 +170,7 @@ class Client:
         synonyms: Iterable[str | Iterable[str]] = (),
         attribute_types: Mapping[str, AttributeType] | None = None,
         target_recall: float | None = None,
+        tombstone_retention: timedelta | None = None,
     ) -> Collection:
         """Returns a collection.
 
@@ -196,6 +201,7 @@ class Client:
         - `synonyms`: sets of equivalent words or phrases, such as `[["sofa", "couch"], ["tv", "television set"]]`.
         - `attribute_types`: the types to which writes convert attributes, such as `{"price": float, "added": datetime}`.
         - `target_recall`: the recall@10 that the vector index is tuned for, 0.5 to 0.999. Default: 0.97.
+        - `tombstone_retention`: how long the external version of a deleted image is remembered. Default: 7 days.
 
         Without `create`, this sends no request: the first use raises NotFoundError if the collection does not exist.
         Raises InvalidArgumentError if an existing collection has another dimension.
@@ -242,6 +248,7 @@ class Client:
                 index=INDEX_TYPES[index],
                 tenant=tenant,
                 target_recall=target_recall,
+                tombstone_retention=duration_to_proto("tombstone_retention=", tombstone_retention),
                 **attribute_settings_to_proto(text_attributes, languages, synonyms, attribute_types),
             )
 

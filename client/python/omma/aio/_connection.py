@@ -31,6 +31,10 @@ class Connection:
         # Threads may make the first requests at the same time.
         self._channel_lock = Lock()
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        # A copy opens its own channel, and neither restarts nor stops a local server.
+        return type(self), (replace(self.settings, server=None), self.session)
+
     @property
     def _channel(self) -> grpc.aio.Channel:
         with self._channel_lock:
