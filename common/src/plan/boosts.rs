@@ -39,7 +39,8 @@ impl Curve {
             (&decay.attribute, shape)
         } else {
             let value = boost.value.as_ref()?;
-            let (min, max) = (value.min, value.max);
+            let min = value.min;
+            let max = value.max;
             let shape = if value.logarithmic {
                 Shape::Logarithmic { min, max }
             } else {

@@ -94,7 +94,8 @@ async fn scores_depend_neither_on_shard_groups_nor_on_deleted_images() -> Result
 async fn later_pages_keep_the_statistics_of_the_first_page() -> Result<()> {
     let cluster = Cluster::shared().await?;
     let catalog = Catalog::new(&cluster, "bm25-pages").await?;
-    let (omma, options) = (&catalog.omma, SearchOptions::default());
+    let omma = &catalog.omma;
+    let options = SearchOptions::default();
     let query = |k| keywords("red kettle", k);
     let original_hits = catalog.hits(query(9)).await?;
     let first_page = omma.search(catalog.name, query(2), &options).await?;

@@ -51,7 +51,7 @@ impl Boosts {
     pub fn totals(&self, batch: &RowBatch) -> Vec<f32> {
         let mut totals = vec![0.0; batch.rows.len()];
         for scorer in &self.scorers {
-            for (total, strength) in totals.iter_mut().zip(scorer.strength.of_batch(batch)) {
+            for (total, strength) in totals.iter_mut().zip(scorer.strength.evaluate_batch(batch)) {
                 *total += scorer.weight * strength;
             }
         }
@@ -100,19 +100,19 @@ enum Strength {
 }
 
 impl Strength {
-    fn of_row(&self, row: u32) -> f32 {
+    fn evaluate(&self, row: u32) -> f32 {
         match self {
             Self::Filter(rows) => f32::from(rows.contains(row)),
             Self::Curve(curve, values) => evaluate_curve(curve, &values.get(row)),
         }
     }
 
-    fn of_batch(&self, batch: &RowBatch) -> Vec<f32> {
+    fn evaluate_batch(&self, batch: &RowBatch) -> Vec<f32> {
         match self {
             Self::Filter(_) => batch
                 .rows
                 .iter()
-                .map(|row| row.map_or(0.0, |row| self.of_row(row)))
+                .map(|row| row.map_or(0.0, |row| self.evaluate(row)))
                 .collect(),
             Self::Curve(curve, values) => values.map_batch(batch, |value| evaluate_curve(curve, &value)),
         }
@@ -140,7 +140,7 @@ impl Scorer {
 
     fn contribution(&self, row: u32) -> f32 {
         // Adding 0.0 turns -0.0 into 0.0.
-        self.weight * self.strength.of_row(row) + 0.0
+        self.weight * self.strength.evaluate(row) + 0.0
     }
 }
 
