@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use crate::damage;
+use crate::encoder_nodes::SIMULATED_GPU;
 use crate::waiting_readers::await_event;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -356,9 +357,15 @@ async fn every_documented_metric_becomes_positive() -> Result<()> {
         })
         .await?;
 
-    let _encoder_node = cluster.start_encoder(0, "")?;
+    // Shard nodes offload inference only to an encoder that is clearly faster than they are.
+    let _encoder_node = cluster.start_encoder(0, SIMULATED_GPU)?;
+    let content = png(&draw(3, 200, 200))?;
+    let vector = unit_vector(&mut rng, DIMENSION);
+    let encoder_metrics = ["omma_encoder_nodes", "omma_encoder_offloaded_total"];
     watcher
-        .until_seen("an encoder node connects", &["omma_encoder_nodes"], async || Ok(()))
+        .until_seen("an encoder node gets work", &encoder_metrics, async || {
+            send_search_burst(&client, &content, &vector).await
+        })
         .await?;
 
     std::fs::write(cluster.secrets()?.file("keys"), "no keys")?;

@@ -21,7 +21,7 @@ const COLLECTION: &str = "offloaded";
 const FILE_COUNT: usize = 12;
 /// The simulated GPU's latency in milliseconds for 32 images. That is over ten times as fast as a shard node on two
 /// shared cores.
-const SIMULATED_GPU: &str = "32";
+pub(crate) const SIMULATED_GPU: &str = "32";
 
 /// A collection with reference embeddings: the image with the ID `N` contains file `N`, embedded without a remote
 /// encoder.
