@@ -6,6 +6,7 @@
 //! - `tags` classifies images by comparing their embeddings with the embeddings of tags.
 //! - `map` places images on a two-dimensional map, and assigns them to clusters.
 //! - `ocr` recognizes text.
+//! - `objects` detects objects.
 //! - `mislabeled` detects images whose label differs from the labels of their nearest neighbors.
 //!
 //! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
@@ -35,11 +36,12 @@ impl Field {
         }
     }
 
-    /// Returns the classes that the field assigns to images: the names of its tags, or of its map's clusters.
+    /// Returns the classes that the field assigns to images: its tags, its map's clusters, or its object labels.
     pub fn class_names(&self) -> &[String] {
-        match (&self.tags, &self.map) {
-            (Some(tags), _) => &tags.names,
-            (_, Some(map)) => &map.cluster_names,
+        match (&self.tags, &self.map, &self.objects) {
+            (Some(tags), _, _) => &tags.names,
+            (_, Some(map), _) => &map.cluster_names,
+            (_, _, Some(objects)) => &objects.labels,
             _ => &[],
         }
     }

@@ -469,7 +469,12 @@ type ReadBackupRequest struct {
 	Collection  string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
 	BackupToken string                 `protobuf:"bytes,2,opt,name=backup_token,json=backupToken,proto3" json:"backup_token,omitempty"`
 	// The next_page_token of the previous page. The latest page can be read again, but not earlier ones.
-	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Returns the digests and keys of the page's images instead of the images.
+	DigestsOnly bool `protobuf:"varint,4,opt,name=digests_only,json=digestsOnly,proto3" json:"digests_only,omitempty"`
+	// Returns the images with these keys instead of a page, in the same order. If they do not fit into one response, only
+	// the first ones are returned. At most 1,000. Cannot be combined with page_token or digests_only.
+	Keys          []uint64 `protobuf:"varint,5,rep,packed,name=keys,proto3" json:"keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -525,13 +530,34 @@ func (x *ReadBackupRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *ReadBackupRequest) GetDigestsOnly() bool {
+	if x != nil {
+		return x.DigestsOnly
+	}
+	return false
+}
+
+func (x *ReadBackupRequest) GetKeys() []uint64 {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
 type ReadBackupResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Images []*BackupImage         `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
 	// Empty after the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// With digests_only: for each image or tombstone, the first 16 bytes of the BLAKE3 hash of its encoded BackupImage.
+	Digests []byte `protobuf:"bytes,3,opt,name=digests,proto3" json:"digests,omitempty"`
+	// With digests_only: the first image's key, and then the difference between each key and the previous one. A key
+	// identifies an image within this snapshot.
+	KeyDeltas []uint64 `protobuf:"varint,4,rep,packed,name=key_deltas,json=keyDeltas,proto3" json:"key_deltas,omitempty"`
+	// The number of tombstones among the images or digests.
+	TombstoneCount uint32 `protobuf:"varint,5,opt,name=tombstone_count,json=tombstoneCount,proto3" json:"tombstone_count,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReadBackupResponse) Reset() {
@@ -576,6 +602,27 @@ func (x *ReadBackupResponse) GetNextPageToken() string {
 		return x.NextPageToken
 	}
 	return ""
+}
+
+func (x *ReadBackupResponse) GetDigests() []byte {
+	if x != nil {
+		return x.Digests
+	}
+	return nil
+}
+
+func (x *ReadBackupResponse) GetKeyDeltas() []uint64 {
+	if x != nil {
+		return x.KeyDeltas
+	}
+	return nil
+}
+
+func (x *ReadBackupResponse) GetTombstoneCount() uint32 {
+	if x != nil {
+		return x.TombstoneCount
+	}
+	return 0
 }
 
 type RestoreCollectionRequest struct {
@@ -844,17 +891,23 @@ const file_omma_v1_backup_service_proto_rawDesc = "" +
 	"\rapplied_index\x18\x02 \x01(\x04R\fappliedIndex\x12\x1f\n" +
 	"\vimage_count\x18\x03 \x01(\x04R\n" +
 	"imageCount\x12!\n" +
-	"\fbackup_token\x18\x04 \x01(\tR\vbackupToken\"u\n" +
+	"\fbackup_token\x18\x04 \x01(\tR\vbackupToken\"\xac\x01\n" +
 	"\x11ReadBackupRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
 	"collection\x12!\n" +
 	"\fbackup_token\x18\x02 \x01(\tR\vbackupToken\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"j\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\x12!\n" +
+	"\fdigests_only\x18\x04 \x01(\bR\vdigestsOnly\x12\x12\n" +
+	"\x04keys\x18\x05 \x03(\x04R\x04keys\"\xcc\x01\n" +
 	"\x12ReadBackupResponse\x12,\n" +
 	"\x06images\x18\x01 \x03(\v2\x14.omma.v1.BackupImageR\x06images\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x8e\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x18\n" +
+	"\adigests\x18\x03 \x01(\fR\adigests\x12\x1d\n" +
+	"\n" +
+	"key_deltas\x18\x04 \x03(\x04R\tkeyDeltas\x12'\n" +
+	"\x0ftombstone_count\x18\x05 \x01(\rR\x0etombstoneCount\"\x8e\x01\n" +
 	"\x18RestoreCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +

@@ -35,6 +35,8 @@ type BackupServiceClient interface {
 	BeginBackup(ctx context.Context, in *BeginBackupRequest, opts ...grpc.CallOption) (*BeginBackupResponse, error)
 	// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
 	// if its node restarted. In that case, begin the backup of that group again.
+	//
+	// For an incremental backup, read each page with digests_only, and then request the missing images by their keys.
 	ReadBackup(ctx context.Context, in *ReadBackupRequest, opts ...grpc.CallOption) (*ReadBackupResponse, error)
 	// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
 	// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
@@ -104,6 +106,8 @@ type BackupServiceServer interface {
 	BeginBackup(context.Context, *BeginBackupRequest) (*BeginBackupResponse, error)
 	// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
 	// if its node restarted. In that case, begin the backup of that group again.
+	//
+	// For an incremental backup, read each page with digests_only, and then request the missing images by their keys.
 	ReadBackup(context.Context, *ReadBackupRequest) (*ReadBackupResponse, error)
 	// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
 	// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or

@@ -22,6 +22,120 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type RecoveryState int32
+
+const (
+	RecoveryState_RECOVERY_STATE_UNSPECIFIED RecoveryState = 0
+	// Every group has a quorum. Nothing was changed.
+	RecoveryState_RECOVERY_STATE_NOT_NEEDED RecoveryState = 1
+	// The dry run found a group without a quorum.
+	RecoveryState_RECOVERY_STATE_NEEDED RecoveryState = 2
+	// The dry run found an unfinished recovery. The cluster is unavailable until the recovery is repeated.
+	RecoveryState_RECOVERY_STATE_INTERRUPTED RecoveryState = 3
+	// This request has recovered the cluster.
+	RecoveryState_RECOVERY_STATE_COMPLETED RecoveryState = 4
+)
+
+// Enum value maps for RecoveryState.
+var (
+	RecoveryState_name = map[int32]string{
+		0: "RECOVERY_STATE_UNSPECIFIED",
+		1: "RECOVERY_STATE_NOT_NEEDED",
+		2: "RECOVERY_STATE_NEEDED",
+		3: "RECOVERY_STATE_INTERRUPTED",
+		4: "RECOVERY_STATE_COMPLETED",
+	}
+	RecoveryState_value = map[string]int32{
+		"RECOVERY_STATE_UNSPECIFIED": 0,
+		"RECOVERY_STATE_NOT_NEEDED":  1,
+		"RECOVERY_STATE_NEEDED":      2,
+		"RECOVERY_STATE_INTERRUPTED": 3,
+		"RECOVERY_STATE_COMPLETED":   4,
+	}
+)
+
+func (x RecoveryState) Enum() *RecoveryState {
+	p := new(RecoveryState)
+	*p = x
+	return p
+}
+
+func (x RecoveryState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (RecoveryState) Descriptor() protoreflect.EnumDescriptor {
+	return file_omma_v1_cluster_service_proto_enumTypes[0].Descriptor()
+}
+
+func (RecoveryState) Type() protoreflect.EnumType {
+	return &file_omma_v1_cluster_service_proto_enumTypes[0]
+}
+
+func (x RecoveryState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use RecoveryState.Descriptor instead.
+func (RecoveryState) EnumDescriptor() ([]byte, []int) {
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{0}
+}
+
+type RecoveryAction int32
+
+const (
+	RecoveryAction_RECOVERY_ACTION_UNSPECIFIED RecoveryAction = 0
+	// The group still has a quorum, and loses nothing.
+	RecoveryAction_RECOVERY_ACTION_KEEP RecoveryAction = 1
+	// The group continues from its most up-to-date surviving replica. Acknowledged writes may be missing.
+	RecoveryAction_RECOVERY_ACTION_FORCE_QUORUM RecoveryAction = 2
+	// No replica survives, so the group starts empty.
+	RecoveryAction_RECOVERY_ACTION_RECREATE RecoveryAction = 3
+)
+
+// Enum value maps for RecoveryAction.
+var (
+	RecoveryAction_name = map[int32]string{
+		0: "RECOVERY_ACTION_UNSPECIFIED",
+		1: "RECOVERY_ACTION_KEEP",
+		2: "RECOVERY_ACTION_FORCE_QUORUM",
+		3: "RECOVERY_ACTION_RECREATE",
+	}
+	RecoveryAction_value = map[string]int32{
+		"RECOVERY_ACTION_UNSPECIFIED":  0,
+		"RECOVERY_ACTION_KEEP":         1,
+		"RECOVERY_ACTION_FORCE_QUORUM": 2,
+		"RECOVERY_ACTION_RECREATE":     3,
+	}
+)
+
+func (x RecoveryAction) Enum() *RecoveryAction {
+	p := new(RecoveryAction)
+	*p = x
+	return p
+}
+
+func (x RecoveryAction) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (RecoveryAction) Descriptor() protoreflect.EnumDescriptor {
+	return file_omma_v1_cluster_service_proto_enumTypes[1].Descriptor()
+}
+
+func (RecoveryAction) Type() protoreflect.EnumType {
+	return &file_omma_v1_cluster_service_proto_enumTypes[1]
+}
+
+func (x RecoveryAction) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use RecoveryAction.Descriptor instead.
+func (RecoveryAction) EnumDescriptor() ([]byte, []int) {
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{1}
+}
+
 // The phase of a slot move.
 type SlotMovePhase int32
 
@@ -66,11 +180,11 @@ func (x SlotMovePhase) String() string {
 }
 
 func (SlotMovePhase) Descriptor() protoreflect.EnumDescriptor {
-	return file_omma_v1_cluster_service_proto_enumTypes[0].Descriptor()
+	return file_omma_v1_cluster_service_proto_enumTypes[2].Descriptor()
 }
 
 func (SlotMovePhase) Type() protoreflect.EnumType {
-	return &file_omma_v1_cluster_service_proto_enumTypes[0]
+	return &file_omma_v1_cluster_service_proto_enumTypes[2]
 }
 
 func (x SlotMovePhase) Number() protoreflect.EnumNumber {
@@ -79,7 +193,7 @@ func (x SlotMovePhase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SlotMovePhase.Descriptor instead.
 func (SlotMovePhase) EnumDescriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{0}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{2}
 }
 
 // Why a replica moves.
@@ -126,11 +240,11 @@ func (x MoveReason) String() string {
 }
 
 func (MoveReason) Descriptor() protoreflect.EnumDescriptor {
-	return file_omma_v1_cluster_service_proto_enumTypes[1].Descriptor()
+	return file_omma_v1_cluster_service_proto_enumTypes[3].Descriptor()
 }
 
 func (MoveReason) Type() protoreflect.EnumType {
-	return &file_omma_v1_cluster_service_proto_enumTypes[1]
+	return &file_omma_v1_cluster_service_proto_enumTypes[3]
 }
 
 func (x MoveReason) Number() protoreflect.EnumNumber {
@@ -139,7 +253,7 @@ func (x MoveReason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use MoveReason.Descriptor instead.
 func (MoveReason) EnumDescriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{1}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{3}
 }
 
 // The phase of a replica move.
@@ -182,11 +296,11 @@ func (x MovePhase) String() string {
 }
 
 func (MovePhase) Descriptor() protoreflect.EnumDescriptor {
-	return file_omma_v1_cluster_service_proto_enumTypes[2].Descriptor()
+	return file_omma_v1_cluster_service_proto_enumTypes[4].Descriptor()
 }
 
 func (MovePhase) Type() protoreflect.EnumType {
-	return &file_omma_v1_cluster_service_proto_enumTypes[2]
+	return &file_omma_v1_cluster_service_proto_enumTypes[4]
 }
 
 func (x MovePhase) Number() protoreflect.EnumNumber {
@@ -195,7 +309,7 @@ func (x MovePhase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use MovePhase.Descriptor instead.
 func (MovePhase) EnumDescriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{2}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{4}
 }
 
 // Whether a node holds replicas.
@@ -242,11 +356,11 @@ func (x NodeState) String() string {
 }
 
 func (NodeState) Descriptor() protoreflect.EnumDescriptor {
-	return file_omma_v1_cluster_service_proto_enumTypes[3].Descriptor()
+	return file_omma_v1_cluster_service_proto_enumTypes[5].Descriptor()
 }
 
 func (NodeState) Type() protoreflect.EnumType {
-	return &file_omma_v1_cluster_service_proto_enumTypes[3]
+	return &file_omma_v1_cluster_service_proto_enumTypes[5]
 }
 
 func (x NodeState) Number() protoreflect.EnumNumber {
@@ -255,7 +369,63 @@ func (x NodeState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NodeState.Descriptor instead.
 func (NodeState) EnumDescriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{3}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{5}
+}
+
+// The health of a cluster or of one Raft group.
+type HealthState int32
+
+const (
+	HealthState_HEALTH_STATE_UNSPECIFIED HealthState = 0
+	// All replicas are online and up to date.
+	HealthState_HEALTH_STATE_HEALTHY HealthState = 1
+	// Every group has a leader and a quorum, but something needs repair, such as a node that is down or a full disk.
+	HealthState_HEALTH_STATE_DEGRADED HealthState = 2
+	// A group has no leader with a quorum. Its writes and linearizable reads fail.
+	HealthState_HEALTH_STATE_UNAVAILABLE HealthState = 3
+)
+
+// Enum value maps for HealthState.
+var (
+	HealthState_name = map[int32]string{
+		0: "HEALTH_STATE_UNSPECIFIED",
+		1: "HEALTH_STATE_HEALTHY",
+		2: "HEALTH_STATE_DEGRADED",
+		3: "HEALTH_STATE_UNAVAILABLE",
+	}
+	HealthState_value = map[string]int32{
+		"HEALTH_STATE_UNSPECIFIED": 0,
+		"HEALTH_STATE_HEALTHY":     1,
+		"HEALTH_STATE_DEGRADED":    2,
+		"HEALTH_STATE_UNAVAILABLE": 3,
+	}
+)
+
+func (x HealthState) Enum() *HealthState {
+	p := new(HealthState)
+	*p = x
+	return p
+}
+
+func (x HealthState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (HealthState) Descriptor() protoreflect.EnumDescriptor {
+	return file_omma_v1_cluster_service_proto_enumTypes[6].Descriptor()
+}
+
+func (HealthState) Type() protoreflect.EnumType {
+	return &file_omma_v1_cluster_service_proto_enumTypes[6]
+}
+
+func (x HealthState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use HealthState.Descriptor instead.
+func (HealthState) EnumDescriptor() ([]byte, []int) {
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{6}
 }
 
 // Role of a replica in its group.
@@ -299,11 +469,11 @@ func (x ReplicaRole) String() string {
 }
 
 func (ReplicaRole) Descriptor() protoreflect.EnumDescriptor {
-	return file_omma_v1_cluster_service_proto_enumTypes[4].Descriptor()
+	return file_omma_v1_cluster_service_proto_enumTypes[7].Descriptor()
 }
 
 func (ReplicaRole) Type() protoreflect.EnumType {
-	return &file_omma_v1_cluster_service_proto_enumTypes[4]
+	return &file_omma_v1_cluster_service_proto_enumTypes[7]
 }
 
 func (x ReplicaRole) Number() protoreflect.EnumNumber {
@@ -312,7 +482,7 @@ func (x ReplicaRole) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReplicaRole.Descriptor instead.
 func (ReplicaRole) EnumDescriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{4}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{7}
 }
 
 // Whether the replicas of a group hold the same data.
@@ -355,11 +525,11 @@ func (x SyncState) String() string {
 }
 
 func (SyncState) Descriptor() protoreflect.EnumDescriptor {
-	return file_omma_v1_cluster_service_proto_enumTypes[5].Descriptor()
+	return file_omma_v1_cluster_service_proto_enumTypes[8].Descriptor()
 }
 
 func (SyncState) Type() protoreflect.EnumType {
-	return &file_omma_v1_cluster_service_proto_enumTypes[5]
+	return &file_omma_v1_cluster_service_proto_enumTypes[8]
 }
 
 func (x SyncState) Number() protoreflect.EnumNumber {
@@ -368,7 +538,7 @@ func (x SyncState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SyncState.Descriptor instead.
 func (SyncState) EnumDescriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{5}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{8}
 }
 
 type DrainNodeRequest struct {
@@ -917,6 +1087,307 @@ func (*SetGroupCountResponse) Descriptor() ([]byte, []int) {
 	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{11}
 }
 
+type RecoverClusterRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Confirms that these nodes are permanently lost. It must include every unreachable node, and no surviving one.
+	LostNodeIds []uint64 `protobuf:"varint,1,rep,packed,name=lost_node_ids,json=lostNodeIds,proto3" json:"lost_node_ids,omitempty"`
+	// Allows shard groups without a surviving replica to be recreated empty. All of their images are lost.
+	RecreateLostGroups bool `protobuf:"varint,2,opt,name=recreate_lost_groups,json=recreateLostGroups,proto3" json:"recreate_lost_groups,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
+}
+
+func (x *RecoverClusterRequest) Reset() {
+	*x = RecoverClusterRequest{}
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecoverClusterRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecoverClusterRequest) ProtoMessage() {}
+
+func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecoverClusterRequest.ProtoReflect.Descriptor instead.
+func (*RecoverClusterRequest) Descriptor() ([]byte, []int) {
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *RecoverClusterRequest) GetLostNodeIds() []uint64 {
+	if x != nil {
+		return x.LostNodeIds
+	}
+	return nil
+}
+
+func (x *RecoverClusterRequest) GetRecreateLostGroups() bool {
+	if x != nil {
+		return x.RecreateLostGroups
+	}
+	return false
+}
+
+type RecoverClusterResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	State RecoveryState          `protobuf:"varint,1,opt,name=state,proto3,enum=omma.v1.RecoveryState" json:"state,omitempty"`
+	// The cluster's ID after the request. A recovery changes it.
+	ClusterId      string          `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	SurvivingNodes []*RecoveryNode `protobuf:"bytes,3,rep,name=surviving_nodes,json=survivingNodes,proto3" json:"surviving_nodes,omitempty"`
+	// The nodes that are unreachable, or that have lost their data.
+	LostNodes []*RecoveryNode `protobuf:"bytes,4,rep,name=lost_nodes,json=lostNodes,proto3" json:"lost_nodes,omitempty"`
+	// The groups as they were before the request, beginning with the metadata group.
+	Groups []*GroupRecovery `protobuf:"bytes,5,rep,name=groups,proto3" json:"groups,omitempty"`
+	// What to review after a completed recovery, such as jobs that were paused.
+	Warnings      []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecoverClusterResponse) Reset() {
+	*x = RecoverClusterResponse{}
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecoverClusterResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecoverClusterResponse) ProtoMessage() {}
+
+func (x *RecoverClusterResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecoverClusterResponse.ProtoReflect.Descriptor instead.
+func (*RecoverClusterResponse) Descriptor() ([]byte, []int) {
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *RecoverClusterResponse) GetState() RecoveryState {
+	if x != nil {
+		return x.State
+	}
+	return RecoveryState_RECOVERY_STATE_UNSPECIFIED
+}
+
+func (x *RecoverClusterResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *RecoverClusterResponse) GetSurvivingNodes() []*RecoveryNode {
+	if x != nil {
+		return x.SurvivingNodes
+	}
+	return nil
+}
+
+func (x *RecoverClusterResponse) GetLostNodes() []*RecoveryNode {
+	if x != nil {
+		return x.LostNodes
+	}
+	return nil
+}
+
+func (x *RecoverClusterResponse) GetGroups() []*GroupRecovery {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *RecoverClusterResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+// A shard node in a recovery.
+type RecoveryNode struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NodeId        uint64                 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	Zone          string                 `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecoveryNode) Reset() {
+	*x = RecoveryNode{}
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecoveryNode) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecoveryNode) ProtoMessage() {}
+
+func (x *RecoveryNode) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecoveryNode.ProtoReflect.Descriptor instead.
+func (*RecoveryNode) Descriptor() ([]byte, []int) {
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *RecoveryNode) GetNodeId() uint64 {
+	if x != nil {
+		return x.NodeId
+	}
+	return 0
+}
+
+func (x *RecoveryNode) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *RecoveryNode) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+// What survives of one Raft group.
+type GroupRecovery struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 0 is the metadata group.
+	GroupId             uint32         `protobuf:"varint,1,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
+	Action              RecoveryAction `protobuf:"varint,2,opt,name=action,proto3,enum=omma.v1.RecoveryAction" json:"action,omitempty"`
+	VoterCount          uint32         `protobuf:"varint,3,opt,name=voter_count,json=voterCount,proto3" json:"voter_count,omitempty"`
+	SurvivingVoterCount uint32         `protobuf:"varint,4,opt,name=surviving_voter_count,json=survivingVoterCount,proto3" json:"surviving_voter_count,omitempty"`
+	// The node with the most up-to-date surviving replica, or the node on which the group is recreated.
+	NodeId uint64 `protobuf:"varint,5,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// The number of images in that replica.
+	ImageCount uint64 `protobuf:"varint,6,opt,name=image_count,json=imageCount,proto3" json:"image_count,omitempty"`
+	// The number of log entries that the replica has stored, but not applied yet. They are recovered too, and image_count
+	// does not reflect them.
+	UnappliedEntryCount uint64 `protobuf:"varint,7,opt,name=unapplied_entry_count,json=unappliedEntryCount,proto3" json:"unapplied_entry_count,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
+}
+
+func (x *GroupRecovery) Reset() {
+	*x = GroupRecovery{}
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupRecovery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupRecovery) ProtoMessage() {}
+
+func (x *GroupRecovery) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupRecovery.ProtoReflect.Descriptor instead.
+func (*GroupRecovery) Descriptor() ([]byte, []int) {
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *GroupRecovery) GetGroupId() uint32 {
+	if x != nil {
+		return x.GroupId
+	}
+	return 0
+}
+
+func (x *GroupRecovery) GetAction() RecoveryAction {
+	if x != nil {
+		return x.Action
+	}
+	return RecoveryAction_RECOVERY_ACTION_UNSPECIFIED
+}
+
+func (x *GroupRecovery) GetVoterCount() uint32 {
+	if x != nil {
+		return x.VoterCount
+	}
+	return 0
+}
+
+func (x *GroupRecovery) GetSurvivingVoterCount() uint32 {
+	if x != nil {
+		return x.SurvivingVoterCount
+	}
+	return 0
+}
+
+func (x *GroupRecovery) GetNodeId() uint64 {
+	if x != nil {
+		return x.NodeId
+	}
+	return 0
+}
+
+func (x *GroupRecovery) GetImageCount() uint64 {
+	if x != nil {
+		return x.ImageCount
+	}
+	return 0
+}
+
+func (x *GroupRecovery) GetUnappliedEntryCount() uint64 {
+	if x != nil {
+		return x.UnappliedEntryCount
+	}
+	return 0
+}
+
 type ListMovesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The maximum number of moves per page, up to 1000; 0 means 100.
@@ -929,7 +1400,7 @@ type ListMovesRequest struct {
 
 func (x *ListMovesRequest) Reset() {
 	*x = ListMovesRequest{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[12]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -941,7 +1412,7 @@ func (x *ListMovesRequest) String() string {
 func (*ListMovesRequest) ProtoMessage() {}
 
 func (x *ListMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[12]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -954,7 +1425,7 @@ func (x *ListMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMovesRequest.ProtoReflect.Descriptor instead.
 func (*ListMovesRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{12}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListMovesRequest) GetPageSize() int32 {
@@ -987,7 +1458,7 @@ type ListMovesResponse struct {
 
 func (x *ListMovesResponse) Reset() {
 	*x = ListMovesResponse{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[13]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -999,7 +1470,7 @@ func (x *ListMovesResponse) String() string {
 func (*ListMovesResponse) ProtoMessage() {}
 
 func (x *ListMovesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[13]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1012,7 +1483,7 @@ func (x *ListMovesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMovesResponse.ProtoReflect.Descriptor instead.
 func (*ListMovesResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{13}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListMovesResponse) GetMoves() []*Move {
@@ -1064,7 +1535,7 @@ type SlotMove struct {
 
 func (x *SlotMove) Reset() {
 	*x = SlotMove{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[14]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1076,7 +1547,7 @@ func (x *SlotMove) String() string {
 func (*SlotMove) ProtoMessage() {}
 
 func (x *SlotMove) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[14]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1089,7 +1560,7 @@ func (x *SlotMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotMove.ProtoReflect.Descriptor instead.
 func (*SlotMove) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{14}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SlotMove) GetMoveId() uint64 {
@@ -1176,7 +1647,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[15]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1188,7 +1659,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[15]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1201,7 +1672,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{15}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Move) GetGroupId() uint32 {
@@ -1275,7 +1746,7 @@ type GetClusterStatusRequest struct {
 
 func (x *GetClusterStatusRequest) Reset() {
 	*x = GetClusterStatusRequest{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[16]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1287,7 +1758,7 @@ func (x *GetClusterStatusRequest) String() string {
 func (*GetClusterStatusRequest) ProtoMessage() {}
 
 func (x *GetClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[16]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1300,7 +1771,7 @@ func (x *GetClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{16}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{20}
 }
 
 type GetClusterStatusResponse struct {
@@ -1321,13 +1792,14 @@ type GetClusterStatusResponse struct {
 	TargetGroupCount uint32 `protobuf:"varint,8,opt,name=target_group_count,json=targetGroupCount,proto3" json:"target_group_count,omitempty"`
 	// The encoder nodes that are connected to a reachable shard node.
 	EncoderNodes  []*EncoderNodeStatus `protobuf:"bytes,9,rep,name=encoder_nodes,json=encoderNodes,proto3" json:"encoder_nodes,omitempty"`
+	Health        *ClusterHealth       `protobuf:"bytes,10,opt,name=health,proto3" json:"health,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetClusterStatusResponse) Reset() {
 	*x = GetClusterStatusResponse{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[17]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1811,7 @@ func (x *GetClusterStatusResponse) String() string {
 func (*GetClusterStatusResponse) ProtoMessage() {}
 
 func (x *GetClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[17]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1824,7 @@ func (x *GetClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{17}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetClusterStatusResponse) GetClusterId() string {
@@ -1418,6 +1890,76 @@ func (x *GetClusterStatusResponse) GetEncoderNodes() []*EncoderNodeStatus {
 	return nil
 }
 
+func (x *GetClusterStatusResponse) GetHealth() *ClusterHealth {
+	if x != nil {
+		return x.Health
+	}
+	return nil
+}
+
+// The health of the cluster, as one coordinator sees it. The messages are for people, and may change between versions.
+type ClusterHealth struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	State HealthState            `protobuf:"varint,1,opt,name=state,proto3,enum=omma.v1.HealthState" json:"state,omitempty"`
+	// Why the cluster is not healthy, the most serious problem first.
+	Problems []string `protobuf:"bytes,2,rep,name=problems,proto3" json:"problems,omitempty"`
+	// Risks that do not affect the state, such as a quorum that depends on one zone.
+	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClusterHealth) Reset() {
+	*x = ClusterHealth{}
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClusterHealth) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClusterHealth) ProtoMessage() {}
+
+func (x *ClusterHealth) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClusterHealth.ProtoReflect.Descriptor instead.
+func (*ClusterHealth) Descriptor() ([]byte, []int) {
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ClusterHealth) GetState() HealthState {
+	if x != nil {
+		return x.State
+	}
+	return HealthState_HEALTH_STATE_UNSPECIFIED
+}
+
+func (x *ClusterHealth) GetProblems() []string {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
+func (x *ClusterHealth) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 // A node that only runs models. It stores no data, and is not a member of any Raft group.
 type EncoderNodeStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1434,7 +1976,7 @@ type EncoderNodeStatus struct {
 
 func (x *EncoderNodeStatus) Reset() {
 	*x = EncoderNodeStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[18]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1988,7 @@ func (x *EncoderNodeStatus) String() string {
 func (*EncoderNodeStatus) ProtoMessage() {}
 
 func (x *EncoderNodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[18]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +2001,7 @@ func (x *EncoderNodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncoderNodeStatus.ProtoReflect.Descriptor instead.
 func (*EncoderNodeStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{18}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *EncoderNodeStatus) GetNodeId() uint64 {
@@ -1511,7 +2053,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[19]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1523,7 +2065,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[19]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1536,7 +2078,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{19}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *NodeStatus) GetNodeId() uint64 {
@@ -1630,7 +2172,7 @@ type ModelStatus struct {
 
 func (x *ModelStatus) Reset() {
 	*x = ModelStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[20]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1642,7 +2184,7 @@ func (x *ModelStatus) String() string {
 func (*ModelStatus) ProtoMessage() {}
 
 func (x *ModelStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[20]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1655,7 +2197,7 @@ func (x *ModelStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelStatus.ProtoReflect.Descriptor instead.
 func (*ModelStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{20}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ModelStatus) GetName() string {
@@ -1720,7 +2262,7 @@ type EncoderStatus struct {
 
 func (x *EncoderStatus) Reset() {
 	*x = EncoderStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[21]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1732,7 +2274,7 @@ func (x *EncoderStatus) String() string {
 func (*EncoderStatus) ProtoMessage() {}
 
 func (x *EncoderStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[21]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1745,7 +2287,7 @@ func (x *EncoderStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncoderStatus.ProtoReflect.Descriptor instead.
 func (*EncoderStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{21}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *EncoderStatus) GetModel() string {
@@ -1807,13 +2349,14 @@ type GroupStatus struct {
 	SlotCount     uint32           `protobuf:"varint,4,opt,name=slot_count,json=slotCount,proto3" json:"slot_count,omitempty"`
 	Replicas      []*ReplicaStatus `protobuf:"bytes,5,rep,name=replicas,proto3" json:"replicas,omitempty"`
 	SyncState     SyncState        `protobuf:"varint,6,opt,name=sync_state,json=syncState,proto3,enum=omma.v1.SyncState" json:"sync_state,omitempty"`
+	Health        HealthState      `protobuf:"varint,7,opt,name=health,proto3,enum=omma.v1.HealthState" json:"health,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[22]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1825,7 +2368,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[22]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1838,7 +2381,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{22}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GroupStatus) GetGroupId() uint32 {
@@ -1883,6 +2426,13 @@ func (x *GroupStatus) GetSyncState() SyncState {
 	return SyncState_SYNC_STATE_UNSPECIFIED
 }
 
+func (x *GroupStatus) GetHealth() HealthState {
+	if x != nil {
+		return x.Health
+	}
+	return HealthState_HEALTH_STATE_UNSPECIFIED
+}
+
 // One replica of a group.
 type ReplicaStatus struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -1913,7 +2463,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[23]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1925,7 +2475,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[23]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1938,7 +2488,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{23}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReplicaStatus) GetNodeId() uint64 {
@@ -2075,7 +2625,33 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"groupCount\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\"\x17\n" +
-	"\x15SetGroupCountResponse\"N\n" +
+	"\x15SetGroupCountResponse\"m\n" +
+	"\x15RecoverClusterRequest\x12\"\n" +
+	"\rlost_node_ids\x18\x01 \x03(\x04R\vlostNodeIds\x120\n" +
+	"\x14recreate_lost_groups\x18\x02 \x01(\bR\x12recreateLostGroups\"\xa7\x02\n" +
+	"\x16RecoverClusterResponse\x12,\n" +
+	"\x05state\x18\x01 \x01(\x0e2\x16.omma.v1.RecoveryStateR\x05state\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12>\n" +
+	"\x0fsurviving_nodes\x18\x03 \x03(\v2\x15.omma.v1.RecoveryNodeR\x0esurvivingNodes\x124\n" +
+	"\n" +
+	"lost_nodes\x18\x04 \x03(\v2\x15.omma.v1.RecoveryNodeR\tlostNodes\x12.\n" +
+	"\x06groups\x18\x05 \x03(\v2\x16.omma.v1.GroupRecoveryR\x06groups\x12\x1a\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"U\n" +
+	"\fRecoveryNode\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
+	"\x04zone\x18\x03 \x01(\tR\x04zone\"\x9e\x02\n" +
+	"\rGroupRecovery\x12\x19\n" +
+	"\bgroup_id\x18\x01 \x01(\rR\agroupId\x12/\n" +
+	"\x06action\x18\x02 \x01(\x0e2\x17.omma.v1.RecoveryActionR\x06action\x12\x1f\n" +
+	"\vvoter_count\x18\x03 \x01(\rR\n" +
+	"voterCount\x122\n" +
+	"\x15surviving_voter_count\x18\x04 \x01(\rR\x13survivingVoterCount\x12\x17\n" +
+	"\anode_id\x18\x05 \x01(\x04R\x06nodeId\x12\x1f\n" +
+	"\vimage_count\x18\x06 \x01(\x04R\n" +
+	"imageCount\x122\n" +
+	"\x15unapplied_entry_count\x18\a \x01(\x04R\x13unappliedEntryCount\"N\n" +
 	"\x10ListMovesRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
@@ -2109,7 +2685,7 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\x05total\x18\a \x01(\x04R\x05total\x123\n" +
 	"\aelapsed\x18\b \x01(\v2\x19.google.protobuf.DurationR\aelapsed\x127\n" +
 	"\tremaining\x18\t \x01(\v2\x19.google.protobuf.DurationR\tremaining\"\x19\n" +
-	"\x17GetClusterStatusRequest\"\x8d\x03\n" +
+	"\x17GetClusterStatusRequest\"\xbd\x03\n" +
 	"\x18GetClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
@@ -2120,7 +2696,13 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\aversion\x18\x06 \x01(\tR\aversion\x12!\n" +
 	"\fmoves_paused\x18\a \x01(\bR\vmovesPaused\x12,\n" +
 	"\x12target_group_count\x18\b \x01(\rR\x10targetGroupCount\x12?\n" +
-	"\rencoder_nodes\x18\t \x03(\v2\x1a.omma.v1.EncoderNodeStatusR\fencoderNodes\"\x88\x01\n" +
+	"\rencoder_nodes\x18\t \x03(\v2\x1a.omma.v1.EncoderNodeStatusR\fencoderNodes\x12.\n" +
+	"\x06health\x18\n" +
+	" \x01(\v2\x16.omma.v1.ClusterHealthR\x06health\"s\n" +
+	"\rClusterHealth\x12*\n" +
+	"\x05state\x18\x01 \x01(\x0e2\x14.omma.v1.HealthStateR\x05state\x12\x1a\n" +
+	"\bproblems\x18\x02 \x03(\tR\bproblems\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\x88\x01\n" +
 	"\x11EncoderNodeStatus\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -2153,7 +2735,7 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\aruntime\x18\x04 \x01(\tR\aruntime\x12%\n" +
 	"\x0eimages_encoded\x18\x05 \x01(\x04R\rimagesEncoded\x12\x18\n" +
 	"\abatches\x18\x06 \x01(\x04R\abatches\x12!\n" +
-	"\ftext_encoder\x18\a \x01(\tR\vtextEncoder\"\xe8\x01\n" +
+	"\ftext_encoder\x18\a \x01(\tR\vtextEncoder\"\x96\x02\n" +
 	"\vGroupStatus\x12\x19\n" +
 	"\bgroup_id\x18\x01 \x01(\rR\agroupId\x12$\n" +
 	"\x0eleader_node_id\x18\x02 \x01(\x04R\fleaderNodeId\x12\x12\n" +
@@ -2162,7 +2744,8 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"slot_count\x18\x04 \x01(\rR\tslotCount\x122\n" +
 	"\breplicas\x18\x05 \x03(\v2\x16.omma.v1.ReplicaStatusR\breplicas\x121\n" +
 	"\n" +
-	"sync_state\x18\x06 \x01(\x0e2\x12.omma.v1.SyncStateR\tsyncState\"\x8b\x04\n" +
+	"sync_state\x18\x06 \x01(\x0e2\x12.omma.v1.SyncStateR\tsyncState\x12,\n" +
+	"\x06health\x18\a \x01(\x0e2\x14.omma.v1.HealthStateR\x06health\"\x8b\x04\n" +
 	"\rReplicaStatus\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12(\n" +
@@ -2181,6 +2764,17 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\x10checkpoint_index\x18\f \x01(\x04R\x0fcheckpointIndex\x12%\n" +
 	"\x0ereceived_count\x18\r \x01(\x04R\rreceivedCount\x12'\n" +
 	"\x0fthumbnail_bytes\x18\x0e \x01(\x04R\x0ethumbnailBytes*\xa7\x01\n" +
+	"\rRecoveryState\x12\x1e\n" +
+	"\x1aRECOVERY_STATE_UNSPECIFIED\x10\x00\x12\x1d\n" +
+	"\x19RECOVERY_STATE_NOT_NEEDED\x10\x01\x12\x19\n" +
+	"\x15RECOVERY_STATE_NEEDED\x10\x02\x12\x1e\n" +
+	"\x1aRECOVERY_STATE_INTERRUPTED\x10\x03\x12\x1c\n" +
+	"\x18RECOVERY_STATE_COMPLETED\x10\x04*\x8b\x01\n" +
+	"\x0eRecoveryAction\x12\x1f\n" +
+	"\x1bRECOVERY_ACTION_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14RECOVERY_ACTION_KEEP\x10\x01\x12 \n" +
+	"\x1cRECOVERY_ACTION_FORCE_QUORUM\x10\x02\x12\x1c\n" +
+	"\x18RECOVERY_ACTION_RECREATE\x10\x03*\xa7\x01\n" +
 	"\rSlotMovePhase\x12\x1f\n" +
 	"\x1bSLOT_MOVE_PHASE_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17SLOT_MOVE_PHASE_WAITING\x10\x01\x12\x1b\n" +
@@ -2204,7 +2798,12 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\x11NODE_STATE_ACTIVE\x10\x01\x12\x17\n" +
 	"\x13NODE_STATE_DRAINING\x10\x02\x12\x16\n" +
 	"\x12NODE_STATE_DRAINED\x10\x03\x12\x17\n" +
-	"\x13NODE_STATE_REPLACED\x10\x04*\x95\x01\n" +
+	"\x13NODE_STATE_REPLACED\x10\x04*~\n" +
+	"\vHealthState\x12\x1c\n" +
+	"\x18HEALTH_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14HEALTH_STATE_HEALTHY\x10\x01\x12\x19\n" +
+	"\x15HEALTH_STATE_DEGRADED\x10\x02\x12\x1c\n" +
+	"\x18HEALTH_STATE_UNAVAILABLE\x10\x03*\x95\x01\n" +
 	"\vReplicaRole\x12\x1c\n" +
 	"\x18REPLICA_ROLE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13REPLICA_ROLE_LEADER\x10\x01\x12\x19\n" +
@@ -2215,7 +2814,7 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\x16SYNC_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12SYNC_STATE_IN_SYNC\x10\x01\x12\x1a\n" +
 	"\x16SYNC_STATE_CATCHING_UP\x10\x02\x12\x17\n" +
-	"\x13SYNC_STATE_DIVERGED\x10\x032\xe3\x04\n" +
+	"\x13SYNC_STATE_DIVERGED\x10\x032\xb6\x05\n" +
 	"\x0eClusterService\x12W\n" +
 	"\x10GetClusterStatus\x12 .omma.v1.GetClusterStatusRequest\x1a!.omma.v1.GetClusterStatusResponse\x12B\n" +
 	"\tDrainNode\x12\x19.omma.v1.DrainNodeRequest\x1a\x1a.omma.v1.DrainNodeResponse\x12H\n" +
@@ -2226,7 +2825,8 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"PauseMoves\x12\x1a.omma.v1.PauseMovesRequest\x1a\x1b.omma.v1.PauseMovesResponse\x12H\n" +
 	"\vResumeMoves\x12\x1b.omma.v1.ResumeMovesRequest\x1a\x1c.omma.v1.ResumeMovesResponse\x12B\n" +
 	"\tListMoves\x12\x19.omma.v1.ListMovesRequest\x1a\x1a.omma.v1.ListMovesResponse\x12N\n" +
-	"\rSetGroupCount\x12\x1d.omma.v1.SetGroupCountRequest\x1a\x1e.omma.v1.SetGroupCountResponseB\x0fP\x01Z\vomma/ommav1b\x06proto3"
+	"\rSetGroupCount\x12\x1d.omma.v1.SetGroupCountRequest\x1a\x1e.omma.v1.SetGroupCountResponse\x12Q\n" +
+	"\x0eRecoverCluster\x12\x1e.omma.v1.RecoverClusterRequest\x1a\x1f.omma.v1.RecoverClusterResponseB\x0fP\x01Z\vomma/ommav1b\x06proto3"
 
 var (
 	file_omma_v1_cluster_service_proto_rawDescOnce sync.Once
@@ -2240,86 +2840,104 @@ func file_omma_v1_cluster_service_proto_rawDescGZIP() []byte {
 	return file_omma_v1_cluster_service_proto_rawDescData
 }
 
-var file_omma_v1_cluster_service_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_omma_v1_cluster_service_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_omma_v1_cluster_service_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
+var file_omma_v1_cluster_service_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_omma_v1_cluster_service_proto_goTypes = []any{
-	(SlotMovePhase)(0),               // 0: omma.v1.SlotMovePhase
-	(MoveReason)(0),                  // 1: omma.v1.MoveReason
-	(MovePhase)(0),                   // 2: omma.v1.MovePhase
-	(NodeState)(0),                   // 3: omma.v1.NodeState
-	(ReplicaRole)(0),                 // 4: omma.v1.ReplicaRole
-	(SyncState)(0),                   // 5: omma.v1.SyncState
-	(*DrainNodeRequest)(nil),         // 6: omma.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),        // 7: omma.v1.DrainNodeResponse
-	(*UndrainNodeRequest)(nil),       // 8: omma.v1.UndrainNodeRequest
-	(*UndrainNodeResponse)(nil),      // 9: omma.v1.UndrainNodeResponse
-	(*RemoveNodeRequest)(nil),        // 10: omma.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),       // 11: omma.v1.RemoveNodeResponse
-	(*PauseMovesRequest)(nil),        // 12: omma.v1.PauseMovesRequest
-	(*PauseMovesResponse)(nil),       // 13: omma.v1.PauseMovesResponse
-	(*ResumeMovesRequest)(nil),       // 14: omma.v1.ResumeMovesRequest
-	(*ResumeMovesResponse)(nil),      // 15: omma.v1.ResumeMovesResponse
-	(*SetGroupCountRequest)(nil),     // 16: omma.v1.SetGroupCountRequest
-	(*SetGroupCountResponse)(nil),    // 17: omma.v1.SetGroupCountResponse
-	(*ListMovesRequest)(nil),         // 18: omma.v1.ListMovesRequest
-	(*ListMovesResponse)(nil),        // 19: omma.v1.ListMovesResponse
-	(*SlotMove)(nil),                 // 20: omma.v1.SlotMove
-	(*Move)(nil),                     // 21: omma.v1.Move
-	(*GetClusterStatusRequest)(nil),  // 22: omma.v1.GetClusterStatusRequest
-	(*GetClusterStatusResponse)(nil), // 23: omma.v1.GetClusterStatusResponse
-	(*EncoderNodeStatus)(nil),        // 24: omma.v1.EncoderNodeStatus
-	(*NodeStatus)(nil),               // 25: omma.v1.NodeStatus
-	(*ModelStatus)(nil),              // 26: omma.v1.ModelStatus
-	(*EncoderStatus)(nil),            // 27: omma.v1.EncoderStatus
-	(*GroupStatus)(nil),              // 28: omma.v1.GroupStatus
-	(*ReplicaStatus)(nil),            // 29: omma.v1.ReplicaStatus
-	(*durationpb.Duration)(nil),      // 30: google.protobuf.Duration
-	(*VectorSpace)(nil),              // 31: omma.v1.VectorSpace
+	(RecoveryState)(0),               // 0: omma.v1.RecoveryState
+	(RecoveryAction)(0),              // 1: omma.v1.RecoveryAction
+	(SlotMovePhase)(0),               // 2: omma.v1.SlotMovePhase
+	(MoveReason)(0),                  // 3: omma.v1.MoveReason
+	(MovePhase)(0),                   // 4: omma.v1.MovePhase
+	(NodeState)(0),                   // 5: omma.v1.NodeState
+	(HealthState)(0),                 // 6: omma.v1.HealthState
+	(ReplicaRole)(0),                 // 7: omma.v1.ReplicaRole
+	(SyncState)(0),                   // 8: omma.v1.SyncState
+	(*DrainNodeRequest)(nil),         // 9: omma.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),        // 10: omma.v1.DrainNodeResponse
+	(*UndrainNodeRequest)(nil),       // 11: omma.v1.UndrainNodeRequest
+	(*UndrainNodeResponse)(nil),      // 12: omma.v1.UndrainNodeResponse
+	(*RemoveNodeRequest)(nil),        // 13: omma.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),       // 14: omma.v1.RemoveNodeResponse
+	(*PauseMovesRequest)(nil),        // 15: omma.v1.PauseMovesRequest
+	(*PauseMovesResponse)(nil),       // 16: omma.v1.PauseMovesResponse
+	(*ResumeMovesRequest)(nil),       // 17: omma.v1.ResumeMovesRequest
+	(*ResumeMovesResponse)(nil),      // 18: omma.v1.ResumeMovesResponse
+	(*SetGroupCountRequest)(nil),     // 19: omma.v1.SetGroupCountRequest
+	(*SetGroupCountResponse)(nil),    // 20: omma.v1.SetGroupCountResponse
+	(*RecoverClusterRequest)(nil),    // 21: omma.v1.RecoverClusterRequest
+	(*RecoverClusterResponse)(nil),   // 22: omma.v1.RecoverClusterResponse
+	(*RecoveryNode)(nil),             // 23: omma.v1.RecoveryNode
+	(*GroupRecovery)(nil),            // 24: omma.v1.GroupRecovery
+	(*ListMovesRequest)(nil),         // 25: omma.v1.ListMovesRequest
+	(*ListMovesResponse)(nil),        // 26: omma.v1.ListMovesResponse
+	(*SlotMove)(nil),                 // 27: omma.v1.SlotMove
+	(*Move)(nil),                     // 28: omma.v1.Move
+	(*GetClusterStatusRequest)(nil),  // 29: omma.v1.GetClusterStatusRequest
+	(*GetClusterStatusResponse)(nil), // 30: omma.v1.GetClusterStatusResponse
+	(*ClusterHealth)(nil),            // 31: omma.v1.ClusterHealth
+	(*EncoderNodeStatus)(nil),        // 32: omma.v1.EncoderNodeStatus
+	(*NodeStatus)(nil),               // 33: omma.v1.NodeStatus
+	(*ModelStatus)(nil),              // 34: omma.v1.ModelStatus
+	(*EncoderStatus)(nil),            // 35: omma.v1.EncoderStatus
+	(*GroupStatus)(nil),              // 36: omma.v1.GroupStatus
+	(*ReplicaStatus)(nil),            // 37: omma.v1.ReplicaStatus
+	(*durationpb.Duration)(nil),      // 38: google.protobuf.Duration
+	(*VectorSpace)(nil),              // 39: omma.v1.VectorSpace
 }
 var file_omma_v1_cluster_service_proto_depIdxs = []int32{
-	21, // 0: omma.v1.ListMovesResponse.moves:type_name -> omma.v1.Move
-	20, // 1: omma.v1.ListMovesResponse.slot_moves:type_name -> omma.v1.SlotMove
-	0,  // 2: omma.v1.SlotMove.phase:type_name -> omma.v1.SlotMovePhase
-	30, // 3: omma.v1.SlotMove.elapsed:type_name -> google.protobuf.Duration
-	30, // 4: omma.v1.SlotMove.remaining:type_name -> google.protobuf.Duration
-	1,  // 5: omma.v1.Move.reason:type_name -> omma.v1.MoveReason
-	2,  // 6: omma.v1.Move.phase:type_name -> omma.v1.MovePhase
-	30, // 7: omma.v1.Move.elapsed:type_name -> google.protobuf.Duration
-	30, // 8: omma.v1.Move.remaining:type_name -> google.protobuf.Duration
-	25, // 9: omma.v1.GetClusterStatusResponse.nodes:type_name -> omma.v1.NodeStatus
-	28, // 10: omma.v1.GetClusterStatusResponse.groups:type_name -> omma.v1.GroupStatus
-	31, // 11: omma.v1.GetClusterStatusResponse.vector_space:type_name -> omma.v1.VectorSpace
-	24, // 12: omma.v1.GetClusterStatusResponse.encoder_nodes:type_name -> omma.v1.EncoderNodeStatus
-	26, // 13: omma.v1.EncoderNodeStatus.models:type_name -> omma.v1.ModelStatus
-	30, // 14: omma.v1.NodeStatus.uptime:type_name -> google.protobuf.Duration
-	27, // 15: omma.v1.NodeStatus.encoder:type_name -> omma.v1.EncoderStatus
-	3,  // 16: omma.v1.NodeStatus.state:type_name -> omma.v1.NodeState
-	26, // 17: omma.v1.NodeStatus.models:type_name -> omma.v1.ModelStatus
-	31, // 18: omma.v1.EncoderStatus.vector_space:type_name -> omma.v1.VectorSpace
-	29, // 19: omma.v1.GroupStatus.replicas:type_name -> omma.v1.ReplicaStatus
-	5,  // 20: omma.v1.GroupStatus.sync_state:type_name -> omma.v1.SyncState
-	4,  // 21: omma.v1.ReplicaStatus.role:type_name -> omma.v1.ReplicaRole
-	22, // 22: omma.v1.ClusterService.GetClusterStatus:input_type -> omma.v1.GetClusterStatusRequest
-	6,  // 23: omma.v1.ClusterService.DrainNode:input_type -> omma.v1.DrainNodeRequest
-	8,  // 24: omma.v1.ClusterService.UndrainNode:input_type -> omma.v1.UndrainNodeRequest
-	10, // 25: omma.v1.ClusterService.RemoveNode:input_type -> omma.v1.RemoveNodeRequest
-	12, // 26: omma.v1.ClusterService.PauseMoves:input_type -> omma.v1.PauseMovesRequest
-	14, // 27: omma.v1.ClusterService.ResumeMoves:input_type -> omma.v1.ResumeMovesRequest
-	18, // 28: omma.v1.ClusterService.ListMoves:input_type -> omma.v1.ListMovesRequest
-	16, // 29: omma.v1.ClusterService.SetGroupCount:input_type -> omma.v1.SetGroupCountRequest
-	23, // 30: omma.v1.ClusterService.GetClusterStatus:output_type -> omma.v1.GetClusterStatusResponse
-	7,  // 31: omma.v1.ClusterService.DrainNode:output_type -> omma.v1.DrainNodeResponse
-	9,  // 32: omma.v1.ClusterService.UndrainNode:output_type -> omma.v1.UndrainNodeResponse
-	11, // 33: omma.v1.ClusterService.RemoveNode:output_type -> omma.v1.RemoveNodeResponse
-	13, // 34: omma.v1.ClusterService.PauseMoves:output_type -> omma.v1.PauseMovesResponse
-	15, // 35: omma.v1.ClusterService.ResumeMoves:output_type -> omma.v1.ResumeMovesResponse
-	19, // 36: omma.v1.ClusterService.ListMoves:output_type -> omma.v1.ListMovesResponse
-	17, // 37: omma.v1.ClusterService.SetGroupCount:output_type -> omma.v1.SetGroupCountResponse
-	30, // [30:38] is the sub-list for method output_type
-	22, // [22:30] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	0,  // 0: omma.v1.RecoverClusterResponse.state:type_name -> omma.v1.RecoveryState
+	23, // 1: omma.v1.RecoverClusterResponse.surviving_nodes:type_name -> omma.v1.RecoveryNode
+	23, // 2: omma.v1.RecoverClusterResponse.lost_nodes:type_name -> omma.v1.RecoveryNode
+	24, // 3: omma.v1.RecoverClusterResponse.groups:type_name -> omma.v1.GroupRecovery
+	1,  // 4: omma.v1.GroupRecovery.action:type_name -> omma.v1.RecoveryAction
+	28, // 5: omma.v1.ListMovesResponse.moves:type_name -> omma.v1.Move
+	27, // 6: omma.v1.ListMovesResponse.slot_moves:type_name -> omma.v1.SlotMove
+	2,  // 7: omma.v1.SlotMove.phase:type_name -> omma.v1.SlotMovePhase
+	38, // 8: omma.v1.SlotMove.elapsed:type_name -> google.protobuf.Duration
+	38, // 9: omma.v1.SlotMove.remaining:type_name -> google.protobuf.Duration
+	3,  // 10: omma.v1.Move.reason:type_name -> omma.v1.MoveReason
+	4,  // 11: omma.v1.Move.phase:type_name -> omma.v1.MovePhase
+	38, // 12: omma.v1.Move.elapsed:type_name -> google.protobuf.Duration
+	38, // 13: omma.v1.Move.remaining:type_name -> google.protobuf.Duration
+	33, // 14: omma.v1.GetClusterStatusResponse.nodes:type_name -> omma.v1.NodeStatus
+	36, // 15: omma.v1.GetClusterStatusResponse.groups:type_name -> omma.v1.GroupStatus
+	39, // 16: omma.v1.GetClusterStatusResponse.vector_space:type_name -> omma.v1.VectorSpace
+	32, // 17: omma.v1.GetClusterStatusResponse.encoder_nodes:type_name -> omma.v1.EncoderNodeStatus
+	31, // 18: omma.v1.GetClusterStatusResponse.health:type_name -> omma.v1.ClusterHealth
+	6,  // 19: omma.v1.ClusterHealth.state:type_name -> omma.v1.HealthState
+	34, // 20: omma.v1.EncoderNodeStatus.models:type_name -> omma.v1.ModelStatus
+	38, // 21: omma.v1.NodeStatus.uptime:type_name -> google.protobuf.Duration
+	35, // 22: omma.v1.NodeStatus.encoder:type_name -> omma.v1.EncoderStatus
+	5,  // 23: omma.v1.NodeStatus.state:type_name -> omma.v1.NodeState
+	34, // 24: omma.v1.NodeStatus.models:type_name -> omma.v1.ModelStatus
+	39, // 25: omma.v1.EncoderStatus.vector_space:type_name -> omma.v1.VectorSpace
+	37, // 26: omma.v1.GroupStatus.replicas:type_name -> omma.v1.ReplicaStatus
+	8,  // 27: omma.v1.GroupStatus.sync_state:type_name -> omma.v1.SyncState
+	6,  // 28: omma.v1.GroupStatus.health:type_name -> omma.v1.HealthState
+	7,  // 29: omma.v1.ReplicaStatus.role:type_name -> omma.v1.ReplicaRole
+	29, // 30: omma.v1.ClusterService.GetClusterStatus:input_type -> omma.v1.GetClusterStatusRequest
+	9,  // 31: omma.v1.ClusterService.DrainNode:input_type -> omma.v1.DrainNodeRequest
+	11, // 32: omma.v1.ClusterService.UndrainNode:input_type -> omma.v1.UndrainNodeRequest
+	13, // 33: omma.v1.ClusterService.RemoveNode:input_type -> omma.v1.RemoveNodeRequest
+	15, // 34: omma.v1.ClusterService.PauseMoves:input_type -> omma.v1.PauseMovesRequest
+	17, // 35: omma.v1.ClusterService.ResumeMoves:input_type -> omma.v1.ResumeMovesRequest
+	25, // 36: omma.v1.ClusterService.ListMoves:input_type -> omma.v1.ListMovesRequest
+	19, // 37: omma.v1.ClusterService.SetGroupCount:input_type -> omma.v1.SetGroupCountRequest
+	21, // 38: omma.v1.ClusterService.RecoverCluster:input_type -> omma.v1.RecoverClusterRequest
+	30, // 39: omma.v1.ClusterService.GetClusterStatus:output_type -> omma.v1.GetClusterStatusResponse
+	10, // 40: omma.v1.ClusterService.DrainNode:output_type -> omma.v1.DrainNodeResponse
+	12, // 41: omma.v1.ClusterService.UndrainNode:output_type -> omma.v1.UndrainNodeResponse
+	14, // 42: omma.v1.ClusterService.RemoveNode:output_type -> omma.v1.RemoveNodeResponse
+	16, // 43: omma.v1.ClusterService.PauseMoves:output_type -> omma.v1.PauseMovesResponse
+	18, // 44: omma.v1.ClusterService.ResumeMoves:output_type -> omma.v1.ResumeMovesResponse
+	26, // 45: omma.v1.ClusterService.ListMoves:output_type -> omma.v1.ListMovesResponse
+	20, // 46: omma.v1.ClusterService.SetGroupCount:output_type -> omma.v1.SetGroupCountResponse
+	22, // 47: omma.v1.ClusterService.RecoverCluster:output_type -> omma.v1.RecoverClusterResponse
+	39, // [39:48] is the sub-list for method output_type
+	30, // [30:39] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_cluster_service_proto_init() }
@@ -2333,8 +2951,8 @@ func file_omma_v1_cluster_service_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_cluster_service_proto_rawDesc), len(file_omma_v1_cluster_service_proto_rawDesc)),
-			NumEnums:      6,
-			NumMessages:   24,
+			NumEnums:      9,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,7 @@ const (
 	ClusterService_ResumeMoves_FullMethodName      = "/omma.v1.ClusterService/ResumeMoves"
 	ClusterService_ListMoves_FullMethodName        = "/omma.v1.ClusterService/ListMoves"
 	ClusterService_SetGroupCount_FullMethodName    = "/omma.v1.ClusterService/SetGroupCount"
+	ClusterService_RecoverCluster_FullMethodName   = "/omma.v1.ClusterService/RecoverCluster"
 )
 
 // ClusterServiceClient is the client API for ClusterService service.
@@ -56,6 +57,12 @@ type ClusterServiceClient interface {
 	// Sets the number of shard groups. The cluster then adds or empties groups and moves slots in the background;
 	// GetClusterStatus and ListMoves show the progress.
 	SetGroupCount(ctx context.Context, in *SetGroupCountRequest, opts ...grpc.CallOption) (*SetGroupCountResponse, error)
+	// Forms new quorums from the surviving replicas, after a group has permanently lost the majority of its nodes.
+	// Acknowledged writes that only the lost nodes had are lost, and those nodes can never rejoin with their data.
+	//
+	// Without lost_node_ids, this is a dry run. If every group has a quorum, nothing is changed. It is therefore safe to
+	// repeat the request, which also completes an interrupted recovery.
+	RecoverCluster(ctx context.Context, in *RecoverClusterRequest, opts ...grpc.CallOption) (*RecoverClusterResponse, error)
 }
 
 type clusterServiceClient struct {
@@ -146,6 +153,16 @@ func (c *clusterServiceClient) SetGroupCount(ctx context.Context, in *SetGroupCo
 	return out, nil
 }
 
+func (c *clusterServiceClient) RecoverCluster(ctx context.Context, in *RecoverClusterRequest, opts ...grpc.CallOption) (*RecoverClusterResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecoverClusterResponse)
+	err := c.cc.Invoke(ctx, ClusterService_RecoverCluster_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ClusterServiceServer is the server API for ClusterService service.
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
@@ -173,6 +190,12 @@ type ClusterServiceServer interface {
 	// Sets the number of shard groups. The cluster then adds or empties groups and moves slots in the background;
 	// GetClusterStatus and ListMoves show the progress.
 	SetGroupCount(context.Context, *SetGroupCountRequest) (*SetGroupCountResponse, error)
+	// Forms new quorums from the surviving replicas, after a group has permanently lost the majority of its nodes.
+	// Acknowledged writes that only the lost nodes had are lost, and those nodes can never rejoin with their data.
+	//
+	// Without lost_node_ids, this is a dry run. If every group has a quorum, nothing is changed. It is therefore safe to
+	// repeat the request, which also completes an interrupted recovery.
+	RecoverCluster(context.Context, *RecoverClusterRequest) (*RecoverClusterResponse, error)
 	mustEmbedUnimplementedClusterServiceServer()
 }
 
@@ -206,6 +229,9 @@ func (UnimplementedClusterServiceServer) ListMoves(context.Context, *ListMovesRe
 }
 func (UnimplementedClusterServiceServer) SetGroupCount(context.Context, *SetGroupCountRequest) (*SetGroupCountResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetGroupCount not implemented")
+}
+func (UnimplementedClusterServiceServer) RecoverCluster(context.Context, *RecoverClusterRequest) (*RecoverClusterResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecoverCluster not implemented")
 }
 func (UnimplementedClusterServiceServer) mustEmbedUnimplementedClusterServiceServer() {}
 func (UnimplementedClusterServiceServer) testEmbeddedByValue()                        {}
@@ -372,6 +398,24 @@ func _ClusterService_SetGroupCount_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_RecoverCluster_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecoverClusterRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).RecoverCluster(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_RecoverCluster_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).RecoverCluster(ctx, req.(*RecoverClusterRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ClusterService_ServiceDesc is the grpc.ServiceDesc for ClusterService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -410,6 +454,10 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetGroupCount",
 			Handler:    _ClusterService_SetGroupCount_Handler,
+		},
+		{
+			MethodName: "RecoverCluster",
+			Handler:    _ClusterService_RecoverCluster_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -1012,7 +1012,9 @@ type DeleteCollectionRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
 	// See CreateCollectionRequest.request_id.
-	RequestId     string `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	RequestId string `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Removes the data at once, so that the collection cannot be undeleted.
+	Purge         bool `protobuf:"varint,3,opt,name=purge,proto3" json:"purge,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1061,8 +1063,19 @@ func (x *DeleteCollectionRequest) GetRequestId() string {
 	return ""
 }
 
+func (x *DeleteCollectionRequest) GetPurge() bool {
+	if x != nil {
+		return x.Purge
+	}
+	return false
+}
+
 type DeleteCollectionResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// See DeletedCollection.uid.
+	Uid uint64 `protobuf:"varint,1,opt,name=uid,proto3" json:"uid,omitempty"`
+	// See DeletedCollection.purge_time. Absent if the collection has been purged.
+	PurgeTime     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=purge_time,json=purgeTime,proto3" json:"purge_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1095,6 +1108,414 @@ func (x *DeleteCollectionResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DeleteCollectionResponse.ProtoReflect.Descriptor instead.
 func (*DeleteCollectionResponse) Descriptor() ([]byte, []int) {
 	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DeleteCollectionResponse) GetUid() uint64 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+func (x *DeleteCollectionResponse) GetPurgeTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.PurgeTime
+	}
+	return nil
+}
+
+// A collection that was deleted, but can still be undeleted. It keeps its memory and disk space, and counts toward
+// quotas.
+type DeletedCollection struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// See Collection.uid. Distinguishes deleted collections that have the same name.
+	Uid uint64 `protobuf:"varint,2,opt,name=uid,proto3" json:"uid,omitempty"`
+	// See Collection.tenant.
+	Tenant     string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	DeleteTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=delete_time,json=deleteTime,proto3" json:"delete_time,omitempty"`
+	// When the data will be removed permanently.
+	PurgeTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=purge_time,json=purgeTime,proto3" json:"purge_time,omitempty"`
+	// The number of images just before the deletion. Absent if a shard group did not respond then.
+	ImageCount *uint64 `protobuf:"varint,6,opt,name=image_count,json=imageCount,proto3,oneof" json:"image_count,omitempty"`
+	// See Collection.memory_bytes. Measured together with image_count.
+	MemoryBytes   *uint64 `protobuf:"varint,7,opt,name=memory_bytes,json=memoryBytes,proto3,oneof" json:"memory_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeletedCollection) Reset() {
+	*x = DeletedCollection{}
+	mi := &file_omma_v1_collection_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeletedCollection) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeletedCollection) ProtoMessage() {}
+
+func (x *DeletedCollection) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_collection_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeletedCollection.ProtoReflect.Descriptor instead.
+func (*DeletedCollection) Descriptor() ([]byte, []int) {
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *DeletedCollection) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DeletedCollection) GetUid() uint64 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+func (x *DeletedCollection) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *DeletedCollection) GetDeleteTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DeleteTime
+	}
+	return nil
+}
+
+func (x *DeletedCollection) GetPurgeTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.PurgeTime
+	}
+	return nil
+}
+
+func (x *DeletedCollection) GetImageCount() uint64 {
+	if x != nil && x.ImageCount != nil {
+		return *x.ImageCount
+	}
+	return 0
+}
+
+func (x *DeletedCollection) GetMemoryBytes() uint64 {
+	if x != nil && x.MemoryBytes != nil {
+		return *x.MemoryBytes
+	}
+	return 0
+}
+
+type ListDeletedCollectionsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListDeletedCollectionsRequest) Reset() {
+	*x = ListDeletedCollectionsRequest{}
+	mi := &file_omma_v1_collection_service_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListDeletedCollectionsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListDeletedCollectionsRequest) ProtoMessage() {}
+
+func (x *ListDeletedCollectionsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_collection_service_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListDeletedCollectionsRequest.ProtoReflect.Descriptor instead.
+func (*ListDeletedCollectionsRequest) Descriptor() ([]byte, []int) {
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{11}
+}
+
+type ListDeletedCollectionsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Collections   []*DeletedCollection   `protobuf:"bytes,1,rep,name=collections,proto3" json:"collections,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListDeletedCollectionsResponse) Reset() {
+	*x = ListDeletedCollectionsResponse{}
+	mi := &file_omma_v1_collection_service_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListDeletedCollectionsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListDeletedCollectionsResponse) ProtoMessage() {}
+
+func (x *ListDeletedCollectionsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_collection_service_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListDeletedCollectionsResponse.ProtoReflect.Descriptor instead.
+func (*ListDeletedCollectionsResponse) Descriptor() ([]byte, []int) {
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ListDeletedCollectionsResponse) GetCollections() []*DeletedCollection {
+	if x != nil {
+		return x.Collections
+	}
+	return nil
+}
+
+type UndeleteCollectionRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name that the collection had when it was deleted.
+	Collection string `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
+	// See DeletedCollection.uid. Required only if several deleted collections have this name.
+	Uid uint64 `protobuf:"varint,2,opt,name=uid,proto3" json:"uid,omitempty"`
+	// The name of the recovered collection. Default: its old name. The caller needs access to both names.
+	NewName string `protobuf:"bytes,3,opt,name=new_name,json=newName,proto3" json:"new_name,omitempty"`
+	// See CreateCollectionRequest.request_id.
+	RequestId     string `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UndeleteCollectionRequest) Reset() {
+	*x = UndeleteCollectionRequest{}
+	mi := &file_omma_v1_collection_service_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UndeleteCollectionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UndeleteCollectionRequest) ProtoMessage() {}
+
+func (x *UndeleteCollectionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_collection_service_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UndeleteCollectionRequest.ProtoReflect.Descriptor instead.
+func (*UndeleteCollectionRequest) Descriptor() ([]byte, []int) {
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *UndeleteCollectionRequest) GetCollection() string {
+	if x != nil {
+		return x.Collection
+	}
+	return ""
+}
+
+func (x *UndeleteCollectionRequest) GetUid() uint64 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+func (x *UndeleteCollectionRequest) GetNewName() string {
+	if x != nil {
+		return x.NewName
+	}
+	return ""
+}
+
+func (x *UndeleteCollectionRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+type UndeleteCollectionResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Collection    *Collection            `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UndeleteCollectionResponse) Reset() {
+	*x = UndeleteCollectionResponse{}
+	mi := &file_omma_v1_collection_service_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UndeleteCollectionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UndeleteCollectionResponse) ProtoMessage() {}
+
+func (x *UndeleteCollectionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_collection_service_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UndeleteCollectionResponse.ProtoReflect.Descriptor instead.
+func (*UndeleteCollectionResponse) Descriptor() ([]byte, []int) {
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *UndeleteCollectionResponse) GetCollection() *Collection {
+	if x != nil {
+		return x.Collection
+	}
+	return nil
+}
+
+type PurgeCollectionRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name that the collection had when it was deleted.
+	Collection string `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
+	// See UndeleteCollectionRequest.uid.
+	Uid uint64 `protobuf:"varint,2,opt,name=uid,proto3" json:"uid,omitempty"`
+	// See CreateCollectionRequest.request_id.
+	RequestId     string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PurgeCollectionRequest) Reset() {
+	*x = PurgeCollectionRequest{}
+	mi := &file_omma_v1_collection_service_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PurgeCollectionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PurgeCollectionRequest) ProtoMessage() {}
+
+func (x *PurgeCollectionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_collection_service_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PurgeCollectionRequest.ProtoReflect.Descriptor instead.
+func (*PurgeCollectionRequest) Descriptor() ([]byte, []int) {
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *PurgeCollectionRequest) GetCollection() string {
+	if x != nil {
+		return x.Collection
+	}
+	return ""
+}
+
+func (x *PurgeCollectionRequest) GetUid() uint64 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+func (x *PurgeCollectionRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+type PurgeCollectionResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PurgeCollectionResponse) Reset() {
+	*x = PurgeCollectionResponse{}
+	mi := &file_omma_v1_collection_service_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PurgeCollectionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PurgeCollectionResponse) ProtoMessage() {}
+
+func (x *PurgeCollectionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_collection_service_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PurgeCollectionResponse.ProtoReflect.Descriptor instead.
+func (*PurgeCollectionResponse) Descriptor() ([]byte, []int) {
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{16}
 }
 
 type UpdateCollectionRequest struct {
@@ -1139,7 +1560,7 @@ type UpdateCollectionRequest struct {
 
 func (x *UpdateCollectionRequest) Reset() {
 	*x = UpdateCollectionRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[10]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1151,7 +1572,7 @@ func (x *UpdateCollectionRequest) String() string {
 func (*UpdateCollectionRequest) ProtoMessage() {}
 
 func (x *UpdateCollectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[10]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1164,7 +1585,7 @@ func (x *UpdateCollectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateCollectionRequest.ProtoReflect.Descriptor instead.
 func (*UpdateCollectionRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{10}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *UpdateCollectionRequest) GetCollection() string {
@@ -1288,7 +1709,7 @@ type UpdateCollectionResponse struct {
 
 func (x *UpdateCollectionResponse) Reset() {
 	*x = UpdateCollectionResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[11]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1300,7 +1721,7 @@ func (x *UpdateCollectionResponse) String() string {
 func (*UpdateCollectionResponse) ProtoMessage() {}
 
 func (x *UpdateCollectionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[11]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1313,7 +1734,7 @@ func (x *UpdateCollectionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateCollectionResponse.ProtoReflect.Descriptor instead.
 func (*UpdateCollectionResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{11}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *UpdateCollectionResponse) GetCollection() *Collection {
@@ -1336,7 +1757,7 @@ type AddFieldRequest struct {
 
 func (x *AddFieldRequest) Reset() {
 	*x = AddFieldRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[12]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1348,7 +1769,7 @@ func (x *AddFieldRequest) String() string {
 func (*AddFieldRequest) ProtoMessage() {}
 
 func (x *AddFieldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[12]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1361,7 +1782,7 @@ func (x *AddFieldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddFieldRequest.ProtoReflect.Descriptor instead.
 func (*AddFieldRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{12}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AddFieldRequest) GetCollection() string {
@@ -1396,7 +1817,7 @@ type AddFieldResponse struct {
 
 func (x *AddFieldResponse) Reset() {
 	*x = AddFieldResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[13]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1408,7 +1829,7 @@ func (x *AddFieldResponse) String() string {
 func (*AddFieldResponse) ProtoMessage() {}
 
 func (x *AddFieldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[13]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1421,7 +1842,7 @@ func (x *AddFieldResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddFieldResponse.ProtoReflect.Descriptor instead.
 func (*AddFieldResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{13}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AddFieldResponse) GetCollection() *Collection {
@@ -1452,7 +1873,7 @@ type DropFieldRequest struct {
 
 func (x *DropFieldRequest) Reset() {
 	*x = DropFieldRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[14]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1464,7 +1885,7 @@ func (x *DropFieldRequest) String() string {
 func (*DropFieldRequest) ProtoMessage() {}
 
 func (x *DropFieldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[14]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1477,7 +1898,7 @@ func (x *DropFieldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropFieldRequest.ProtoReflect.Descriptor instead.
 func (*DropFieldRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{14}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DropFieldRequest) GetCollection() string {
@@ -1510,7 +1931,7 @@ type DropFieldResponse struct {
 
 func (x *DropFieldResponse) Reset() {
 	*x = DropFieldResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[15]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1522,7 +1943,7 @@ func (x *DropFieldResponse) String() string {
 func (*DropFieldResponse) ProtoMessage() {}
 
 func (x *DropFieldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[15]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1535,7 +1956,7 @@ func (x *DropFieldResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropFieldResponse.ProtoReflect.Descriptor instead.
 func (*DropFieldResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{15}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DropFieldResponse) GetCollection() *Collection {
@@ -1571,7 +1992,7 @@ type LearnProjectionRequest struct {
 
 func (x *LearnProjectionRequest) Reset() {
 	*x = LearnProjectionRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[16]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1583,7 +2004,7 @@ func (x *LearnProjectionRequest) String() string {
 func (*LearnProjectionRequest) ProtoMessage() {}
 
 func (x *LearnProjectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[16]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1596,7 +2017,7 @@ func (x *LearnProjectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnProjectionRequest.ProtoReflect.Descriptor instead.
 func (*LearnProjectionRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{16}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LearnProjectionRequest) GetCollection() string {
@@ -1682,7 +2103,7 @@ type LearnProjectionResponse struct {
 
 func (x *LearnProjectionResponse) Reset() {
 	*x = LearnProjectionResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[17]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1694,7 +2115,7 @@ func (x *LearnProjectionResponse) String() string {
 func (*LearnProjectionResponse) ProtoMessage() {}
 
 func (x *LearnProjectionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[17]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1707,7 +2128,7 @@ func (x *LearnProjectionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnProjectionResponse.ProtoReflect.Descriptor instead.
 func (*LearnProjectionResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{17}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LearnProjectionResponse) GetEvaluations() []*Evaluation {
@@ -1794,7 +2215,7 @@ type Evaluation struct {
 
 func (x *Evaluation) Reset() {
 	*x = Evaluation{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[18]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1806,7 +2227,7 @@ func (x *Evaluation) String() string {
 func (*Evaluation) ProtoMessage() {}
 
 func (x *Evaluation) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[18]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1819,7 +2240,7 @@ func (x *Evaluation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Evaluation.ProtoReflect.Descriptor instead.
 func (*Evaluation) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{18}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Evaluation) GetMethod() LearningMethod {
@@ -1855,7 +2276,7 @@ type Quality struct {
 
 func (x *Quality) Reset() {
 	*x = Quality{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[19]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1867,7 +2288,7 @@ func (x *Quality) String() string {
 func (*Quality) ProtoMessage() {}
 
 func (x *Quality) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[19]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1880,7 +2301,7 @@ func (x *Quality) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quality.ProtoReflect.Descriptor instead.
 func (*Quality) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{19}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Quality) GetPrecisionAt_1() float32 {
@@ -1908,7 +2329,7 @@ type GetFieldWeightsRequest struct {
 
 func (x *GetFieldWeightsRequest) Reset() {
 	*x = GetFieldWeightsRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[20]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1920,7 +2341,7 @@ func (x *GetFieldWeightsRequest) String() string {
 func (*GetFieldWeightsRequest) ProtoMessage() {}
 
 func (x *GetFieldWeightsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[20]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1933,7 +2354,7 @@ func (x *GetFieldWeightsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFieldWeightsRequest.ProtoReflect.Descriptor instead.
 func (*GetFieldWeightsRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{20}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetFieldWeightsRequest) GetCollection() string {
@@ -1959,7 +2380,7 @@ type GetFieldWeightsResponse struct {
 
 func (x *GetFieldWeightsResponse) Reset() {
 	*x = GetFieldWeightsResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[21]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1971,7 +2392,7 @@ func (x *GetFieldWeightsResponse) String() string {
 func (*GetFieldWeightsResponse) ProtoMessage() {}
 
 func (x *GetFieldWeightsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[21]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1984,7 +2405,7 @@ func (x *GetFieldWeightsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFieldWeightsResponse.ProtoReflect.Descriptor instead.
 func (*GetFieldWeightsResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{21}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetFieldWeightsResponse) GetWeights() *Weights {
@@ -2007,7 +2428,7 @@ type Alias struct {
 
 func (x *Alias) Reset() {
 	*x = Alias{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[22]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2019,7 +2440,7 @@ func (x *Alias) String() string {
 func (*Alias) ProtoMessage() {}
 
 func (x *Alias) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[22]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2032,7 +2453,7 @@ func (x *Alias) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alias.ProtoReflect.Descriptor instead.
 func (*Alias) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{22}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Alias) GetName() string {
@@ -2062,7 +2483,7 @@ type SetAliasRequest struct {
 
 func (x *SetAliasRequest) Reset() {
 	*x = SetAliasRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[23]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2074,7 +2495,7 @@ func (x *SetAliasRequest) String() string {
 func (*SetAliasRequest) ProtoMessage() {}
 
 func (x *SetAliasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[23]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2087,7 +2508,7 @@ func (x *SetAliasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAliasRequest.ProtoReflect.Descriptor instead.
 func (*SetAliasRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{23}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetAliasRequest) GetAlias() string {
@@ -2122,7 +2543,7 @@ type SetAliasResponse struct {
 
 func (x *SetAliasResponse) Reset() {
 	*x = SetAliasResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[24]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2134,7 +2555,7 @@ func (x *SetAliasResponse) String() string {
 func (*SetAliasResponse) ProtoMessage() {}
 
 func (x *SetAliasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[24]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2147,7 +2568,7 @@ func (x *SetAliasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAliasResponse.ProtoReflect.Descriptor instead.
 func (*SetAliasResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{24}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetAliasResponse) GetAlias() *Alias {
@@ -2173,7 +2594,7 @@ type GetAliasRequest struct {
 
 func (x *GetAliasRequest) Reset() {
 	*x = GetAliasRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[25]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2185,7 +2606,7 @@ func (x *GetAliasRequest) String() string {
 func (*GetAliasRequest) ProtoMessage() {}
 
 func (x *GetAliasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[25]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2198,7 +2619,7 @@ func (x *GetAliasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAliasRequest.ProtoReflect.Descriptor instead.
 func (*GetAliasRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{25}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetAliasRequest) GetAlias() string {
@@ -2217,7 +2638,7 @@ type GetAliasResponse struct {
 
 func (x *GetAliasResponse) Reset() {
 	*x = GetAliasResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[26]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2229,7 +2650,7 @@ func (x *GetAliasResponse) String() string {
 func (*GetAliasResponse) ProtoMessage() {}
 
 func (x *GetAliasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[26]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2242,7 +2663,7 @@ func (x *GetAliasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAliasResponse.ProtoReflect.Descriptor instead.
 func (*GetAliasResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{26}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetAliasResponse) GetAlias() *Alias {
@@ -2260,7 +2681,7 @@ type ListAliasesRequest struct {
 
 func (x *ListAliasesRequest) Reset() {
 	*x = ListAliasesRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[27]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2272,7 +2693,7 @@ func (x *ListAliasesRequest) String() string {
 func (*ListAliasesRequest) ProtoMessage() {}
 
 func (x *ListAliasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[27]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2285,7 +2706,7 @@ func (x *ListAliasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAliasesRequest.ProtoReflect.Descriptor instead.
 func (*ListAliasesRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{27}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{34}
 }
 
 type ListAliasesResponse struct {
@@ -2298,7 +2719,7 @@ type ListAliasesResponse struct {
 
 func (x *ListAliasesResponse) Reset() {
 	*x = ListAliasesResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[28]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2310,7 +2731,7 @@ func (x *ListAliasesResponse) String() string {
 func (*ListAliasesResponse) ProtoMessage() {}
 
 func (x *ListAliasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[28]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2323,7 +2744,7 @@ func (x *ListAliasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAliasesResponse.ProtoReflect.Descriptor instead.
 func (*ListAliasesResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{28}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListAliasesResponse) GetAliases() []*Alias {
@@ -2344,7 +2765,7 @@ type DeleteAliasRequest struct {
 
 func (x *DeleteAliasRequest) Reset() {
 	*x = DeleteAliasRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[29]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2356,7 +2777,7 @@ func (x *DeleteAliasRequest) String() string {
 func (*DeleteAliasRequest) ProtoMessage() {}
 
 func (x *DeleteAliasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[29]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2369,7 +2790,7 @@ func (x *DeleteAliasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteAliasRequest.ProtoReflect.Descriptor instead.
 func (*DeleteAliasRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{29}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeleteAliasRequest) GetAlias() string {
@@ -2394,7 +2815,7 @@ type DeleteAliasResponse struct {
 
 func (x *DeleteAliasResponse) Reset() {
 	*x = DeleteAliasResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[30]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2406,7 +2827,7 @@ func (x *DeleteAliasResponse) String() string {
 func (*DeleteAliasResponse) ProtoMessage() {}
 
 func (x *DeleteAliasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[30]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2419,7 +2840,7 @@ func (x *DeleteAliasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteAliasResponse.ProtoReflect.Descriptor instead.
 func (*DeleteAliasResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{30}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{37}
 }
 
 var File_omma_v1_collection_service_proto protoreflect.FileDescriptor
@@ -2508,14 +2929,54 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"x\n" +
 	"\x17ListCollectionsResponse\x125\n" +
 	"\vcollections\x18\x01 \x03(\v2\x13.omma.v1.CollectionR\vcollections\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"X\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"n\n" +
 	"\x17DeleteCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
 	"collection\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x02 \x01(\tR\trequestId\"\x1a\n" +
-	"\x18DeleteCollectionResponse\"\x8e\x06\n" +
+	"request_id\x18\x02 \x01(\tR\trequestId\x12\x14\n" +
+	"\x05purge\x18\x03 \x01(\bR\x05purge\"g\n" +
+	"\x18DeleteCollectionResponse\x12\x10\n" +
+	"\x03uid\x18\x01 \x01(\x04R\x03uid\x129\n" +
+	"\n" +
+	"purge_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tpurgeTime\"\xb8\x02\n" +
+	"\x11DeletedCollection\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
+	"\x03uid\x18\x02 \x01(\x04R\x03uid\x12\x16\n" +
+	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12;\n" +
+	"\vdelete_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"deleteTime\x129\n" +
+	"\n" +
+	"purge_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tpurgeTime\x12$\n" +
+	"\vimage_count\x18\x06 \x01(\x04H\x00R\n" +
+	"imageCount\x88\x01\x01\x12&\n" +
+	"\fmemory_bytes\x18\a \x01(\x04H\x01R\vmemoryBytes\x88\x01\x01B\x0e\n" +
+	"\f_image_countB\x0f\n" +
+	"\r_memory_bytes\"\x1f\n" +
+	"\x1dListDeletedCollectionsRequest\"^\n" +
+	"\x1eListDeletedCollectionsResponse\x12<\n" +
+	"\vcollections\x18\x01 \x03(\v2\x1a.omma.v1.DeletedCollectionR\vcollections\"\x87\x01\n" +
+	"\x19UndeleteCollectionRequest\x12\x1e\n" +
+	"\n" +
+	"collection\x18\x01 \x01(\tR\n" +
+	"collection\x12\x10\n" +
+	"\x03uid\x18\x02 \x01(\x04R\x03uid\x12\x19\n" +
+	"\bnew_name\x18\x03 \x01(\tR\anewName\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x04 \x01(\tR\trequestId\"Q\n" +
+	"\x1aUndeleteCollectionResponse\x123\n" +
+	"\n" +
+	"collection\x18\x01 \x01(\v2\x13.omma.v1.CollectionR\n" +
+	"collection\"i\n" +
+	"\x16PurgeCollectionRequest\x12\x1e\n" +
+	"\n" +
+	"collection\x18\x01 \x01(\tR\n" +
+	"collection\x12\x10\n" +
+	"\x03uid\x18\x02 \x01(\x04R\x03uid\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x03 \x01(\tR\trequestId\"\x19\n" +
+	"\x17PurgeCollectionResponse\"\x8e\x06\n" +
 	"\x17UpdateCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2663,12 +3124,16 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\x1bLEARNING_METHOD_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14LEARNING_METHOD_NONE\x10\x01\x12\x1d\n" +
 	"\x19LEARNING_METHOD_WHITENING\x10\x02\x12\x17\n" +
-	"\x13LEARNING_METHOD_LDA\x10\x032\x8b\b\n" +
+	"\x13LEARNING_METHOD_LDA\x10\x032\xab\n" +
+	"\n" +
 	"\x11CollectionService\x12W\n" +
 	"\x10CreateCollection\x12 .omma.v1.CreateCollectionRequest\x1a!.omma.v1.CreateCollectionResponse\x12N\n" +
 	"\rGetCollection\x12\x1d.omma.v1.GetCollectionRequest\x1a\x1e.omma.v1.GetCollectionResponse\x12T\n" +
 	"\x0fListCollections\x12\x1f.omma.v1.ListCollectionsRequest\x1a .omma.v1.ListCollectionsResponse\x12W\n" +
-	"\x10DeleteCollection\x12 .omma.v1.DeleteCollectionRequest\x1a!.omma.v1.DeleteCollectionResponse\x12W\n" +
+	"\x10DeleteCollection\x12 .omma.v1.DeleteCollectionRequest\x1a!.omma.v1.DeleteCollectionResponse\x12i\n" +
+	"\x16ListDeletedCollections\x12&.omma.v1.ListDeletedCollectionsRequest\x1a'.omma.v1.ListDeletedCollectionsResponse\x12]\n" +
+	"\x12UndeleteCollection\x12\".omma.v1.UndeleteCollectionRequest\x1a#.omma.v1.UndeleteCollectionResponse\x12T\n" +
+	"\x0fPurgeCollection\x12\x1f.omma.v1.PurgeCollectionRequest\x1a .omma.v1.PurgeCollectionResponse\x12W\n" +
 	"\x10UpdateCollection\x12 .omma.v1.UpdateCollectionRequest\x1a!.omma.v1.UpdateCollectionResponse\x12?\n" +
 	"\bAddField\x12\x18.omma.v1.AddFieldRequest\x1a\x19.omma.v1.AddFieldResponse\x12B\n" +
 	"\tDropField\x12\x19.omma.v1.DropFieldRequest\x1a\x1a.omma.v1.DropFieldResponse\x12T\n" +
@@ -2692,117 +3157,135 @@ func file_omma_v1_collection_service_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_collection_service_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_omma_v1_collection_service_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_omma_v1_collection_service_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_omma_v1_collection_service_proto_goTypes = []any{
-	(AttributeType)(0),               // 0: omma.v1.AttributeType
-	(IndexType)(0),                   // 1: omma.v1.IndexType
-	(Quantization)(0),                // 2: omma.v1.Quantization
-	(LearningMethod)(0),              // 3: omma.v1.LearningMethod
-	(*Collection)(nil),               // 4: omma.v1.Collection
-	(*AttributeDeclaration)(nil),     // 5: omma.v1.AttributeDeclaration
-	(*CreateCollectionRequest)(nil),  // 6: omma.v1.CreateCollectionRequest
-	(*CreateCollectionResponse)(nil), // 7: omma.v1.CreateCollectionResponse
-	(*GetCollectionRequest)(nil),     // 8: omma.v1.GetCollectionRequest
-	(*GetCollectionResponse)(nil),    // 9: omma.v1.GetCollectionResponse
-	(*ListCollectionsRequest)(nil),   // 10: omma.v1.ListCollectionsRequest
-	(*ListCollectionsResponse)(nil),  // 11: omma.v1.ListCollectionsResponse
-	(*DeleteCollectionRequest)(nil),  // 12: omma.v1.DeleteCollectionRequest
-	(*DeleteCollectionResponse)(nil), // 13: omma.v1.DeleteCollectionResponse
-	(*UpdateCollectionRequest)(nil),  // 14: omma.v1.UpdateCollectionRequest
-	(*UpdateCollectionResponse)(nil), // 15: omma.v1.UpdateCollectionResponse
-	(*AddFieldRequest)(nil),          // 16: omma.v1.AddFieldRequest
-	(*AddFieldResponse)(nil),         // 17: omma.v1.AddFieldResponse
-	(*DropFieldRequest)(nil),         // 18: omma.v1.DropFieldRequest
-	(*DropFieldResponse)(nil),        // 19: omma.v1.DropFieldResponse
-	(*LearnProjectionRequest)(nil),   // 20: omma.v1.LearnProjectionRequest
-	(*LearnProjectionResponse)(nil),  // 21: omma.v1.LearnProjectionResponse
-	(*Evaluation)(nil),               // 22: omma.v1.Evaluation
-	(*Quality)(nil),                  // 23: omma.v1.Quality
-	(*GetFieldWeightsRequest)(nil),   // 24: omma.v1.GetFieldWeightsRequest
-	(*GetFieldWeightsResponse)(nil),  // 25: omma.v1.GetFieldWeightsResponse
-	(*Alias)(nil),                    // 26: omma.v1.Alias
-	(*SetAliasRequest)(nil),          // 27: omma.v1.SetAliasRequest
-	(*SetAliasResponse)(nil),         // 28: omma.v1.SetAliasResponse
-	(*GetAliasRequest)(nil),          // 29: omma.v1.GetAliasRequest
-	(*GetAliasResponse)(nil),         // 30: omma.v1.GetAliasResponse
-	(*ListAliasesRequest)(nil),       // 31: omma.v1.ListAliasesRequest
-	(*ListAliasesResponse)(nil),      // 32: omma.v1.ListAliasesResponse
-	(*DeleteAliasRequest)(nil),       // 33: omma.v1.DeleteAliasRequest
-	(*DeleteAliasResponse)(nil),      // 34: omma.v1.DeleteAliasResponse
-	nil,                              // 35: omma.v1.Collection.RecallsEntry
-	nil,                              // 36: omma.v1.LearnProjectionRequest.LabelsEntry
-	(*VectorSpace)(nil),              // 37: omma.v1.VectorSpace
-	(*timestamppb.Timestamp)(nil),    // 38: google.protobuf.Timestamp
-	(*Field)(nil),                    // 39: omma.v1.Field
-	(*durationpb.Duration)(nil),      // 40: google.protobuf.Duration
-	(*Weights)(nil),                  // 41: omma.v1.Weights
+	(AttributeType)(0),                     // 0: omma.v1.AttributeType
+	(IndexType)(0),                         // 1: omma.v1.IndexType
+	(Quantization)(0),                      // 2: omma.v1.Quantization
+	(LearningMethod)(0),                    // 3: omma.v1.LearningMethod
+	(*Collection)(nil),                     // 4: omma.v1.Collection
+	(*AttributeDeclaration)(nil),           // 5: omma.v1.AttributeDeclaration
+	(*CreateCollectionRequest)(nil),        // 6: omma.v1.CreateCollectionRequest
+	(*CreateCollectionResponse)(nil),       // 7: omma.v1.CreateCollectionResponse
+	(*GetCollectionRequest)(nil),           // 8: omma.v1.GetCollectionRequest
+	(*GetCollectionResponse)(nil),          // 9: omma.v1.GetCollectionResponse
+	(*ListCollectionsRequest)(nil),         // 10: omma.v1.ListCollectionsRequest
+	(*ListCollectionsResponse)(nil),        // 11: omma.v1.ListCollectionsResponse
+	(*DeleteCollectionRequest)(nil),        // 12: omma.v1.DeleteCollectionRequest
+	(*DeleteCollectionResponse)(nil),       // 13: omma.v1.DeleteCollectionResponse
+	(*DeletedCollection)(nil),              // 14: omma.v1.DeletedCollection
+	(*ListDeletedCollectionsRequest)(nil),  // 15: omma.v1.ListDeletedCollectionsRequest
+	(*ListDeletedCollectionsResponse)(nil), // 16: omma.v1.ListDeletedCollectionsResponse
+	(*UndeleteCollectionRequest)(nil),      // 17: omma.v1.UndeleteCollectionRequest
+	(*UndeleteCollectionResponse)(nil),     // 18: omma.v1.UndeleteCollectionResponse
+	(*PurgeCollectionRequest)(nil),         // 19: omma.v1.PurgeCollectionRequest
+	(*PurgeCollectionResponse)(nil),        // 20: omma.v1.PurgeCollectionResponse
+	(*UpdateCollectionRequest)(nil),        // 21: omma.v1.UpdateCollectionRequest
+	(*UpdateCollectionResponse)(nil),       // 22: omma.v1.UpdateCollectionResponse
+	(*AddFieldRequest)(nil),                // 23: omma.v1.AddFieldRequest
+	(*AddFieldResponse)(nil),               // 24: omma.v1.AddFieldResponse
+	(*DropFieldRequest)(nil),               // 25: omma.v1.DropFieldRequest
+	(*DropFieldResponse)(nil),              // 26: omma.v1.DropFieldResponse
+	(*LearnProjectionRequest)(nil),         // 27: omma.v1.LearnProjectionRequest
+	(*LearnProjectionResponse)(nil),        // 28: omma.v1.LearnProjectionResponse
+	(*Evaluation)(nil),                     // 29: omma.v1.Evaluation
+	(*Quality)(nil),                        // 30: omma.v1.Quality
+	(*GetFieldWeightsRequest)(nil),         // 31: omma.v1.GetFieldWeightsRequest
+	(*GetFieldWeightsResponse)(nil),        // 32: omma.v1.GetFieldWeightsResponse
+	(*Alias)(nil),                          // 33: omma.v1.Alias
+	(*SetAliasRequest)(nil),                // 34: omma.v1.SetAliasRequest
+	(*SetAliasResponse)(nil),               // 35: omma.v1.SetAliasResponse
+	(*GetAliasRequest)(nil),                // 36: omma.v1.GetAliasRequest
+	(*GetAliasResponse)(nil),               // 37: omma.v1.GetAliasResponse
+	(*ListAliasesRequest)(nil),             // 38: omma.v1.ListAliasesRequest
+	(*ListAliasesResponse)(nil),            // 39: omma.v1.ListAliasesResponse
+	(*DeleteAliasRequest)(nil),             // 40: omma.v1.DeleteAliasRequest
+	(*DeleteAliasResponse)(nil),            // 41: omma.v1.DeleteAliasResponse
+	nil,                                    // 42: omma.v1.Collection.RecallsEntry
+	nil,                                    // 43: omma.v1.LearnProjectionRequest.LabelsEntry
+	(*VectorSpace)(nil),                    // 44: omma.v1.VectorSpace
+	(*timestamppb.Timestamp)(nil),          // 45: google.protobuf.Timestamp
+	(*Field)(nil),                          // 46: omma.v1.Field
+	(*durationpb.Duration)(nil),            // 47: google.protobuf.Duration
+	(*Weights)(nil),                        // 48: omma.v1.Weights
 }
 var file_omma_v1_collection_service_proto_depIdxs = []int32{
-	37, // 0: omma.v1.Collection.vector_space:type_name -> omma.v1.VectorSpace
-	38, // 1: omma.v1.Collection.create_time:type_name -> google.protobuf.Timestamp
+	44, // 0: omma.v1.Collection.vector_space:type_name -> omma.v1.VectorSpace
+	45, // 1: omma.v1.Collection.create_time:type_name -> google.protobuf.Timestamp
 	2,  // 2: omma.v1.Collection.quantization:type_name -> omma.v1.Quantization
-	39, // 3: omma.v1.Collection.fields:type_name -> omma.v1.Field
-	35, // 4: omma.v1.Collection.recalls:type_name -> omma.v1.Collection.RecallsEntry
+	46, // 3: omma.v1.Collection.fields:type_name -> omma.v1.Field
+	42, // 4: omma.v1.Collection.recalls:type_name -> omma.v1.Collection.RecallsEntry
 	1,  // 5: omma.v1.Collection.index:type_name -> omma.v1.IndexType
 	5,  // 6: omma.v1.Collection.attribute_types:type_name -> omma.v1.AttributeDeclaration
-	40, // 7: omma.v1.Collection.tombstone_retention:type_name -> google.protobuf.Duration
+	47, // 7: omma.v1.Collection.tombstone_retention:type_name -> google.protobuf.Duration
 	0,  // 8: omma.v1.AttributeDeclaration.type:type_name -> omma.v1.AttributeType
-	37, // 9: omma.v1.CreateCollectionRequest.vector_space:type_name -> omma.v1.VectorSpace
+	44, // 9: omma.v1.CreateCollectionRequest.vector_space:type_name -> omma.v1.VectorSpace
 	2,  // 10: omma.v1.CreateCollectionRequest.quantization:type_name -> omma.v1.Quantization
-	39, // 11: omma.v1.CreateCollectionRequest.fields:type_name -> omma.v1.Field
+	46, // 11: omma.v1.CreateCollectionRequest.fields:type_name -> omma.v1.Field
 	1,  // 12: omma.v1.CreateCollectionRequest.index:type_name -> omma.v1.IndexType
 	5,  // 13: omma.v1.CreateCollectionRequest.attribute_types:type_name -> omma.v1.AttributeDeclaration
-	40, // 14: omma.v1.CreateCollectionRequest.tombstone_retention:type_name -> google.protobuf.Duration
+	47, // 14: omma.v1.CreateCollectionRequest.tombstone_retention:type_name -> google.protobuf.Duration
 	4,  // 15: omma.v1.CreateCollectionResponse.collection:type_name -> omma.v1.Collection
 	4,  // 16: omma.v1.GetCollectionResponse.collection:type_name -> omma.v1.Collection
 	4,  // 17: omma.v1.ListCollectionsResponse.collections:type_name -> omma.v1.Collection
-	5,  // 18: omma.v1.UpdateCollectionRequest.attribute_types:type_name -> omma.v1.AttributeDeclaration
-	40, // 19: omma.v1.UpdateCollectionRequest.tombstone_retention:type_name -> google.protobuf.Duration
-	4,  // 20: omma.v1.UpdateCollectionResponse.collection:type_name -> omma.v1.Collection
-	39, // 21: omma.v1.AddFieldRequest.field:type_name -> omma.v1.Field
-	4,  // 22: omma.v1.AddFieldResponse.collection:type_name -> omma.v1.Collection
-	4,  // 23: omma.v1.DropFieldResponse.collection:type_name -> omma.v1.Collection
-	36, // 24: omma.v1.LearnProjectionRequest.labels:type_name -> omma.v1.LearnProjectionRequest.LabelsEntry
-	22, // 25: omma.v1.LearnProjectionResponse.evaluations:type_name -> omma.v1.Evaluation
-	3,  // 26: omma.v1.LearnProjectionResponse.method:type_name -> omma.v1.LearningMethod
-	3,  // 27: omma.v1.Evaluation.method:type_name -> omma.v1.LearningMethod
-	23, // 28: omma.v1.Evaluation.known_classes:type_name -> omma.v1.Quality
-	23, // 29: omma.v1.Evaluation.new_classes:type_name -> omma.v1.Quality
-	41, // 30: omma.v1.GetFieldWeightsResponse.weights:type_name -> omma.v1.Weights
-	26, // 31: omma.v1.SetAliasResponse.alias:type_name -> omma.v1.Alias
-	26, // 32: omma.v1.GetAliasResponse.alias:type_name -> omma.v1.Alias
-	26, // 33: omma.v1.ListAliasesResponse.aliases:type_name -> omma.v1.Alias
-	6,  // 34: omma.v1.CollectionService.CreateCollection:input_type -> omma.v1.CreateCollectionRequest
-	8,  // 35: omma.v1.CollectionService.GetCollection:input_type -> omma.v1.GetCollectionRequest
-	10, // 36: omma.v1.CollectionService.ListCollections:input_type -> omma.v1.ListCollectionsRequest
-	12, // 37: omma.v1.CollectionService.DeleteCollection:input_type -> omma.v1.DeleteCollectionRequest
-	14, // 38: omma.v1.CollectionService.UpdateCollection:input_type -> omma.v1.UpdateCollectionRequest
-	16, // 39: omma.v1.CollectionService.AddField:input_type -> omma.v1.AddFieldRequest
-	18, // 40: omma.v1.CollectionService.DropField:input_type -> omma.v1.DropFieldRequest
-	20, // 41: omma.v1.CollectionService.LearnProjection:input_type -> omma.v1.LearnProjectionRequest
-	24, // 42: omma.v1.CollectionService.GetFieldWeights:input_type -> omma.v1.GetFieldWeightsRequest
-	27, // 43: omma.v1.CollectionService.SetAlias:input_type -> omma.v1.SetAliasRequest
-	29, // 44: omma.v1.CollectionService.GetAlias:input_type -> omma.v1.GetAliasRequest
-	31, // 45: omma.v1.CollectionService.ListAliases:input_type -> omma.v1.ListAliasesRequest
-	33, // 46: omma.v1.CollectionService.DeleteAlias:input_type -> omma.v1.DeleteAliasRequest
-	7,  // 47: omma.v1.CollectionService.CreateCollection:output_type -> omma.v1.CreateCollectionResponse
-	9,  // 48: omma.v1.CollectionService.GetCollection:output_type -> omma.v1.GetCollectionResponse
-	11, // 49: omma.v1.CollectionService.ListCollections:output_type -> omma.v1.ListCollectionsResponse
-	13, // 50: omma.v1.CollectionService.DeleteCollection:output_type -> omma.v1.DeleteCollectionResponse
-	15, // 51: omma.v1.CollectionService.UpdateCollection:output_type -> omma.v1.UpdateCollectionResponse
-	17, // 52: omma.v1.CollectionService.AddField:output_type -> omma.v1.AddFieldResponse
-	19, // 53: omma.v1.CollectionService.DropField:output_type -> omma.v1.DropFieldResponse
-	21, // 54: omma.v1.CollectionService.LearnProjection:output_type -> omma.v1.LearnProjectionResponse
-	25, // 55: omma.v1.CollectionService.GetFieldWeights:output_type -> omma.v1.GetFieldWeightsResponse
-	28, // 56: omma.v1.CollectionService.SetAlias:output_type -> omma.v1.SetAliasResponse
-	30, // 57: omma.v1.CollectionService.GetAlias:output_type -> omma.v1.GetAliasResponse
-	32, // 58: omma.v1.CollectionService.ListAliases:output_type -> omma.v1.ListAliasesResponse
-	34, // 59: omma.v1.CollectionService.DeleteAlias:output_type -> omma.v1.DeleteAliasResponse
-	47, // [47:60] is the sub-list for method output_type
-	34, // [34:47] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	45, // 18: omma.v1.DeleteCollectionResponse.purge_time:type_name -> google.protobuf.Timestamp
+	45, // 19: omma.v1.DeletedCollection.delete_time:type_name -> google.protobuf.Timestamp
+	45, // 20: omma.v1.DeletedCollection.purge_time:type_name -> google.protobuf.Timestamp
+	14, // 21: omma.v1.ListDeletedCollectionsResponse.collections:type_name -> omma.v1.DeletedCollection
+	4,  // 22: omma.v1.UndeleteCollectionResponse.collection:type_name -> omma.v1.Collection
+	5,  // 23: omma.v1.UpdateCollectionRequest.attribute_types:type_name -> omma.v1.AttributeDeclaration
+	47, // 24: omma.v1.UpdateCollectionRequest.tombstone_retention:type_name -> google.protobuf.Duration
+	4,  // 25: omma.v1.UpdateCollectionResponse.collection:type_name -> omma.v1.Collection
+	46, // 26: omma.v1.AddFieldRequest.field:type_name -> omma.v1.Field
+	4,  // 27: omma.v1.AddFieldResponse.collection:type_name -> omma.v1.Collection
+	4,  // 28: omma.v1.DropFieldResponse.collection:type_name -> omma.v1.Collection
+	43, // 29: omma.v1.LearnProjectionRequest.labels:type_name -> omma.v1.LearnProjectionRequest.LabelsEntry
+	29, // 30: omma.v1.LearnProjectionResponse.evaluations:type_name -> omma.v1.Evaluation
+	3,  // 31: omma.v1.LearnProjectionResponse.method:type_name -> omma.v1.LearningMethod
+	3,  // 32: omma.v1.Evaluation.method:type_name -> omma.v1.LearningMethod
+	30, // 33: omma.v1.Evaluation.known_classes:type_name -> omma.v1.Quality
+	30, // 34: omma.v1.Evaluation.new_classes:type_name -> omma.v1.Quality
+	48, // 35: omma.v1.GetFieldWeightsResponse.weights:type_name -> omma.v1.Weights
+	33, // 36: omma.v1.SetAliasResponse.alias:type_name -> omma.v1.Alias
+	33, // 37: omma.v1.GetAliasResponse.alias:type_name -> omma.v1.Alias
+	33, // 38: omma.v1.ListAliasesResponse.aliases:type_name -> omma.v1.Alias
+	6,  // 39: omma.v1.CollectionService.CreateCollection:input_type -> omma.v1.CreateCollectionRequest
+	8,  // 40: omma.v1.CollectionService.GetCollection:input_type -> omma.v1.GetCollectionRequest
+	10, // 41: omma.v1.CollectionService.ListCollections:input_type -> omma.v1.ListCollectionsRequest
+	12, // 42: omma.v1.CollectionService.DeleteCollection:input_type -> omma.v1.DeleteCollectionRequest
+	15, // 43: omma.v1.CollectionService.ListDeletedCollections:input_type -> omma.v1.ListDeletedCollectionsRequest
+	17, // 44: omma.v1.CollectionService.UndeleteCollection:input_type -> omma.v1.UndeleteCollectionRequest
+	19, // 45: omma.v1.CollectionService.PurgeCollection:input_type -> omma.v1.PurgeCollectionRequest
+	21, // 46: omma.v1.CollectionService.UpdateCollection:input_type -> omma.v1.UpdateCollectionRequest
+	23, // 47: omma.v1.CollectionService.AddField:input_type -> omma.v1.AddFieldRequest
+	25, // 48: omma.v1.CollectionService.DropField:input_type -> omma.v1.DropFieldRequest
+	27, // 49: omma.v1.CollectionService.LearnProjection:input_type -> omma.v1.LearnProjectionRequest
+	31, // 50: omma.v1.CollectionService.GetFieldWeights:input_type -> omma.v1.GetFieldWeightsRequest
+	34, // 51: omma.v1.CollectionService.SetAlias:input_type -> omma.v1.SetAliasRequest
+	36, // 52: omma.v1.CollectionService.GetAlias:input_type -> omma.v1.GetAliasRequest
+	38, // 53: omma.v1.CollectionService.ListAliases:input_type -> omma.v1.ListAliasesRequest
+	40, // 54: omma.v1.CollectionService.DeleteAlias:input_type -> omma.v1.DeleteAliasRequest
+	7,  // 55: omma.v1.CollectionService.CreateCollection:output_type -> omma.v1.CreateCollectionResponse
+	9,  // 56: omma.v1.CollectionService.GetCollection:output_type -> omma.v1.GetCollectionResponse
+	11, // 57: omma.v1.CollectionService.ListCollections:output_type -> omma.v1.ListCollectionsResponse
+	13, // 58: omma.v1.CollectionService.DeleteCollection:output_type -> omma.v1.DeleteCollectionResponse
+	16, // 59: omma.v1.CollectionService.ListDeletedCollections:output_type -> omma.v1.ListDeletedCollectionsResponse
+	18, // 60: omma.v1.CollectionService.UndeleteCollection:output_type -> omma.v1.UndeleteCollectionResponse
+	20, // 61: omma.v1.CollectionService.PurgeCollection:output_type -> omma.v1.PurgeCollectionResponse
+	22, // 62: omma.v1.CollectionService.UpdateCollection:output_type -> omma.v1.UpdateCollectionResponse
+	24, // 63: omma.v1.CollectionService.AddField:output_type -> omma.v1.AddFieldResponse
+	26, // 64: omma.v1.CollectionService.DropField:output_type -> omma.v1.DropFieldResponse
+	28, // 65: omma.v1.CollectionService.LearnProjection:output_type -> omma.v1.LearnProjectionResponse
+	32, // 66: omma.v1.CollectionService.GetFieldWeights:output_type -> omma.v1.GetFieldWeightsResponse
+	35, // 67: omma.v1.CollectionService.SetAlias:output_type -> omma.v1.SetAliasResponse
+	37, // 68: omma.v1.CollectionService.GetAlias:output_type -> omma.v1.GetAliasResponse
+	39, // 69: omma.v1.CollectionService.ListAliases:output_type -> omma.v1.ListAliasesResponse
+	41, // 70: omma.v1.CollectionService.DeleteAlias:output_type -> omma.v1.DeleteAliasResponse
+	55, // [55:71] is the sub-list for method output_type
+	39, // [39:55] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_collection_service_proto_init() }
@@ -2814,13 +3297,14 @@ func file_omma_v1_collection_service_proto_init() {
 	file_omma_v1_collection_service_proto_msgTypes[0].OneofWrappers = []any{}
 	file_omma_v1_collection_service_proto_msgTypes[2].OneofWrappers = []any{}
 	file_omma_v1_collection_service_proto_msgTypes[10].OneofWrappers = []any{}
+	file_omma_v1_collection_service_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_collection_service_proto_rawDesc), len(file_omma_v1_collection_service_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   33,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

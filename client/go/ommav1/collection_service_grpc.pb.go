@@ -19,19 +19,22 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	CollectionService_CreateCollection_FullMethodName = "/omma.v1.CollectionService/CreateCollection"
-	CollectionService_GetCollection_FullMethodName    = "/omma.v1.CollectionService/GetCollection"
-	CollectionService_ListCollections_FullMethodName  = "/omma.v1.CollectionService/ListCollections"
-	CollectionService_DeleteCollection_FullMethodName = "/omma.v1.CollectionService/DeleteCollection"
-	CollectionService_UpdateCollection_FullMethodName = "/omma.v1.CollectionService/UpdateCollection"
-	CollectionService_AddField_FullMethodName         = "/omma.v1.CollectionService/AddField"
-	CollectionService_DropField_FullMethodName        = "/omma.v1.CollectionService/DropField"
-	CollectionService_LearnProjection_FullMethodName  = "/omma.v1.CollectionService/LearnProjection"
-	CollectionService_GetFieldWeights_FullMethodName  = "/omma.v1.CollectionService/GetFieldWeights"
-	CollectionService_SetAlias_FullMethodName         = "/omma.v1.CollectionService/SetAlias"
-	CollectionService_GetAlias_FullMethodName         = "/omma.v1.CollectionService/GetAlias"
-	CollectionService_ListAliases_FullMethodName      = "/omma.v1.CollectionService/ListAliases"
-	CollectionService_DeleteAlias_FullMethodName      = "/omma.v1.CollectionService/DeleteAlias"
+	CollectionService_CreateCollection_FullMethodName       = "/omma.v1.CollectionService/CreateCollection"
+	CollectionService_GetCollection_FullMethodName          = "/omma.v1.CollectionService/GetCollection"
+	CollectionService_ListCollections_FullMethodName        = "/omma.v1.CollectionService/ListCollections"
+	CollectionService_DeleteCollection_FullMethodName       = "/omma.v1.CollectionService/DeleteCollection"
+	CollectionService_ListDeletedCollections_FullMethodName = "/omma.v1.CollectionService/ListDeletedCollections"
+	CollectionService_UndeleteCollection_FullMethodName     = "/omma.v1.CollectionService/UndeleteCollection"
+	CollectionService_PurgeCollection_FullMethodName        = "/omma.v1.CollectionService/PurgeCollection"
+	CollectionService_UpdateCollection_FullMethodName       = "/omma.v1.CollectionService/UpdateCollection"
+	CollectionService_AddField_FullMethodName               = "/omma.v1.CollectionService/AddField"
+	CollectionService_DropField_FullMethodName              = "/omma.v1.CollectionService/DropField"
+	CollectionService_LearnProjection_FullMethodName        = "/omma.v1.CollectionService/LearnProjection"
+	CollectionService_GetFieldWeights_FullMethodName        = "/omma.v1.CollectionService/GetFieldWeights"
+	CollectionService_SetAlias_FullMethodName               = "/omma.v1.CollectionService/SetAlias"
+	CollectionService_GetAlias_FullMethodName               = "/omma.v1.CollectionService/GetAlias"
+	CollectionService_ListAliases_FullMethodName            = "/omma.v1.CollectionService/ListAliases"
+	CollectionService_DeleteAlias_FullMethodName            = "/omma.v1.CollectionService/DeleteAlias"
 )
 
 // CollectionServiceClient is the client API for CollectionService service.
@@ -47,9 +50,18 @@ type CollectionServiceClient interface {
 	GetCollection(ctx context.Context, in *GetCollectionRequest, opts ...grpc.CallOption) (*GetCollectionResponse, error)
 	// Lists collections, ordered by name.
 	ListCollections(ctx context.Context, in *ListCollectionsRequest, opts ...grpc.CallOption) (*ListCollectionsResponse, error)
-	// Deletes a collection and every image in it. After it returns, no write to the collection can succeed. Fails with
+	// Deletes a collection, and frees its name. Unless purge is set, its data is retained for the time in the
+	// coordinator's --deleted-collection-retention, and can be recovered with UndeleteCollection. Fails with
 	// COLLECTION_IN_USE if the collection has an alias.
 	DeleteCollection(ctx context.Context, in *DeleteCollectionRequest, opts ...grpc.CallOption) (*DeleteCollectionResponse, error)
+	// Lists the deleted collections that the caller can undelete, ordered by UID.
+	ListDeletedCollections(ctx context.Context, in *ListDeletedCollectionsRequest, opts ...grpc.CallOption) (*ListDeletedCollectionsResponse, error)
+	// Recovers a deleted collection with its images, settings and subscriptions. Backfills continue, but other jobs stay
+	// canceled. Fails with COLLECTION_EXISTS if the name has been reused: set new_name in that case.
+	UndeleteCollection(ctx context.Context, in *UndeleteCollectionRequest, opts ...grpc.CallOption) (*UndeleteCollectionResponse, error)
+	// Permanently removes the data of a deleted collection, without waiting for its purge time. It never affects a
+	// collection that has not been deleted.
+	PurgeCollection(ctx context.Context, in *PurgeCollectionRequest, opts ...grpc.CallOption) (*PurgeCollectionResponse, error)
 	// Updates the settings that are present in the request.
 	UpdateCollection(ctx context.Context, in *UpdateCollectionRequest, opts ...grpc.CallOption) (*UpdateCollectionResponse, error)
 	// Adds a field: another model (`omma collection add-model`), regions, or a computed value.
@@ -122,6 +134,36 @@ func (c *collectionServiceClient) DeleteCollection(ctx context.Context, in *Dele
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DeleteCollectionResponse)
 	err := c.cc.Invoke(ctx, CollectionService_DeleteCollection_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *collectionServiceClient) ListDeletedCollections(ctx context.Context, in *ListDeletedCollectionsRequest, opts ...grpc.CallOption) (*ListDeletedCollectionsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListDeletedCollectionsResponse)
+	err := c.cc.Invoke(ctx, CollectionService_ListDeletedCollections_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *collectionServiceClient) UndeleteCollection(ctx context.Context, in *UndeleteCollectionRequest, opts ...grpc.CallOption) (*UndeleteCollectionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UndeleteCollectionResponse)
+	err := c.cc.Invoke(ctx, CollectionService_UndeleteCollection_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *collectionServiceClient) PurgeCollection(ctx context.Context, in *PurgeCollectionRequest, opts ...grpc.CallOption) (*PurgeCollectionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PurgeCollectionResponse)
+	err := c.cc.Invoke(ctx, CollectionService_PurgeCollection_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -231,9 +273,18 @@ type CollectionServiceServer interface {
 	GetCollection(context.Context, *GetCollectionRequest) (*GetCollectionResponse, error)
 	// Lists collections, ordered by name.
 	ListCollections(context.Context, *ListCollectionsRequest) (*ListCollectionsResponse, error)
-	// Deletes a collection and every image in it. After it returns, no write to the collection can succeed. Fails with
+	// Deletes a collection, and frees its name. Unless purge is set, its data is retained for the time in the
+	// coordinator's --deleted-collection-retention, and can be recovered with UndeleteCollection. Fails with
 	// COLLECTION_IN_USE if the collection has an alias.
 	DeleteCollection(context.Context, *DeleteCollectionRequest) (*DeleteCollectionResponse, error)
+	// Lists the deleted collections that the caller can undelete, ordered by UID.
+	ListDeletedCollections(context.Context, *ListDeletedCollectionsRequest) (*ListDeletedCollectionsResponse, error)
+	// Recovers a deleted collection with its images, settings and subscriptions. Backfills continue, but other jobs stay
+	// canceled. Fails with COLLECTION_EXISTS if the name has been reused: set new_name in that case.
+	UndeleteCollection(context.Context, *UndeleteCollectionRequest) (*UndeleteCollectionResponse, error)
+	// Permanently removes the data of a deleted collection, without waiting for its purge time. It never affects a
+	// collection that has not been deleted.
+	PurgeCollection(context.Context, *PurgeCollectionRequest) (*PurgeCollectionResponse, error)
 	// Updates the settings that are present in the request.
 	UpdateCollection(context.Context, *UpdateCollectionRequest) (*UpdateCollectionResponse, error)
 	// Adds a field: another model (`omma collection add-model`), regions, or a computed value.
@@ -283,6 +334,15 @@ func (UnimplementedCollectionServiceServer) ListCollections(context.Context, *Li
 }
 func (UnimplementedCollectionServiceServer) DeleteCollection(context.Context, *DeleteCollectionRequest) (*DeleteCollectionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteCollection not implemented")
+}
+func (UnimplementedCollectionServiceServer) ListDeletedCollections(context.Context, *ListDeletedCollectionsRequest) (*ListDeletedCollectionsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListDeletedCollections not implemented")
+}
+func (UnimplementedCollectionServiceServer) UndeleteCollection(context.Context, *UndeleteCollectionRequest) (*UndeleteCollectionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UndeleteCollection not implemented")
+}
+func (UnimplementedCollectionServiceServer) PurgeCollection(context.Context, *PurgeCollectionRequest) (*PurgeCollectionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PurgeCollection not implemented")
 }
 func (UnimplementedCollectionServiceServer) UpdateCollection(context.Context, *UpdateCollectionRequest) (*UpdateCollectionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UpdateCollection not implemented")
@@ -400,6 +460,60 @@ func _CollectionService_DeleteCollection_Handler(srv interface{}, ctx context.Co
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(CollectionServiceServer).DeleteCollection(ctx, req.(*DeleteCollectionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _CollectionService_ListDeletedCollections_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListDeletedCollectionsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CollectionServiceServer).ListDeletedCollections(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CollectionService_ListDeletedCollections_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CollectionServiceServer).ListDeletedCollections(ctx, req.(*ListDeletedCollectionsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _CollectionService_UndeleteCollection_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UndeleteCollectionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CollectionServiceServer).UndeleteCollection(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CollectionService_UndeleteCollection_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CollectionServiceServer).UndeleteCollection(ctx, req.(*UndeleteCollectionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _CollectionService_PurgeCollection_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PurgeCollectionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CollectionServiceServer).PurgeCollection(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CollectionService_PurgeCollection_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CollectionServiceServer).PurgeCollection(ctx, req.(*PurgeCollectionRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -588,6 +702,18 @@ var CollectionService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeleteCollection",
 			Handler:    _CollectionService_DeleteCollection_Handler,
+		},
+		{
+			MethodName: "ListDeletedCollections",
+			Handler:    _CollectionService_ListDeletedCollections_Handler,
+		},
+		{
+			MethodName: "UndeleteCollection",
+			Handler:    _CollectionService_UndeleteCollection_Handler,
+		},
+		{
+			MethodName: "PurgeCollection",
+			Handler:    _CollectionService_PurgeCollection_Handler,
 		},
 		{
 			MethodName: "UpdateCollection",

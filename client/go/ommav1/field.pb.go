@@ -168,6 +168,8 @@ type Field struct {
 	//   - "projection": a linear projection of the input field. Queries are embedded as for the input, and then projected.
 	//   - "ocr": the model recognizes the text in the image. This requires the original file: see Image.needs_content. A
 	//     collection has at most one such field.
+	//   - "objects": the model, a detector, finds objects. The attribute NAME lists their labels, and NAME.LABEL is the
+	//     number of objects with that label, if there are any. Image.objects has their boxes and scores.
 	//   - "tags": the tag that best matches the input embedding, if any.
 	//   - "map": the image's position on a map of the collection (NAME.x and NAME.y, from 0 to 1), and its cluster
 	//     (NAME.cluster). AddField lays out a sample, which may take a minute. Other images are placed next to the most
@@ -213,7 +215,11 @@ type Field struct {
 	// dimension] with 32 to 1024 finite, nonzero rows, and at most 16 MiB. A large index is clustered and calibrated for
 	// these queries. This speeds up queries that differ from the stored embeddings, such as text queries for images.
 	// It cannot be changed later. Default: built-in prompts, if the field's model has a text encoder.
-	QuerySample   *Weights `protobuf:"bytes,21,opt,name=query_sample,json=querySample,proto3" json:"query_sample,omitempty"`
+	QuerySample *Weights `protobuf:"bytes,21,opt,name=query_sample,json=querySample,proto3" json:"query_sample,omitempty"`
+	// The settings of the source "objects".
+	Objects *ObjectSettings `protobuf:"bytes,22,opt,name=objects,proto3" json:"objects,omitempty"`
+	// The settings of the source "regions".
+	Regions       *RegionSettings `protobuf:"bytes,23,opt,name=regions,proto3" json:"regions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -363,6 +369,20 @@ func (x *Field) GetMislabeled() *MislabeledSettings {
 func (x *Field) GetQuerySample() *Weights {
 	if x != nil {
 		return x.QuerySample
+	}
+	return nil
+}
+
+func (x *Field) GetObjects() *ObjectSettings {
+	if x != nil {
+		return x.Objects
+	}
+	return nil
+}
+
+func (x *Field) GetRegions() *RegionSettings {
+	if x != nil {
+		return x.Regions
 	}
 	return nil
 }
@@ -535,6 +555,108 @@ func (x *OcrSettings) GetPrefilter() bool {
 	return false
 }
 
+// Open-vocabulary object detection.
+type ObjectSettings struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What to detect, as English nouns such as "car" or "traffic light": 1 to 100 distinct strings of at most 64 bytes.
+	Labels []string `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty"`
+	// Objects with a lower score are ignored: 0 to 1. Default: 0.2.
+	MinScore      *float32 `protobuf:"fixed32,2,opt,name=min_score,json=minScore,proto3,oneof" json:"min_score,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ObjectSettings) Reset() {
+	*x = ObjectSettings{}
+	mi := &file_omma_v1_field_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ObjectSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ObjectSettings) ProtoMessage() {}
+
+func (x *ObjectSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_field_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ObjectSettings.ProtoReflect.Descriptor instead.
+func (*ObjectSettings) Descriptor() ([]byte, []int) {
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ObjectSettings) GetLabels() []string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *ObjectSettings) GetMinScore() float32 {
+	if x != nil && x.MinScore != nil {
+		return *x.MinScore
+	}
+	return 0
+}
+
+// Chooses the regions of images that have no NewImage.boxes. Without these settings, the regions form a grid.
+type RegionSettings struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A field with the source "objects". The boxes of an image's 16 most confident objects become its regions. An image
+	// without objects gets the grid.
+	ObjectsField  string `protobuf:"bytes,1,opt,name=objects_field,json=objectsField,proto3" json:"objects_field,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RegionSettings) Reset() {
+	*x = RegionSettings{}
+	mi := &file_omma_v1_field_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RegionSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RegionSettings) ProtoMessage() {}
+
+func (x *RegionSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_field_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RegionSettings.ProtoReflect.Descriptor instead.
+func (*RegionSettings) Descriptor() ([]byte, []int) {
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RegionSettings) GetObjectsField() string {
+	if x != nil {
+		return x.ObjectsField
+	}
+	return ""
+}
+
 // Zero-shot classification: each image gets the tag whose embedding is most similar to its own.
 type TagSettings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -552,7 +674,7 @@ type TagSettings struct {
 
 func (x *TagSettings) Reset() {
 	*x = TagSettings{}
-	mi := &file_omma_v1_field_proto_msgTypes[4]
+	mi := &file_omma_v1_field_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -564,7 +686,7 @@ func (x *TagSettings) String() string {
 func (*TagSettings) ProtoMessage() {}
 
 func (x *TagSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_field_proto_msgTypes[4]
+	mi := &file_omma_v1_field_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -577,7 +699,7 @@ func (x *TagSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TagSettings.ProtoReflect.Descriptor instead.
 func (*TagSettings) Descriptor() ([]byte, []int) {
-	return file_omma_v1_field_proto_rawDescGZIP(), []int{4}
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TagSettings) GetNames() []string {
@@ -617,7 +739,7 @@ type MapSettings struct {
 
 func (x *MapSettings) Reset() {
 	*x = MapSettings{}
-	mi := &file_omma_v1_field_proto_msgTypes[5]
+	mi := &file_omma_v1_field_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -629,7 +751,7 @@ func (x *MapSettings) String() string {
 func (*MapSettings) ProtoMessage() {}
 
 func (x *MapSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_field_proto_msgTypes[5]
+	mi := &file_omma_v1_field_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -642,7 +764,7 @@ func (x *MapSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapSettings.ProtoReflect.Descriptor instead.
 func (*MapSettings) Descriptor() ([]byte, []int) {
-	return file_omma_v1_field_proto_rawDescGZIP(), []int{5}
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *MapSettings) GetClusterNames() []string {
@@ -670,7 +792,7 @@ type MislabeledSettings struct {
 
 func (x *MislabeledSettings) Reset() {
 	*x = MislabeledSettings{}
-	mi := &file_omma_v1_field_proto_msgTypes[6]
+	mi := &file_omma_v1_field_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -682,7 +804,7 @@ func (x *MislabeledSettings) String() string {
 func (*MislabeledSettings) ProtoMessage() {}
 
 func (x *MislabeledSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_field_proto_msgTypes[6]
+	mi := &file_omma_v1_field_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -695,7 +817,7 @@ func (x *MislabeledSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MislabeledSettings.ProtoReflect.Descriptor instead.
 func (*MislabeledSettings) Descriptor() ([]byte, []int) {
-	return file_omma_v1_field_proto_rawDescGZIP(), []int{6}
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *MislabeledSettings) GetLabelAttribute() string {
@@ -720,7 +842,7 @@ type Weights struct {
 
 func (x *Weights) Reset() {
 	*x = Weights{}
-	mi := &file_omma_v1_field_proto_msgTypes[7]
+	mi := &file_omma_v1_field_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -732,7 +854,7 @@ func (x *Weights) String() string {
 func (*Weights) ProtoMessage() {}
 
 func (x *Weights) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_field_proto_msgTypes[7]
+	mi := &file_omma_v1_field_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -745,7 +867,7 @@ func (x *Weights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Weights.ProtoReflect.Descriptor instead.
 func (*Weights) Descriptor() ([]byte, []int) {
-	return file_omma_v1_field_proto_rawDescGZIP(), []int{7}
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Weights) GetData() []byte {
@@ -785,7 +907,7 @@ type EmbeddingsValue struct {
 
 func (x *EmbeddingsValue) Reset() {
 	*x = EmbeddingsValue{}
-	mi := &file_omma_v1_field_proto_msgTypes[8]
+	mi := &file_omma_v1_field_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -797,7 +919,7 @@ func (x *EmbeddingsValue) String() string {
 func (*EmbeddingsValue) ProtoMessage() {}
 
 func (x *EmbeddingsValue) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_field_proto_msgTypes[8]
+	mi := &file_omma_v1_field_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -810,7 +932,7 @@ func (x *EmbeddingsValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbeddingsValue.ProtoReflect.Descriptor instead.
 func (*EmbeddingsValue) Descriptor() ([]byte, []int) {
-	return file_omma_v1_field_proto_rawDescGZIP(), []int{8}
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *EmbeddingsValue) GetWhole() []byte {
@@ -845,7 +967,7 @@ type PartEmbedding struct {
 
 func (x *PartEmbedding) Reset() {
 	*x = PartEmbedding{}
-	mi := &file_omma_v1_field_proto_msgTypes[9]
+	mi := &file_omma_v1_field_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -857,7 +979,7 @@ func (x *PartEmbedding) String() string {
 func (*PartEmbedding) ProtoMessage() {}
 
 func (x *PartEmbedding) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_field_proto_msgTypes[9]
+	mi := &file_omma_v1_field_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -870,7 +992,7 @@ func (x *PartEmbedding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartEmbedding.ProtoReflect.Descriptor instead.
 func (*PartEmbedding) Descriptor() ([]byte, []int) {
-	return file_omma_v1_field_proto_rawDescGZIP(), []int{9}
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PartEmbedding) GetBox() *BoundingBox {
@@ -899,7 +1021,7 @@ type AttributesValue struct {
 
 func (x *AttributesValue) Reset() {
 	*x = AttributesValue{}
-	mi := &file_omma_v1_field_proto_msgTypes[10]
+	mi := &file_omma_v1_field_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -911,7 +1033,7 @@ func (x *AttributesValue) String() string {
 func (*AttributesValue) ProtoMessage() {}
 
 func (x *AttributesValue) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_field_proto_msgTypes[10]
+	mi := &file_omma_v1_field_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -924,7 +1046,7 @@ func (x *AttributesValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttributesValue.ProtoReflect.Descriptor instead.
 func (*AttributesValue) Descriptor() ([]byte, []int) {
-	return file_omma_v1_field_proto_rawDescGZIP(), []int{10}
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AttributesValue) GetAttributes() map[string]*AttributeValue {
@@ -937,6 +1059,52 @@ func (x *AttributesValue) GetAttributes() map[string]*AttributeValue {
 func (x *AttributesValue) GetPayload() []byte {
 	if x != nil {
 		return x.Payload
+	}
+	return nil
+}
+
+// The AttributesValue.payload of a field with the source "objects".
+type ObjectsPayload struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Up to 100, in descending order of score.
+	Objects       []*DetectedObject `protobuf:"bytes,1,rep,name=objects,proto3" json:"objects,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ObjectsPayload) Reset() {
+	*x = ObjectsPayload{}
+	mi := &file_omma_v1_field_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ObjectsPayload) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ObjectsPayload) ProtoMessage() {}
+
+func (x *ObjectsPayload) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_field_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ObjectsPayload.ProtoReflect.Descriptor instead.
+func (*ObjectsPayload) Descriptor() ([]byte, []int) {
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ObjectsPayload) GetObjects() []*DetectedObject {
+	if x != nil {
+		return x.Objects
 	}
 	return nil
 }
@@ -956,7 +1124,7 @@ type TextValue struct {
 
 func (x *TextValue) Reset() {
 	*x = TextValue{}
-	mi := &file_omma_v1_field_proto_msgTypes[11]
+	mi := &file_omma_v1_field_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -968,7 +1136,7 @@ func (x *TextValue) String() string {
 func (*TextValue) ProtoMessage() {}
 
 func (x *TextValue) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_field_proto_msgTypes[11]
+	mi := &file_omma_v1_field_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -981,7 +1149,7 @@ func (x *TextValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TextValue.ProtoReflect.Descriptor instead.
 func (*TextValue) Descriptor() ([]byte, []int) {
-	return file_omma_v1_field_proto_rawDescGZIP(), []int{11}
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TextValue) GetText() string {
@@ -1009,7 +1177,7 @@ var File_omma_v1_field_proto protoreflect.FileDescriptor
 
 const file_omma_v1_field_proto_rawDesc = "" +
 	"\n" +
-	"\x13omma/v1/field.proto\x12\aomma.v1\x1a\x13omma/v1/types.proto\"\x9a\x05\n" +
+	"\x13omma/v1/field.proto\x12\aomma.v1\x1a\x13omma/v1/types.proto\"\x80\x06\n" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\rR\x02id\x12&\n" +
@@ -1037,7 +1205,9 @@ const file_omma_v1_field_proto_rawDesc = "" +
 	"\n" +
 	"mislabeled\x18\x14 \x01(\v2\x1b.omma.v1.MislabeledSettingsR\n" +
 	"mislabeled\x123\n" +
-	"\fquery_sample\x18\x15 \x01(\v2\x10.omma.v1.WeightsR\vquerySampleB\x0e\n" +
+	"\fquery_sample\x18\x15 \x01(\v2\x10.omma.v1.WeightsR\vquerySample\x121\n" +
+	"\aobjects\x18\x16 \x01(\v2\x17.omma.v1.ObjectSettingsR\aobjects\x121\n" +
+	"\aregions\x18\x17 \x01(\v2\x17.omma.v1.RegionSettingsR\aregionsB\x0e\n" +
 	"\f_image_count\";\n" +
 	"\vVectorSpace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
@@ -1047,7 +1217,14 @@ const file_omma_v1_field_proto_rawDesc = "" +
 	"\x0funrelated_score\x18\x02 \x01(\x02R\x0eunrelatedScore\x12'\n" +
 	"\x0fmatch_threshold\x18\x03 \x01(\x02R\x0ematchThreshold\"+\n" +
 	"\vOcrSettings\x12\x1c\n" +
-	"\tprefilter\x18\x01 \x01(\bR\tprefilter\"\x85\x01\n" +
+	"\tprefilter\x18\x01 \x01(\bR\tprefilter\"X\n" +
+	"\x0eObjectSettings\x12\x16\n" +
+	"\x06labels\x18\x01 \x03(\tR\x06labels\x12 \n" +
+	"\tmin_score\x18\x02 \x01(\x02H\x00R\bminScore\x88\x01\x01B\f\n" +
+	"\n" +
+	"_min_score\"5\n" +
+	"\x0eRegionSettings\x12#\n" +
+	"\robjects_field\x18\x01 \x01(\tR\fobjectsField\"\x85\x01\n" +
 	"\vTagSettings\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x120\n" +
 	"\n" +
@@ -1080,7 +1257,9 @@ const file_omma_v1_field_proto_rawDesc = "" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x1aV\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
-	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\"w\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\"C\n" +
+	"\x0eObjectsPayload\x121\n" +
+	"\aobjects\x18\x01 \x03(\v2\x17.omma.v1.DetectedObjectR\aobjects\"w\n" +
 	"\tTextValue\x12\x17\n" +
 	"\x04text\x18\x01 \x01(\tH\x00R\x04text\x88\x01\x01\x12*\n" +
 	"\x05boxes\x18\x10 \x03(\v2\x14.omma.v1.BoundingBoxR\x05boxes\x12\x1c\n" +
@@ -1114,7 +1293,7 @@ func file_omma_v1_field_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_field_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_omma_v1_field_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_omma_v1_field_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_omma_v1_field_proto_goTypes = []any{
 	(FieldKind)(0),             // 0: omma.v1.FieldKind
 	(FieldState)(0),            // 1: omma.v1.FieldState
@@ -1122,17 +1301,21 @@ var file_omma_v1_field_proto_goTypes = []any{
 	(*VectorSpace)(nil),        // 3: omma.v1.VectorSpace
 	(*ProjectionSettings)(nil), // 4: omma.v1.ProjectionSettings
 	(*OcrSettings)(nil),        // 5: omma.v1.OcrSettings
-	(*TagSettings)(nil),        // 6: omma.v1.TagSettings
-	(*MapSettings)(nil),        // 7: omma.v1.MapSettings
-	(*MislabeledSettings)(nil), // 8: omma.v1.MislabeledSettings
-	(*Weights)(nil),            // 9: omma.v1.Weights
-	(*EmbeddingsValue)(nil),    // 10: omma.v1.EmbeddingsValue
-	(*PartEmbedding)(nil),      // 11: omma.v1.PartEmbedding
-	(*AttributesValue)(nil),    // 12: omma.v1.AttributesValue
-	(*TextValue)(nil),          // 13: omma.v1.TextValue
-	nil,                        // 14: omma.v1.AttributesValue.AttributesEntry
-	(*BoundingBox)(nil),        // 15: omma.v1.BoundingBox
-	(*AttributeValue)(nil),     // 16: omma.v1.AttributeValue
+	(*ObjectSettings)(nil),     // 6: omma.v1.ObjectSettings
+	(*RegionSettings)(nil),     // 7: omma.v1.RegionSettings
+	(*TagSettings)(nil),        // 8: omma.v1.TagSettings
+	(*MapSettings)(nil),        // 9: omma.v1.MapSettings
+	(*MislabeledSettings)(nil), // 10: omma.v1.MislabeledSettings
+	(*Weights)(nil),            // 11: omma.v1.Weights
+	(*EmbeddingsValue)(nil),    // 12: omma.v1.EmbeddingsValue
+	(*PartEmbedding)(nil),      // 13: omma.v1.PartEmbedding
+	(*AttributesValue)(nil),    // 14: omma.v1.AttributesValue
+	(*ObjectsPayload)(nil),     // 15: omma.v1.ObjectsPayload
+	(*TextValue)(nil),          // 16: omma.v1.TextValue
+	nil,                        // 17: omma.v1.AttributesValue.AttributesEntry
+	(*BoundingBox)(nil),        // 18: omma.v1.BoundingBox
+	(*DetectedObject)(nil),     // 19: omma.v1.DetectedObject
+	(*AttributeValue)(nil),     // 20: omma.v1.AttributeValue
 }
 var file_omma_v1_field_proto_depIdxs = []int32{
 	0,  // 0: omma.v1.Field.kind:type_name -> omma.v1.FieldKind
@@ -1140,23 +1323,26 @@ var file_omma_v1_field_proto_depIdxs = []int32{
 	1,  // 2: omma.v1.Field.state:type_name -> omma.v1.FieldState
 	4,  // 3: omma.v1.Field.projection:type_name -> omma.v1.ProjectionSettings
 	5,  // 4: omma.v1.Field.ocr:type_name -> omma.v1.OcrSettings
-	6,  // 5: omma.v1.Field.tags:type_name -> omma.v1.TagSettings
-	7,  // 6: omma.v1.Field.map:type_name -> omma.v1.MapSettings
-	8,  // 7: omma.v1.Field.mislabeled:type_name -> omma.v1.MislabeledSettings
-	9,  // 8: omma.v1.Field.query_sample:type_name -> omma.v1.Weights
-	9,  // 9: omma.v1.ProjectionSettings.weights:type_name -> omma.v1.Weights
-	9,  // 10: omma.v1.TagSettings.embeddings:type_name -> omma.v1.Weights
-	9,  // 11: omma.v1.MapSettings.layout:type_name -> omma.v1.Weights
-	11, // 12: omma.v1.EmbeddingsValue.parts:type_name -> omma.v1.PartEmbedding
-	15, // 13: omma.v1.PartEmbedding.box:type_name -> omma.v1.BoundingBox
-	14, // 14: omma.v1.AttributesValue.attributes:type_name -> omma.v1.AttributesValue.AttributesEntry
-	15, // 15: omma.v1.TextValue.boxes:type_name -> omma.v1.BoundingBox
-	16, // 16: omma.v1.AttributesValue.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	8,  // 5: omma.v1.Field.tags:type_name -> omma.v1.TagSettings
+	9,  // 6: omma.v1.Field.map:type_name -> omma.v1.MapSettings
+	10, // 7: omma.v1.Field.mislabeled:type_name -> omma.v1.MislabeledSettings
+	11, // 8: omma.v1.Field.query_sample:type_name -> omma.v1.Weights
+	6,  // 9: omma.v1.Field.objects:type_name -> omma.v1.ObjectSettings
+	7,  // 10: omma.v1.Field.regions:type_name -> omma.v1.RegionSettings
+	11, // 11: omma.v1.ProjectionSettings.weights:type_name -> omma.v1.Weights
+	11, // 12: omma.v1.TagSettings.embeddings:type_name -> omma.v1.Weights
+	11, // 13: omma.v1.MapSettings.layout:type_name -> omma.v1.Weights
+	13, // 14: omma.v1.EmbeddingsValue.parts:type_name -> omma.v1.PartEmbedding
+	18, // 15: omma.v1.PartEmbedding.box:type_name -> omma.v1.BoundingBox
+	17, // 16: omma.v1.AttributesValue.attributes:type_name -> omma.v1.AttributesValue.AttributesEntry
+	19, // 17: omma.v1.ObjectsPayload.objects:type_name -> omma.v1.DetectedObject
+	18, // 18: omma.v1.TextValue.boxes:type_name -> omma.v1.BoundingBox
+	20, // 19: omma.v1.AttributesValue.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_field_proto_init() }
@@ -1167,14 +1353,15 @@ func file_omma_v1_field_proto_init() {
 	file_omma_v1_types_proto_init()
 	file_omma_v1_field_proto_msgTypes[0].OneofWrappers = []any{}
 	file_omma_v1_field_proto_msgTypes[4].OneofWrappers = []any{}
-	file_omma_v1_field_proto_msgTypes[11].OneofWrappers = []any{}
+	file_omma_v1_field_proto_msgTypes[6].OneofWrappers = []any{}
+	file_omma_v1_field_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_field_proto_rawDesc), len(file_omma_v1_field_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   13,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -21,12 +21,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// An embedding model for images and optionally text, or an OCR model.
+// An embedding model for images and optionally text, an object detector, or an OCR model.
 type Model struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// For an OCR model, only the ID is set, and it begins with "omma-text-".
+	// For an OCR model, only the ID is set, and it begins with "omma-text-". A detector's ID begins with "omma-det-".
 	VectorSpace *VectorSpace `protobuf:"bytes,2,opt,name=vector_space,json=vectorSpace,proto3" json:"vector_space,omitempty"`
 	// Ordered by path. Empty for built-in models, and for the cluster's default model.
 	Files         []*ModelFile `protobuf:"bytes,3,rep,name=files,proto3" json:"files,omitempty"`

@@ -154,7 +154,14 @@ type Query struct {
 	// The maximum size of the result set: 1 to 10,000; 0 means 1000.
 	MaxTotal uint32 `protobuf:"varint,26,opt,name=max_total,json=maxTotal,proto3" json:"max_total,omitempty"`
 	// Returns Hit.explanation and SearchResponse.steps.
-	Explain       bool `protobuf:"varint,27,opt,name=explain,proto3" json:"explain,omitempty"`
+	Explain bool `protobuf:"varint,27,opt,name=explain,proto3" json:"explain,omitempty"`
+	// Detects objects in the query image, and also searches for each of them: see SearchResponse.objects. The target must
+	// be image or image_id, without a box. Not supported by BatchSearch.
+	Objects *ObjectQuery `protobuf:"bytes,28,opt,name=objects,proto3" json:"objects,omitempty"`
+	// Merges neighboring video frames with similar scores into one hit: see Hit.moment. Other images are not affected.
+	// k, group_by, the total, facets and order_by then apply to moments, each of which has the attributes of its best
+	// frame. Moments are formed from the best max_total images, and a page beyond them fails with INVALID_ARGUMENT.
+	Moments       bool `protobuf:"varint,29,opt,name=moments,proto3" json:"moments,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -393,6 +400,20 @@ func (x *Query) GetExplain() bool {
 	return false
 }
 
+func (x *Query) GetObjects() *ObjectQuery {
+	if x != nil {
+		return x.Objects
+	}
+	return nil
+}
+
+func (x *Query) GetMoments() bool {
+	if x != nil {
+		return x.Moments
+	}
+	return false
+}
+
 type isQuery_Target interface {
 	isQuery_Target()
 }
@@ -481,6 +502,160 @@ func (x *OrderBy) GetDescending() bool {
 	return false
 }
 
+// Which objects to detect in a query image.
+type ObjectQuery struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The field whose detector and labels to use. Default: the newest field with the source "objects". If the collection
+	// has none, labels must be set, and the cluster must have exactly one detector.
+	Field string `protobuf:"bytes,1,opt,name=field,proto3" json:"field,omitempty"`
+	// Replaces the field's labels: see ObjectSettings.labels.
+	Labels []string `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty"`
+	// Objects with a lower score are ignored: 0 to 1. Default: 0.01.
+	MinScore *float32 `protobuf:"fixed32,3,opt,name=min_score,json=minScore,proto3,oneof" json:"min_score,omitempty"`
+	// Searches for only this many of the most confident objects: 1 to 16; 0 means 8.
+	MaxObjects    uint32 `protobuf:"varint,4,opt,name=max_objects,json=maxObjects,proto3" json:"max_objects,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ObjectQuery) Reset() {
+	*x = ObjectQuery{}
+	mi := &file_omma_v1_search_service_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ObjectQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ObjectQuery) ProtoMessage() {}
+
+func (x *ObjectQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_search_service_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ObjectQuery.ProtoReflect.Descriptor instead.
+func (*ObjectQuery) Descriptor() ([]byte, []int) {
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ObjectQuery) GetField() string {
+	if x != nil {
+		return x.Field
+	}
+	return ""
+}
+
+func (x *ObjectQuery) GetLabels() []string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *ObjectQuery) GetMinScore() float32 {
+	if x != nil && x.MinScore != nil {
+		return *x.MinScore
+	}
+	return 0
+}
+
+func (x *ObjectQuery) GetMaxObjects() uint32 {
+	if x != nil {
+		return x.MaxObjects
+	}
+	return 0
+}
+
+// An object in the query image, and the images that are similar to it.
+type ObjectHits struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// See DetectedObject.
+	Label string       `protobuf:"bytes,1,opt,name=label,proto3" json:"label,omitempty"`
+	Score float32      `protobuf:"fixed32,2,opt,name=score,proto3" json:"score,omitempty"`
+	Box   *BoundingBox `protobuf:"bytes,3,opt,name=box,proto3" json:"box,omitempty"`
+	// The first page of the same query with this box as Query.box, and without facets or a total.
+	Hits []*Hit `protobuf:"bytes,4,rep,name=hits,proto3" json:"hits,omitempty"`
+	// Some hits were omitted, because the response would exceed 4 MiB. Search with the box to get them.
+	Truncated     bool `protobuf:"varint,5,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ObjectHits) Reset() {
+	*x = ObjectHits{}
+	mi := &file_omma_v1_search_service_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ObjectHits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ObjectHits) ProtoMessage() {}
+
+func (x *ObjectHits) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_search_service_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ObjectHits.ProtoReflect.Descriptor instead.
+func (*ObjectHits) Descriptor() ([]byte, []int) {
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ObjectHits) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
+func (x *ObjectHits) GetScore() float32 {
+	if x != nil {
+		return x.Score
+	}
+	return 0
+}
+
+func (x *ObjectHits) GetBox() *BoundingBox {
+	if x != nil {
+		return x.Box
+	}
+	return nil
+}
+
+func (x *ObjectHits) GetHits() []*Hit {
+	if x != nil {
+		return x.Hits
+	}
+	return nil
+}
+
+func (x *ObjectHits) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
 // A field in a query.
 type WeightedField struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -494,7 +669,7 @@ type WeightedField struct {
 
 func (x *WeightedField) Reset() {
 	*x = WeightedField{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[2]
+	mi := &file_omma_v1_search_service_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -506,7 +681,7 @@ func (x *WeightedField) String() string {
 func (*WeightedField) ProtoMessage() {}
 
 func (x *WeightedField) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[2]
+	mi := &file_omma_v1_search_service_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -519,7 +694,7 @@ func (x *WeightedField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WeightedField.ProtoReflect.Descriptor instead.
 func (*WeightedField) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{2}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *WeightedField) GetName() string {
@@ -556,7 +731,7 @@ type WeightedTarget struct {
 
 func (x *WeightedTarget) Reset() {
 	*x = WeightedTarget{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[3]
+	mi := &file_omma_v1_search_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -568,7 +743,7 @@ func (x *WeightedTarget) String() string {
 func (*WeightedTarget) ProtoMessage() {}
 
 func (x *WeightedTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[3]
+	mi := &file_omma_v1_search_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -581,7 +756,7 @@ func (x *WeightedTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WeightedTarget.ProtoReflect.Descriptor instead.
 func (*WeightedTarget) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{3}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *WeightedTarget) GetTarget() isWeightedTarget_Target {
@@ -682,7 +857,7 @@ type GroupBy struct {
 
 func (x *GroupBy) Reset() {
 	*x = GroupBy{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[4]
+	mi := &file_omma_v1_search_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -694,7 +869,7 @@ func (x *GroupBy) String() string {
 func (*GroupBy) ProtoMessage() {}
 
 func (x *GroupBy) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[4]
+	mi := &file_omma_v1_search_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -707,7 +882,7 @@ func (x *GroupBy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupBy.ProtoReflect.Descriptor instead.
 func (*GroupBy) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{4}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GroupBy) GetAttribute() string {
@@ -749,7 +924,7 @@ type SearchRequest struct {
 
 func (x *SearchRequest) Reset() {
 	*x = SearchRequest{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[5]
+	mi := &file_omma_v1_search_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -761,7 +936,7 @@ func (x *SearchRequest) String() string {
 func (*SearchRequest) ProtoMessage() {}
 
 func (x *SearchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[5]
+	mi := &file_omma_v1_search_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -774,7 +949,7 @@ func (x *SearchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchRequest.ProtoReflect.Descriptor instead.
 func (*SearchRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{5}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SearchRequest) GetCollection() string {
@@ -873,14 +1048,16 @@ type SearchResponse struct {
 	// One for each entry of Query.facets, in the same order. Only returned with the first page.
 	Facets []*FacetCounts `protobuf:"bytes,13,rep,name=facets,proto3" json:"facets,omitempty"`
 	// The work of each step, in the order of execution. Only returned with Query.explain.
-	Steps         []*SearchStep `protobuf:"bytes,14,rep,name=steps,proto3" json:"steps,omitempty"`
+	Steps []*SearchStep `protobuf:"bytes,14,rep,name=steps,proto3" json:"steps,omitempty"`
+	// The objects in the query image, in descending order of score. Only returned with Query.objects, on the first page.
+	Objects       []*ObjectHits `protobuf:"bytes,15,rep,name=objects,proto3" json:"objects,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SearchResponse) Reset() {
 	*x = SearchResponse{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[6]
+	mi := &file_omma_v1_search_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -892,7 +1069,7 @@ func (x *SearchResponse) String() string {
 func (*SearchResponse) ProtoMessage() {}
 
 func (x *SearchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[6]
+	mi := &file_omma_v1_search_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -905,7 +1082,7 @@ func (x *SearchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchResponse.ProtoReflect.Descriptor instead.
 func (*SearchResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{6}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SearchResponse) GetHits() []*Hit {
@@ -1006,6 +1183,13 @@ func (x *SearchResponse) GetSteps() []*SearchStep {
 	return nil
 }
 
+func (x *SearchResponse) GetObjects() []*ObjectHits {
+	if x != nil {
+		return x.Objects
+	}
+	return nil
+}
+
 // The date and the negation that were detected in a text query. Text in quotation marks is not parsed.
 type ParsedQuery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1024,7 +1208,7 @@ type ParsedQuery struct {
 
 func (x *ParsedQuery) Reset() {
 	*x = ParsedQuery{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[7]
+	mi := &file_omma_v1_search_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1036,7 +1220,7 @@ func (x *ParsedQuery) String() string {
 func (*ParsedQuery) ProtoMessage() {}
 
 func (x *ParsedQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[7]
+	mi := &file_omma_v1_search_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1049,7 +1233,7 @@ func (x *ParsedQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ParsedQuery.ProtoReflect.Descriptor instead.
 func (*ParsedQuery) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{7}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ParsedQuery) GetDate() string {
@@ -1110,17 +1294,22 @@ type Hit struct {
 	// See Image.thumbnail. Only returned on request. Also empty if the image was deleted during the search.
 	Thumbnail []byte `protobuf:"bytes,11,opt,name=thumbnail,proto3" json:"thumbnail,omitempty"`
 	// The keyword matches that raised the score. Keyword search covers the ID, the attributes folder, title, caption,
-	// keywords and page_text, Collection.text_attributes, and TEXT fields.
+	// keywords, subtitles and page_text, Collection.text_attributes, and TEXT fields.
 	Matches []*TextMatch `protobuf:"bytes,12,rep,name=matches,proto3" json:"matches,omitempty"`
 	// The parts of the score. Only returned with Query.explain.
-	Explanation   *Explanation `protobuf:"bytes,13,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	Explanation *Explanation `protobuf:"bytes,13,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	// See Image.objects. Returned with attributes, unless attribute_names omits the name of their field.
+	Objects []*DetectedObject `protobuf:"bytes,14,rep,name=objects,proto3" json:"objects,omitempty"`
+	// The part of a video that this hit is the best frame of. Only returned with Query.moments, and only for a frame: an
+	// image with an ID such as "cam2.mp4#t=94.0".
+	Moment        *Moment `protobuf:"bytes,15,opt,name=moment,proto3" json:"moment,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hit) Reset() {
 	*x = Hit{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[8]
+	mi := &file_omma_v1_search_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1321,7 @@ func (x *Hit) String() string {
 func (*Hit) ProtoMessage() {}
 
 func (x *Hit) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[8]
+	mi := &file_omma_v1_search_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1334,7 @@ func (x *Hit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hit.ProtoReflect.Descriptor instead.
 func (*Hit) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{8}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Hit) GetId() string {
@@ -1239,6 +1428,110 @@ func (x *Hit) GetExplanation() *Explanation {
 	return nil
 }
 
+func (x *Hit) GetObjects() []*DetectedObject {
+	if x != nil {
+		return x.Objects
+	}
+	return nil
+}
+
+func (x *Hit) GetMoment() *Moment {
+	if x != nil {
+		return x.Moment
+	}
+	return nil
+}
+
+// A continuous part of a video that matches a query. Times are in seconds from the start of the video.
+type Moment struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The video's ID, such as "cam2.mp4".
+	Video       string  `protobuf:"bytes,1,opt,name=video,proto3" json:"video,omitempty"`
+	StartSecond float64 `protobuf:"fixed64,2,opt,name=start_second,json=startSecond,proto3" json:"start_second,omitempty"`
+	// The end of the last frame, or its start if it lacks the attribute end_second.
+	EndSecond float64 `protobuf:"fixed64,3,opt,name=end_second,json=endSecond,proto3" json:"end_second,omitempty"`
+	// The time of the best frame.
+	BestSecond float64 `protobuf:"fixed64,4,opt,name=best_second,json=bestSecond,proto3" json:"best_second,omitempty"`
+	// The number of frames that were merged: at least 1.
+	FrameCount uint32 `protobuf:"varint,5,opt,name=frame_count,json=frameCount,proto3" json:"frame_count,omitempty"`
+	// The frames come from a live camera, and the times are Unix times.
+	Live          bool `protobuf:"varint,6,opt,name=live,proto3" json:"live,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Moment) Reset() {
+	*x = Moment{}
+	mi := &file_omma_v1_search_service_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Moment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Moment) ProtoMessage() {}
+
+func (x *Moment) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_search_service_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Moment.ProtoReflect.Descriptor instead.
+func (*Moment) Descriptor() ([]byte, []int) {
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Moment) GetVideo() string {
+	if x != nil {
+		return x.Video
+	}
+	return ""
+}
+
+func (x *Moment) GetStartSecond() float64 {
+	if x != nil {
+		return x.StartSecond
+	}
+	return 0
+}
+
+func (x *Moment) GetEndSecond() float64 {
+	if x != nil {
+		return x.EndSecond
+	}
+	return 0
+}
+
+func (x *Moment) GetBestSecond() float64 {
+	if x != nil {
+		return x.BestSecond
+	}
+	return 0
+}
+
+func (x *Moment) GetFrameCount() uint32 {
+	if x != nil {
+		return x.FrameCount
+	}
+	return 0
+}
+
+func (x *Moment) GetLive() bool {
+	if x != nil {
+		return x.Live
+	}
+	return false
+}
+
 // The keyword matches in one attribute or field.
 type TextMatch struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1255,7 +1548,7 @@ type TextMatch struct {
 
 func (x *TextMatch) Reset() {
 	*x = TextMatch{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[9]
+	mi := &file_omma_v1_search_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1267,7 +1560,7 @@ func (x *TextMatch) String() string {
 func (*TextMatch) ProtoMessage() {}
 
 func (x *TextMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[9]
+	mi := &file_omma_v1_search_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1280,7 +1573,7 @@ func (x *TextMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TextMatch.ProtoReflect.Descriptor instead.
 func (*TextMatch) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{9}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *TextMatch) GetAttribute() string {
@@ -1327,7 +1620,7 @@ type SearchTimings struct {
 
 func (x *SearchTimings) Reset() {
 	*x = SearchTimings{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[10]
+	mi := &file_omma_v1_search_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1632,7 @@ func (x *SearchTimings) String() string {
 func (*SearchTimings) ProtoMessage() {}
 
 func (x *SearchTimings) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[10]
+	mi := &file_omma_v1_search_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1645,7 @@ func (x *SearchTimings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTimings.ProtoReflect.Descriptor instead.
 func (*SearchTimings) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{10}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SearchTimings) GetTotal() *durationpb.Duration {
@@ -1429,7 +1722,7 @@ type BatchSearchRequest struct {
 
 func (x *BatchSearchRequest) Reset() {
 	*x = BatchSearchRequest{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[11]
+	mi := &file_omma_v1_search_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1441,7 +1734,7 @@ func (x *BatchSearchRequest) String() string {
 func (*BatchSearchRequest) ProtoMessage() {}
 
 func (x *BatchSearchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[11]
+	mi := &file_omma_v1_search_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1454,7 +1747,7 @@ func (x *BatchSearchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchSearchRequest.ProtoReflect.Descriptor instead.
 func (*BatchSearchRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{11}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *BatchSearchRequest) GetCollection() string {
@@ -1523,7 +1816,7 @@ type BatchSearchResponse struct {
 
 func (x *BatchSearchResponse) Reset() {
 	*x = BatchSearchResponse{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[12]
+	mi := &file_omma_v1_search_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1535,7 +1828,7 @@ func (x *BatchSearchResponse) String() string {
 func (*BatchSearchResponse) ProtoMessage() {}
 
 func (x *BatchSearchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[12]
+	mi := &file_omma_v1_search_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1548,7 +1841,7 @@ func (x *BatchSearchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchSearchResponse.ProtoReflect.Descriptor instead.
 func (*BatchSearchResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{12}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *BatchSearchResponse) GetResults() []*BatchSearchResult {
@@ -1569,7 +1862,7 @@ type BatchSearchResult struct {
 
 func (x *BatchSearchResult) Reset() {
 	*x = BatchSearchResult{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[13]
+	mi := &file_omma_v1_search_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1581,7 +1874,7 @@ func (x *BatchSearchResult) String() string {
 func (*BatchSearchResult) ProtoMessage() {}
 
 func (x *BatchSearchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[13]
+	mi := &file_omma_v1_search_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1594,7 +1887,7 @@ func (x *BatchSearchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchSearchResult.ProtoReflect.Descriptor instead.
 func (*BatchSearchResult) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{13}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BatchSearchResult) GetResponse() *SearchResponse {
@@ -1642,7 +1935,7 @@ type RecommendRequest struct {
 
 func (x *RecommendRequest) Reset() {
 	*x = RecommendRequest{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[14]
+	mi := &file_omma_v1_search_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1654,7 +1947,7 @@ func (x *RecommendRequest) String() string {
 func (*RecommendRequest) ProtoMessage() {}
 
 func (x *RecommendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[14]
+	mi := &file_omma_v1_search_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1667,7 +1960,7 @@ func (x *RecommendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecommendRequest.ProtoReflect.Descriptor instead.
 func (*RecommendRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{14}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RecommendRequest) GetCollection() string {
@@ -1794,7 +2087,7 @@ type RecommendResponse struct {
 
 func (x *RecommendResponse) Reset() {
 	*x = RecommendResponse{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[15]
+	mi := &file_omma_v1_search_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1806,7 +2099,7 @@ func (x *RecommendResponse) String() string {
 func (*RecommendResponse) ProtoMessage() {}
 
 func (x *RecommendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[15]
+	mi := &file_omma_v1_search_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1819,7 +2112,7 @@ func (x *RecommendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecommendResponse.ProtoReflect.Descriptor instead.
 func (*RecommendResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{15}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RecommendResponse) GetHits() []*Hit {
@@ -1891,7 +2184,7 @@ type EmbedRequest struct {
 
 func (x *EmbedRequest) Reset() {
 	*x = EmbedRequest{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[16]
+	mi := &file_omma_v1_search_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1903,7 +2196,7 @@ func (x *EmbedRequest) String() string {
 func (*EmbedRequest) ProtoMessage() {}
 
 func (x *EmbedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[16]
+	mi := &file_omma_v1_search_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1916,7 +2209,7 @@ func (x *EmbedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbedRequest.ProtoReflect.Descriptor instead.
 func (*EmbedRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{16}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *EmbedRequest) GetCollection() string {
@@ -1953,7 +2246,7 @@ type EmbedInput struct {
 
 func (x *EmbedInput) Reset() {
 	*x = EmbedInput{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[17]
+	mi := &file_omma_v1_search_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1965,7 +2258,7 @@ func (x *EmbedInput) String() string {
 func (*EmbedInput) ProtoMessage() {}
 
 func (x *EmbedInput) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[17]
+	mi := &file_omma_v1_search_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1978,7 +2271,7 @@ func (x *EmbedInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbedInput.ProtoReflect.Descriptor instead.
 func (*EmbedInput) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{17}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *EmbedInput) GetImage() []byte {
@@ -2007,7 +2300,7 @@ type EmbedResponse struct {
 
 func (x *EmbedResponse) Reset() {
 	*x = EmbedResponse{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[18]
+	mi := &file_omma_v1_search_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2019,7 +2312,7 @@ func (x *EmbedResponse) String() string {
 func (*EmbedResponse) ProtoMessage() {}
 
 func (x *EmbedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[18]
+	mi := &file_omma_v1_search_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2032,7 +2325,7 @@ func (x *EmbedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbedResponse.ProtoReflect.Descriptor instead.
 func (*EmbedResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{18}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *EmbedResponse) GetResults() []*EmbedResult {
@@ -2063,7 +2356,7 @@ type EmbedResult struct {
 
 func (x *EmbedResult) Reset() {
 	*x = EmbedResult{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[19]
+	mi := &file_omma_v1_search_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2075,7 +2368,7 @@ func (x *EmbedResult) String() string {
 func (*EmbedResult) ProtoMessage() {}
 
 func (x *EmbedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[19]
+	mi := &file_omma_v1_search_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2088,7 +2381,7 @@ func (x *EmbedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbedResult.ProtoReflect.Descriptor instead.
 func (*EmbedResult) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{19}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *EmbedResult) GetEmbedding() *Embedding {
@@ -2116,7 +2409,7 @@ var File_omma_v1_search_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\n" +
-	"\x1comma/v1/search_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x13omma/v1/boost.proto\x1a\x19omma/v1/explanation.proto\x1a\x13omma/v1/facet.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\xbf\b\n" +
+	"\x1comma/v1/search_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x13omma/v1/boost.proto\x1a\x19omma/v1/explanation.proto\x1a\x13omma/v1/facet.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\x89\t\n" +
 	"\x05Query\x12\x16\n" +
 	"\x05image\x18\x01 \x01(\fH\x00R\x05image\x122\n" +
 	"\tembedding\x18\x02 \x01(\v2\x12.omma.v1.EmbeddingH\x00R\tembedding\x12\x1b\n" +
@@ -2147,7 +2440,9 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x06facets\x18\x18 \x03(\v2\x0e.omma.v1.FacetR\x06facets\x12+\n" +
 	"\border_by\x18\x19 \x01(\v2\x10.omma.v1.OrderByR\aorderBy\x12\x1b\n" +
 	"\tmax_total\x18\x1a \x01(\rR\bmaxTotal\x12\x18\n" +
-	"\aexplain\x18\x1b \x01(\bR\aexplainB\b\n" +
+	"\aexplain\x18\x1b \x01(\bR\aexplain\x12.\n" +
+	"\aobjects\x18\x1c \x01(\v2\x14.omma.v1.ObjectQueryR\aobjects\x12\x18\n" +
+	"\amoments\x18\x1d \x01(\bR\amomentsB\b\n" +
 	"\x06targetB\f\n" +
 	"\n" +
 	"_min_scoreB\v\n" +
@@ -2160,7 +2455,22 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\tattribute\x18\x01 \x01(\tR\tattribute\x12\x1e\n" +
 	"\n" +
 	"descending\x18\x02 \x01(\bR\n" +
-	"descending\"K\n" +
+	"descending\"\x8c\x01\n" +
+	"\vObjectQuery\x12\x14\n" +
+	"\x05field\x18\x01 \x01(\tR\x05field\x12\x16\n" +
+	"\x06labels\x18\x02 \x03(\tR\x06labels\x12 \n" +
+	"\tmin_score\x18\x03 \x01(\x02H\x00R\bminScore\x88\x01\x01\x12\x1f\n" +
+	"\vmax_objects\x18\x04 \x01(\rR\n" +
+	"maxObjectsB\f\n" +
+	"\n" +
+	"_min_score\"\xa0\x01\n" +
+	"\n" +
+	"ObjectHits\x12\x14\n" +
+	"\x05label\x18\x01 \x01(\tR\x05label\x12\x14\n" +
+	"\x05score\x18\x02 \x01(\x02R\x05score\x12&\n" +
+	"\x03box\x18\x03 \x01(\v2\x14.omma.v1.BoundingBoxR\x03box\x12 \n" +
+	"\x04hits\x18\x04 \x03(\v2\f.omma.v1.HitR\x04hits\x12\x1c\n" +
+	"\ttruncated\x18\x05 \x01(\bR\ttruncated\"K\n" +
 	"\rWeightedField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\x06weight\x18\x02 \x01(\x02H\x00R\x06weight\x88\x01\x01B\t\n" +
@@ -2189,7 +2499,7 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x0fattribute_names\x18\a \x03(\tR\x0eattributeNames\x12+\n" +
 	"\x11include_thumbnail\x18\b \x01(\bR\x10includeThumbnail\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\t \x01(\tR\tpageToken\"\xc3\x05\n" +
+	"page_token\x18\t \x01(\tR\tpageToken\"\xf2\x05\n" +
 	"\x0eSearchResponse\x12 \n" +
 	"\x04hits\x18\x01 \x03(\v2\f.omma.v1.HitR\x04hits\x12-\n" +
 	"\bcoverage\x18\x02 \x01(\v2\x11.omma.v1.CoverageR\bcoverage\x120\n" +
@@ -2205,7 +2515,8 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\fparsed_query\x18\v \x01(\v2\x14.omma.v1.ParsedQueryR\vparsedQuery\x12$\n" +
 	"\x05total\x18\f \x01(\v2\x0e.omma.v1.TotalR\x05total\x12,\n" +
 	"\x06facets\x18\r \x03(\v2\x14.omma.v1.FacetCountsR\x06facets\x12)\n" +
-	"\x05steps\x18\x0e \x03(\v2\x13.omma.v1.SearchStepR\x05steps\x1a@\n" +
+	"\x05steps\x18\x0e \x03(\v2\x13.omma.v1.SearchStepR\x05steps\x12-\n" +
+	"\aobjects\x18\x0f \x03(\v2\x13.omma.v1.ObjectHitsR\aobjects\x1a@\n" +
 	"\x12MissingCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"g\n" +
@@ -2213,7 +2524,7 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x04date\x18\x01 \x01(\tR\x04date\x12\x16\n" +
 	"\x06filter\x18\x02 \x01(\tR\x06filter\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x18\n" +
-	"\anegated\x18\x04 \x01(\tR\anegated\"\xed\x06\n" +
+	"\anegated\x18\x04 \x01(\tR\anegated\"\xc9\a\n" +
 	"\x03Hit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05score\x18\x02 \x01(\x02R\x05score\x12<\n" +
@@ -2230,7 +2541,9 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	" \x03(\v2\x18.omma.v1.Hit.ScoresEntryR\x06scores\x12\x1c\n" +
 	"\tthumbnail\x18\v \x01(\fR\tthumbnail\x12,\n" +
 	"\amatches\x18\f \x03(\v2\x12.omma.v1.TextMatchR\amatches\x126\n" +
-	"\vexplanation\x18\r \x01(\v2\x14.omma.v1.ExplanationR\vexplanation\x1aV\n" +
+	"\vexplanation\x18\r \x01(\v2\x14.omma.v1.ExplanationR\vexplanation\x121\n" +
+	"\aobjects\x18\x0e \x03(\v2\x17.omma.v1.DetectedObjectR\aobjects\x12'\n" +
+	"\x06moment\x18\x0f \x01(\v2\x0f.omma.v1.MomentR\x06moment\x1aV\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\x1aZ\n" +
@@ -2244,7 +2557,17 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x02R\x05value:\x028\x01B\f\n" +
 	"\n" +
-	"_relevance\"k\n" +
+	"_relevance\"\xb6\x01\n" +
+	"\x06Moment\x12\x14\n" +
+	"\x05video\x18\x01 \x01(\tR\x05video\x12!\n" +
+	"\fstart_second\x18\x02 \x01(\x01R\vstartSecond\x12\x1d\n" +
+	"\n" +
+	"end_second\x18\x03 \x01(\x01R\tendSecond\x12\x1f\n" +
+	"\vbest_second\x18\x04 \x01(\x01R\n" +
+	"bestSecond\x12\x1f\n" +
+	"\vframe_count\x18\x05 \x01(\rR\n" +
+	"frameCount\x12\x12\n" +
+	"\x04live\x18\x06 \x01(\bR\x04live\"k\n" +
 	"\tTextMatch\x12\x1c\n" +
 	"\tattribute\x18\x01 \x01(\tR\tattribute\x12\x14\n" +
 	"\x05words\x18\x02 \x03(\tR\x05words\x12*\n" +
@@ -2350,121 +2673,131 @@ func file_omma_v1_search_service_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_search_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_omma_v1_search_service_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_omma_v1_search_service_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_omma_v1_search_service_proto_goTypes = []any{
 	(TextMatchKind)(0),          // 0: omma.v1.TextMatchKind
 	(*Query)(nil),               // 1: omma.v1.Query
 	(*OrderBy)(nil),             // 2: omma.v1.OrderBy
-	(*WeightedField)(nil),       // 3: omma.v1.WeightedField
-	(*WeightedTarget)(nil),      // 4: omma.v1.WeightedTarget
-	(*GroupBy)(nil),             // 5: omma.v1.GroupBy
-	(*SearchRequest)(nil),       // 6: omma.v1.SearchRequest
-	(*SearchResponse)(nil),      // 7: omma.v1.SearchResponse
-	(*ParsedQuery)(nil),         // 8: omma.v1.ParsedQuery
-	(*Hit)(nil),                 // 9: omma.v1.Hit
-	(*TextMatch)(nil),           // 10: omma.v1.TextMatch
-	(*SearchTimings)(nil),       // 11: omma.v1.SearchTimings
-	(*BatchSearchRequest)(nil),  // 12: omma.v1.BatchSearchRequest
-	(*BatchSearchResponse)(nil), // 13: omma.v1.BatchSearchResponse
-	(*BatchSearchResult)(nil),   // 14: omma.v1.BatchSearchResult
-	(*RecommendRequest)(nil),    // 15: omma.v1.RecommendRequest
-	(*RecommendResponse)(nil),   // 16: omma.v1.RecommendResponse
-	(*EmbedRequest)(nil),        // 17: omma.v1.EmbedRequest
-	(*EmbedInput)(nil),          // 18: omma.v1.EmbedInput
-	(*EmbedResponse)(nil),       // 19: omma.v1.EmbedResponse
-	(*EmbedResult)(nil),         // 20: omma.v1.EmbedResult
-	nil,                         // 21: omma.v1.SearchResponse.MissingCountsEntry
-	nil,                         // 22: omma.v1.Hit.AttributesEntry
-	nil,                         // 23: omma.v1.Hit.FileAttributesEntry
-	nil,                         // 24: omma.v1.Hit.FieldsEntry
-	nil,                         // 25: omma.v1.Hit.ScoresEntry
-	nil,                         // 26: omma.v1.RecommendResponse.MissingCountsEntry
-	(*Embedding)(nil),           // 27: omma.v1.Embedding
-	(*Filter)(nil),              // 28: omma.v1.Filter
-	(*BoundingBox)(nil),         // 29: omma.v1.BoundingBox
-	(*Boost)(nil),               // 30: omma.v1.Boost
-	(*Facet)(nil),               // 31: omma.v1.Facet
-	(Consistency)(0),            // 32: omma.v1.Consistency
-	(*SessionToken)(nil),        // 33: omma.v1.SessionToken
-	(*Coverage)(nil),            // 34: omma.v1.Coverage
-	(*Total)(nil),               // 35: omma.v1.Total
-	(*FacetCounts)(nil),         // 36: omma.v1.FacetCounts
-	(*SearchStep)(nil),          // 37: omma.v1.SearchStep
-	(*Explanation)(nil),         // 38: omma.v1.Explanation
-	(*durationpb.Duration)(nil), // 39: google.protobuf.Duration
-	(*Status)(nil),              // 40: omma.v1.Status
-	(*AttributeValue)(nil),      // 41: omma.v1.AttributeValue
+	(*ObjectQuery)(nil),         // 3: omma.v1.ObjectQuery
+	(*ObjectHits)(nil),          // 4: omma.v1.ObjectHits
+	(*WeightedField)(nil),       // 5: omma.v1.WeightedField
+	(*WeightedTarget)(nil),      // 6: omma.v1.WeightedTarget
+	(*GroupBy)(nil),             // 7: omma.v1.GroupBy
+	(*SearchRequest)(nil),       // 8: omma.v1.SearchRequest
+	(*SearchResponse)(nil),      // 9: omma.v1.SearchResponse
+	(*ParsedQuery)(nil),         // 10: omma.v1.ParsedQuery
+	(*Hit)(nil),                 // 11: omma.v1.Hit
+	(*Moment)(nil),              // 12: omma.v1.Moment
+	(*TextMatch)(nil),           // 13: omma.v1.TextMatch
+	(*SearchTimings)(nil),       // 14: omma.v1.SearchTimings
+	(*BatchSearchRequest)(nil),  // 15: omma.v1.BatchSearchRequest
+	(*BatchSearchResponse)(nil), // 16: omma.v1.BatchSearchResponse
+	(*BatchSearchResult)(nil),   // 17: omma.v1.BatchSearchResult
+	(*RecommendRequest)(nil),    // 18: omma.v1.RecommendRequest
+	(*RecommendResponse)(nil),   // 19: omma.v1.RecommendResponse
+	(*EmbedRequest)(nil),        // 20: omma.v1.EmbedRequest
+	(*EmbedInput)(nil),          // 21: omma.v1.EmbedInput
+	(*EmbedResponse)(nil),       // 22: omma.v1.EmbedResponse
+	(*EmbedResult)(nil),         // 23: omma.v1.EmbedResult
+	nil,                         // 24: omma.v1.SearchResponse.MissingCountsEntry
+	nil,                         // 25: omma.v1.Hit.AttributesEntry
+	nil,                         // 26: omma.v1.Hit.FileAttributesEntry
+	nil,                         // 27: omma.v1.Hit.FieldsEntry
+	nil,                         // 28: omma.v1.Hit.ScoresEntry
+	nil,                         // 29: omma.v1.RecommendResponse.MissingCountsEntry
+	(*Embedding)(nil),           // 30: omma.v1.Embedding
+	(*Filter)(nil),              // 31: omma.v1.Filter
+	(*BoundingBox)(nil),         // 32: omma.v1.BoundingBox
+	(*Boost)(nil),               // 33: omma.v1.Boost
+	(*Facet)(nil),               // 34: omma.v1.Facet
+	(Consistency)(0),            // 35: omma.v1.Consistency
+	(*SessionToken)(nil),        // 36: omma.v1.SessionToken
+	(*Coverage)(nil),            // 37: omma.v1.Coverage
+	(*Total)(nil),               // 38: omma.v1.Total
+	(*FacetCounts)(nil),         // 39: omma.v1.FacetCounts
+	(*SearchStep)(nil),          // 40: omma.v1.SearchStep
+	(*Explanation)(nil),         // 41: omma.v1.Explanation
+	(*DetectedObject)(nil),      // 42: omma.v1.DetectedObject
+	(*durationpb.Duration)(nil), // 43: google.protobuf.Duration
+	(*Status)(nil),              // 44: omma.v1.Status
+	(*AttributeValue)(nil),      // 45: omma.v1.AttributeValue
 }
 var file_omma_v1_search_service_proto_depIdxs = []int32{
-	27, // 0: omma.v1.Query.embedding:type_name -> omma.v1.Embedding
-	4,  // 1: omma.v1.Query.targets:type_name -> omma.v1.WeightedTarget
-	28, // 2: omma.v1.Query.filter:type_name -> omma.v1.Filter
-	5,  // 3: omma.v1.Query.group_by:type_name -> omma.v1.GroupBy
-	3,  // 4: omma.v1.Query.fields:type_name -> omma.v1.WeightedField
-	29, // 5: omma.v1.Query.box:type_name -> omma.v1.BoundingBox
-	30, // 6: omma.v1.Query.boosts:type_name -> omma.v1.Boost
-	31, // 7: omma.v1.Query.facets:type_name -> omma.v1.Facet
+	30, // 0: omma.v1.Query.embedding:type_name -> omma.v1.Embedding
+	6,  // 1: omma.v1.Query.targets:type_name -> omma.v1.WeightedTarget
+	31, // 2: omma.v1.Query.filter:type_name -> omma.v1.Filter
+	7,  // 3: omma.v1.Query.group_by:type_name -> omma.v1.GroupBy
+	5,  // 4: omma.v1.Query.fields:type_name -> omma.v1.WeightedField
+	32, // 5: omma.v1.Query.box:type_name -> omma.v1.BoundingBox
+	33, // 6: omma.v1.Query.boosts:type_name -> omma.v1.Boost
+	34, // 7: omma.v1.Query.facets:type_name -> omma.v1.Facet
 	2,  // 8: omma.v1.Query.order_by:type_name -> omma.v1.OrderBy
-	27, // 9: omma.v1.WeightedTarget.embedding:type_name -> omma.v1.Embedding
-	29, // 10: omma.v1.WeightedTarget.box:type_name -> omma.v1.BoundingBox
-	1,  // 11: omma.v1.SearchRequest.query:type_name -> omma.v1.Query
-	32, // 12: omma.v1.SearchRequest.consistency:type_name -> omma.v1.Consistency
-	33, // 13: omma.v1.SearchRequest.session_tokens:type_name -> omma.v1.SessionToken
-	9,  // 14: omma.v1.SearchResponse.hits:type_name -> omma.v1.Hit
-	34, // 15: omma.v1.SearchResponse.coverage:type_name -> omma.v1.Coverage
-	11, // 16: omma.v1.SearchResponse.timings:type_name -> omma.v1.SearchTimings
-	21, // 17: omma.v1.SearchResponse.missing_counts:type_name -> omma.v1.SearchResponse.MissingCountsEntry
-	8,  // 18: omma.v1.SearchResponse.parsed_query:type_name -> omma.v1.ParsedQuery
-	35, // 19: omma.v1.SearchResponse.total:type_name -> omma.v1.Total
-	36, // 20: omma.v1.SearchResponse.facets:type_name -> omma.v1.FacetCounts
-	37, // 21: omma.v1.SearchResponse.steps:type_name -> omma.v1.SearchStep
-	22, // 22: omma.v1.Hit.attributes:type_name -> omma.v1.Hit.AttributesEntry
-	23, // 23: omma.v1.Hit.file_attributes:type_name -> omma.v1.Hit.FileAttributesEntry
-	24, // 24: omma.v1.Hit.fields:type_name -> omma.v1.Hit.FieldsEntry
-	29, // 25: omma.v1.Hit.box:type_name -> omma.v1.BoundingBox
-	25, // 26: omma.v1.Hit.scores:type_name -> omma.v1.Hit.ScoresEntry
-	10, // 27: omma.v1.Hit.matches:type_name -> omma.v1.TextMatch
-	38, // 28: omma.v1.Hit.explanation:type_name -> omma.v1.Explanation
-	0,  // 29: omma.v1.TextMatch.kind:type_name -> omma.v1.TextMatchKind
-	39, // 30: omma.v1.SearchTimings.total:type_name -> google.protobuf.Duration
-	39, // 31: omma.v1.SearchTimings.encode:type_name -> google.protobuf.Duration
-	39, // 32: omma.v1.SearchTimings.decode:type_name -> google.protobuf.Duration
-	39, // 33: omma.v1.SearchTimings.encode_queue:type_name -> google.protobuf.Duration
-	39, // 34: omma.v1.SearchTimings.inference:type_name -> google.protobuf.Duration
-	39, // 35: omma.v1.SearchTimings.fan_out:type_name -> google.protobuf.Duration
-	39, // 36: omma.v1.SearchTimings.merge:type_name -> google.protobuf.Duration
-	39, // 37: omma.v1.SearchTimings.rerank:type_name -> google.protobuf.Duration
-	1,  // 38: omma.v1.BatchSearchRequest.queries:type_name -> omma.v1.Query
-	32, // 39: omma.v1.BatchSearchRequest.consistency:type_name -> omma.v1.Consistency
-	33, // 40: omma.v1.BatchSearchRequest.session_tokens:type_name -> omma.v1.SessionToken
-	14, // 41: omma.v1.BatchSearchResponse.results:type_name -> omma.v1.BatchSearchResult
-	7,  // 42: omma.v1.BatchSearchResult.response:type_name -> omma.v1.SearchResponse
-	40, // 43: omma.v1.BatchSearchResult.error:type_name -> omma.v1.Status
-	28, // 44: omma.v1.RecommendRequest.filter:type_name -> omma.v1.Filter
-	32, // 45: omma.v1.RecommendRequest.consistency:type_name -> omma.v1.Consistency
-	33, // 46: omma.v1.RecommendRequest.session_tokens:type_name -> omma.v1.SessionToken
-	9,  // 47: omma.v1.RecommendResponse.hits:type_name -> omma.v1.Hit
-	26, // 48: omma.v1.RecommendResponse.missing_counts:type_name -> omma.v1.RecommendResponse.MissingCountsEntry
-	18, // 49: omma.v1.EmbedRequest.inputs:type_name -> omma.v1.EmbedInput
-	20, // 50: omma.v1.EmbedResponse.results:type_name -> omma.v1.EmbedResult
-	27, // 51: omma.v1.EmbedResult.embedding:type_name -> omma.v1.Embedding
-	40, // 52: omma.v1.EmbedResult.error:type_name -> omma.v1.Status
-	41, // 53: omma.v1.Hit.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	41, // 54: omma.v1.Hit.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	41, // 55: omma.v1.Hit.FieldsEntry.value:type_name -> omma.v1.AttributeValue
-	6,  // 56: omma.v1.SearchService.Search:input_type -> omma.v1.SearchRequest
-	12, // 57: omma.v1.SearchService.BatchSearch:input_type -> omma.v1.BatchSearchRequest
-	15, // 58: omma.v1.SearchService.Recommend:input_type -> omma.v1.RecommendRequest
-	17, // 59: omma.v1.SearchService.Embed:input_type -> omma.v1.EmbedRequest
-	7,  // 60: omma.v1.SearchService.Search:output_type -> omma.v1.SearchResponse
-	13, // 61: omma.v1.SearchService.BatchSearch:output_type -> omma.v1.BatchSearchResponse
-	16, // 62: omma.v1.SearchService.Recommend:output_type -> omma.v1.RecommendResponse
-	19, // 63: omma.v1.SearchService.Embed:output_type -> omma.v1.EmbedResponse
-	60, // [60:64] is the sub-list for method output_type
-	56, // [56:60] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	3,  // 9: omma.v1.Query.objects:type_name -> omma.v1.ObjectQuery
+	32, // 10: omma.v1.ObjectHits.box:type_name -> omma.v1.BoundingBox
+	11, // 11: omma.v1.ObjectHits.hits:type_name -> omma.v1.Hit
+	30, // 12: omma.v1.WeightedTarget.embedding:type_name -> omma.v1.Embedding
+	32, // 13: omma.v1.WeightedTarget.box:type_name -> omma.v1.BoundingBox
+	1,  // 14: omma.v1.SearchRequest.query:type_name -> omma.v1.Query
+	35, // 15: omma.v1.SearchRequest.consistency:type_name -> omma.v1.Consistency
+	36, // 16: omma.v1.SearchRequest.session_tokens:type_name -> omma.v1.SessionToken
+	11, // 17: omma.v1.SearchResponse.hits:type_name -> omma.v1.Hit
+	37, // 18: omma.v1.SearchResponse.coverage:type_name -> omma.v1.Coverage
+	14, // 19: omma.v1.SearchResponse.timings:type_name -> omma.v1.SearchTimings
+	24, // 20: omma.v1.SearchResponse.missing_counts:type_name -> omma.v1.SearchResponse.MissingCountsEntry
+	10, // 21: omma.v1.SearchResponse.parsed_query:type_name -> omma.v1.ParsedQuery
+	38, // 22: omma.v1.SearchResponse.total:type_name -> omma.v1.Total
+	39, // 23: omma.v1.SearchResponse.facets:type_name -> omma.v1.FacetCounts
+	40, // 24: omma.v1.SearchResponse.steps:type_name -> omma.v1.SearchStep
+	4,  // 25: omma.v1.SearchResponse.objects:type_name -> omma.v1.ObjectHits
+	25, // 26: omma.v1.Hit.attributes:type_name -> omma.v1.Hit.AttributesEntry
+	26, // 27: omma.v1.Hit.file_attributes:type_name -> omma.v1.Hit.FileAttributesEntry
+	27, // 28: omma.v1.Hit.fields:type_name -> omma.v1.Hit.FieldsEntry
+	32, // 29: omma.v1.Hit.box:type_name -> omma.v1.BoundingBox
+	28, // 30: omma.v1.Hit.scores:type_name -> omma.v1.Hit.ScoresEntry
+	13, // 31: omma.v1.Hit.matches:type_name -> omma.v1.TextMatch
+	41, // 32: omma.v1.Hit.explanation:type_name -> omma.v1.Explanation
+	42, // 33: omma.v1.Hit.objects:type_name -> omma.v1.DetectedObject
+	12, // 34: omma.v1.Hit.moment:type_name -> omma.v1.Moment
+	0,  // 35: omma.v1.TextMatch.kind:type_name -> omma.v1.TextMatchKind
+	43, // 36: omma.v1.SearchTimings.total:type_name -> google.protobuf.Duration
+	43, // 37: omma.v1.SearchTimings.encode:type_name -> google.protobuf.Duration
+	43, // 38: omma.v1.SearchTimings.decode:type_name -> google.protobuf.Duration
+	43, // 39: omma.v1.SearchTimings.encode_queue:type_name -> google.protobuf.Duration
+	43, // 40: omma.v1.SearchTimings.inference:type_name -> google.protobuf.Duration
+	43, // 41: omma.v1.SearchTimings.fan_out:type_name -> google.protobuf.Duration
+	43, // 42: omma.v1.SearchTimings.merge:type_name -> google.protobuf.Duration
+	43, // 43: omma.v1.SearchTimings.rerank:type_name -> google.protobuf.Duration
+	1,  // 44: omma.v1.BatchSearchRequest.queries:type_name -> omma.v1.Query
+	35, // 45: omma.v1.BatchSearchRequest.consistency:type_name -> omma.v1.Consistency
+	36, // 46: omma.v1.BatchSearchRequest.session_tokens:type_name -> omma.v1.SessionToken
+	17, // 47: omma.v1.BatchSearchResponse.results:type_name -> omma.v1.BatchSearchResult
+	9,  // 48: omma.v1.BatchSearchResult.response:type_name -> omma.v1.SearchResponse
+	44, // 49: omma.v1.BatchSearchResult.error:type_name -> omma.v1.Status
+	31, // 50: omma.v1.RecommendRequest.filter:type_name -> omma.v1.Filter
+	35, // 51: omma.v1.RecommendRequest.consistency:type_name -> omma.v1.Consistency
+	36, // 52: omma.v1.RecommendRequest.session_tokens:type_name -> omma.v1.SessionToken
+	11, // 53: omma.v1.RecommendResponse.hits:type_name -> omma.v1.Hit
+	29, // 54: omma.v1.RecommendResponse.missing_counts:type_name -> omma.v1.RecommendResponse.MissingCountsEntry
+	21, // 55: omma.v1.EmbedRequest.inputs:type_name -> omma.v1.EmbedInput
+	23, // 56: omma.v1.EmbedResponse.results:type_name -> omma.v1.EmbedResult
+	30, // 57: omma.v1.EmbedResult.embedding:type_name -> omma.v1.Embedding
+	44, // 58: omma.v1.EmbedResult.error:type_name -> omma.v1.Status
+	45, // 59: omma.v1.Hit.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	45, // 60: omma.v1.Hit.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	45, // 61: omma.v1.Hit.FieldsEntry.value:type_name -> omma.v1.AttributeValue
+	8,  // 62: omma.v1.SearchService.Search:input_type -> omma.v1.SearchRequest
+	15, // 63: omma.v1.SearchService.BatchSearch:input_type -> omma.v1.BatchSearchRequest
+	18, // 64: omma.v1.SearchService.Recommend:input_type -> omma.v1.RecommendRequest
+	20, // 65: omma.v1.SearchService.Embed:input_type -> omma.v1.EmbedRequest
+	9,  // 66: omma.v1.SearchService.Search:output_type -> omma.v1.SearchResponse
+	16, // 67: omma.v1.SearchService.BatchSearch:output_type -> omma.v1.BatchSearchResponse
+	19, // 68: omma.v1.SearchService.Recommend:output_type -> omma.v1.RecommendResponse
+	22, // 69: omma.v1.SearchService.Embed:output_type -> omma.v1.EmbedResponse
+	66, // [66:70] is the sub-list for method output_type
+	62, // [62:66] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_search_service_proto_init() }
@@ -2484,21 +2817,22 @@ func file_omma_v1_search_service_proto_init() {
 		(*Query_Text)(nil),
 	}
 	file_omma_v1_search_service_proto_msgTypes[2].OneofWrappers = []any{}
-	file_omma_v1_search_service_proto_msgTypes[3].OneofWrappers = []any{
+	file_omma_v1_search_service_proto_msgTypes[4].OneofWrappers = []any{}
+	file_omma_v1_search_service_proto_msgTypes[5].OneofWrappers = []any{
 		(*WeightedTarget_Image)(nil),
 		(*WeightedTarget_Embedding)(nil),
 		(*WeightedTarget_ImageId)(nil),
 		(*WeightedTarget_Text)(nil),
 	}
-	file_omma_v1_search_service_proto_msgTypes[8].OneofWrappers = []any{}
-	file_omma_v1_search_service_proto_msgTypes[14].OneofWrappers = []any{}
+	file_omma_v1_search_service_proto_msgTypes[10].OneofWrappers = []any{}
+	file_omma_v1_search_service_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_search_service_proto_rawDesc), len(file_omma_v1_search_service_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   26,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -39,8 +39,10 @@ type Subscription struct {
 	// The filter, as it was sent. Absent: all images.
 	Filter *Filter `protobuf:"bytes,6,opt,name=filter,proto3" json:"filter,omitempty"`
 	// Events are kept for this long, and deleted soon after.
-	Retention     *durationpb.Duration   `protobuf:"bytes,7,opt,name=retention,proto3" json:"retention,omitempty"`
-	CreateTime    *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
+	Retention  *durationpb.Duration   `protobuf:"bytes,7,opt,name=retention,proto3" json:"retention,omitempty"`
+	CreateTime *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
+	// See CreateSubscriptionRequest.appearance_gap.
+	AppearanceGap *durationpb.Duration `protobuf:"bytes,9,opt,name=appearance_gap,json=appearanceGap,proto3" json:"appearance_gap,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -127,6 +129,13 @@ func (x *Subscription) GetRetention() *durationpb.Duration {
 func (x *Subscription) GetCreateTime() *timestamppb.Timestamp {
 	if x != nil {
 		return x.CreateTime
+	}
+	return nil
+}
+
+func (x *Subscription) GetAppearanceGap() *durationpb.Duration {
+	if x != nil {
+		return x.AppearanceGap
 	}
 	return nil
 }
@@ -264,7 +273,13 @@ type CreateSubscriptionRequest struct {
 	// 1 second to 90 days. Default: 7 days.
 	Retention *durationpb.Duration `protobuf:"bytes,12,opt,name=retention,proto3" json:"retention,omitempty"`
 	// See CreateCollectionRequest.request_id.
-	RequestId     string `protobuf:"bytes,13,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	RequestId string `protobuf:"bytes,13,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// If set, readers get one event for each appearance in a video or camera stream, instead of one for each matching
+	// frame. Two matching frames belong to the same appearance if they are consecutive, or at most this far apart in the
+	// video. A frame is an image with the attributes `video` and `second`, and consecutive frames have consecutive values
+	// of `page`. If the filter asks for a detector's label, an additional object with that label is a new appearance.
+	// Other images are not affected. 0 seconds to 1 day.
+	AppearanceGap *durationpb.Duration `protobuf:"bytes,14,opt,name=appearance_gap,json=appearanceGap,proto3" json:"appearance_gap,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -388,6 +403,13 @@ func (x *CreateSubscriptionRequest) GetRequestId() string {
 		return x.RequestId
 	}
 	return ""
+}
+
+func (x *CreateSubscriptionRequest) GetAppearanceGap() *durationpb.Duration {
+	if x != nil {
+		return x.AppearanceGap
+	}
+	return nil
 }
 
 type CreateSubscriptionResponse struct {
@@ -737,12 +759,14 @@ func (x *ListEventsRequest) GetIncludeAttributes() bool {
 
 type ListEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In approximate chronological order. Empty if the reader has caught up.
+	// In approximate chronological order. The reader has caught up if this is empty and has_more is false.
 	Events []*Event `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
 	// Resumes reading after these events.
 	Cursor string `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// Some events after the request's cursor have already expired.
-	Missed        bool `protobuf:"varint,3,opt,name=missed,proto3" json:"missed,omitempty"`
+	Missed bool `protobuf:"varint,3,opt,name=missed,proto3" json:"missed,omitempty"`
+	// The page is empty only because time ran out while skipping the later frames of appearances. Request the next page.
+	HasMore       bool `protobuf:"varint,4,opt,name=has_more,json=hasMore,proto3" json:"has_more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -794,6 +818,13 @@ func (x *ListEventsResponse) GetCursor() string {
 func (x *ListEventsResponse) GetMissed() bool {
 	if x != nil {
 		return x.Missed
+	}
+	return false
+}
+
+func (x *ListEventsResponse) GetHasMore() bool {
+	if x != nil {
+		return x.HasMore
 	}
 	return false
 }
@@ -940,7 +971,7 @@ var File_omma_v1_subscription_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_subscription_service_proto_rawDesc = "" +
 	"\n" +
-	"\"omma/v1/subscription_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\xa3\x02\n" +
+	"\"omma/v1/subscription_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\xe5\x02\n" +
 	"\fSubscription\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x19\n" +
@@ -950,7 +981,8 @@ const file_omma_v1_subscription_service_proto_rawDesc = "" +
 	"\x06filter\x18\x06 \x01(\v2\x0f.omma.v1.FilterR\x06filter\x127\n" +
 	"\tretention\x18\a \x01(\v2\x19.google.protobuf.DurationR\tretention\x12;\n" +
 	"\vcreate_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"createTime\"\x96\x03\n" +
+	"createTime\x12@\n" +
+	"\x0eappearance_gap\x18\t \x01(\v2\x19.google.protobuf.DurationR\rappearanceGap\"\x96\x03\n" +
 	"\x05Event\x12\x19\n" +
 	"\bimage_id\x18\x01 \x01(\tR\aimageId\x12\x14\n" +
 	"\x05score\x18\x02 \x01(\x02R\x05score\x12&\n" +
@@ -966,7 +998,7 @@ const file_omma_v1_subscription_service_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01B\f\n" +
 	"\n" +
-	"_relevance\"\x81\x04\n" +
+	"_relevance\"\xc3\x04\n" +
 	"\x19CreateSubscriptionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -984,7 +1016,8 @@ const file_omma_v1_subscription_service_proto_rawDesc = "" +
 	"\rmin_relevance\x18\v \x01(\x02H\x01R\fminRelevance\x88\x01\x01\x127\n" +
 	"\tretention\x18\f \x01(\v2\x19.google.protobuf.DurationR\tretention\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\r \x01(\tR\trequestIdB\f\n" +
+	"request_id\x18\r \x01(\tR\trequestId\x12@\n" +
+	"\x0eappearance_gap\x18\x0e \x01(\v2\x19.google.protobuf.DurationR\rappearanceGapB\f\n" +
 	"\n" +
 	"_min_scoreB\x10\n" +
 	"\x0e_min_relevance\"W\n" +
@@ -1016,11 +1049,12 @@ const file_omma_v1_subscription_service_proto_rawDesc = "" +
 	"\bonly_new\x18\x04 \x01(\bR\aonlyNew\x12\x1b\n" +
 	"\tpage_size\x18\x05 \x01(\x05R\bpageSize\x12-\n" +
 	"\x04wait\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04wait\x12-\n" +
-	"\x12include_attributes\x18\a \x01(\bR\x11includeAttributes\"l\n" +
+	"\x12include_attributes\x18\a \x01(\bR\x11includeAttributes\"\x87\x01\n" +
 	"\x12ListEventsResponse\x12&\n" +
 	"\x06events\x18\x01 \x03(\v2\x0e.omma.v1.EventR\x06events\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x16\n" +
-	"\x06missed\x18\x03 \x01(\bR\x06missed\"\xbb\x01\n" +
+	"\x06missed\x18\x03 \x01(\bR\x06missed\x12\x19\n" +
+	"\bhas_more\x18\x04 \x01(\bR\ahasMore\"\xbb\x01\n" +
 	"\x13FollowEventsRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -1079,34 +1113,36 @@ var file_omma_v1_subscription_service_proto_depIdxs = []int32{
 	13, // 0: omma.v1.Subscription.filter:type_name -> omma.v1.Filter
 	14, // 1: omma.v1.Subscription.retention:type_name -> google.protobuf.Duration
 	15, // 2: omma.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
-	16, // 3: omma.v1.Event.box:type_name -> omma.v1.BoundingBox
-	15, // 4: omma.v1.Event.time:type_name -> google.protobuf.Timestamp
-	12, // 5: omma.v1.Event.attributes:type_name -> omma.v1.Event.AttributesEntry
-	17, // 6: omma.v1.CreateSubscriptionRequest.embedding:type_name -> omma.v1.Embedding
-	16, // 7: omma.v1.CreateSubscriptionRequest.box:type_name -> omma.v1.BoundingBox
-	13, // 8: omma.v1.CreateSubscriptionRequest.filter:type_name -> omma.v1.Filter
-	14, // 9: omma.v1.CreateSubscriptionRequest.retention:type_name -> google.protobuf.Duration
-	0,  // 10: omma.v1.CreateSubscriptionResponse.subscription:type_name -> omma.v1.Subscription
-	0,  // 11: omma.v1.ListSubscriptionsResponse.subscriptions:type_name -> omma.v1.Subscription
-	14, // 12: omma.v1.ListEventsRequest.wait:type_name -> google.protobuf.Duration
-	1,  // 13: omma.v1.ListEventsResponse.events:type_name -> omma.v1.Event
-	1,  // 14: omma.v1.FollowEventsResponse.events:type_name -> omma.v1.Event
-	18, // 15: omma.v1.Event.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	2,  // 16: omma.v1.SubscriptionService.CreateSubscription:input_type -> omma.v1.CreateSubscriptionRequest
-	4,  // 17: omma.v1.SubscriptionService.ListSubscriptions:input_type -> omma.v1.ListSubscriptionsRequest
-	6,  // 18: omma.v1.SubscriptionService.DeleteSubscription:input_type -> omma.v1.DeleteSubscriptionRequest
-	8,  // 19: omma.v1.SubscriptionService.ListEvents:input_type -> omma.v1.ListEventsRequest
-	10, // 20: omma.v1.SubscriptionService.FollowEvents:input_type -> omma.v1.FollowEventsRequest
-	3,  // 21: omma.v1.SubscriptionService.CreateSubscription:output_type -> omma.v1.CreateSubscriptionResponse
-	5,  // 22: omma.v1.SubscriptionService.ListSubscriptions:output_type -> omma.v1.ListSubscriptionsResponse
-	7,  // 23: omma.v1.SubscriptionService.DeleteSubscription:output_type -> omma.v1.DeleteSubscriptionResponse
-	9,  // 24: omma.v1.SubscriptionService.ListEvents:output_type -> omma.v1.ListEventsResponse
-	11, // 25: omma.v1.SubscriptionService.FollowEvents:output_type -> omma.v1.FollowEventsResponse
-	21, // [21:26] is the sub-list for method output_type
-	16, // [16:21] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	14, // 3: omma.v1.Subscription.appearance_gap:type_name -> google.protobuf.Duration
+	16, // 4: omma.v1.Event.box:type_name -> omma.v1.BoundingBox
+	15, // 5: omma.v1.Event.time:type_name -> google.protobuf.Timestamp
+	12, // 6: omma.v1.Event.attributes:type_name -> omma.v1.Event.AttributesEntry
+	17, // 7: omma.v1.CreateSubscriptionRequest.embedding:type_name -> omma.v1.Embedding
+	16, // 8: omma.v1.CreateSubscriptionRequest.box:type_name -> omma.v1.BoundingBox
+	13, // 9: omma.v1.CreateSubscriptionRequest.filter:type_name -> omma.v1.Filter
+	14, // 10: omma.v1.CreateSubscriptionRequest.retention:type_name -> google.protobuf.Duration
+	14, // 11: omma.v1.CreateSubscriptionRequest.appearance_gap:type_name -> google.protobuf.Duration
+	0,  // 12: omma.v1.CreateSubscriptionResponse.subscription:type_name -> omma.v1.Subscription
+	0,  // 13: omma.v1.ListSubscriptionsResponse.subscriptions:type_name -> omma.v1.Subscription
+	14, // 14: omma.v1.ListEventsRequest.wait:type_name -> google.protobuf.Duration
+	1,  // 15: omma.v1.ListEventsResponse.events:type_name -> omma.v1.Event
+	1,  // 16: omma.v1.FollowEventsResponse.events:type_name -> omma.v1.Event
+	18, // 17: omma.v1.Event.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	2,  // 18: omma.v1.SubscriptionService.CreateSubscription:input_type -> omma.v1.CreateSubscriptionRequest
+	4,  // 19: omma.v1.SubscriptionService.ListSubscriptions:input_type -> omma.v1.ListSubscriptionsRequest
+	6,  // 20: omma.v1.SubscriptionService.DeleteSubscription:input_type -> omma.v1.DeleteSubscriptionRequest
+	8,  // 21: omma.v1.SubscriptionService.ListEvents:input_type -> omma.v1.ListEventsRequest
+	10, // 22: omma.v1.SubscriptionService.FollowEvents:input_type -> omma.v1.FollowEventsRequest
+	3,  // 23: omma.v1.SubscriptionService.CreateSubscription:output_type -> omma.v1.CreateSubscriptionResponse
+	5,  // 24: omma.v1.SubscriptionService.ListSubscriptions:output_type -> omma.v1.ListSubscriptionsResponse
+	7,  // 25: omma.v1.SubscriptionService.DeleteSubscription:output_type -> omma.v1.DeleteSubscriptionResponse
+	9,  // 26: omma.v1.SubscriptionService.ListEvents:output_type -> omma.v1.ListEventsResponse
+	11, // 27: omma.v1.SubscriptionService.FollowEvents:output_type -> omma.v1.FollowEventsResponse
+	23, // [23:28] is the sub-list for method output_type
+	18, // [18:23] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_subscription_service_proto_init() }

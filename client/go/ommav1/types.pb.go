@@ -480,6 +480,8 @@ type Image struct {
 	//     properties such as animation or transparency, and `has_place` says whether the file has a GPS location.
 	//   - PDF and SVG: page_text, and warnings (what could not be rendered or read in full).
 	//   - DICOM: modality, body_part and series.
+	//   - Video frames, if the client sent them: end_second (when the next stored frame begins), duration (of the video,
+	//     in seconds), subtitles and live (the frame is from a camera stream).
 	//   - With Collection.keep_gps: place.latitude and place.longitude.
 	//   - If the client sent them: folder, boxes, link (the file is a symbolic link), missing (the file was absent when its
 	//     folder was last indexed) and file_digest (the digest of the original, if a smaller copy was uploaded).
@@ -491,8 +493,10 @@ type Image struct {
 	Lines []*TextLine `protobuf:"bytes,12,rep,name=lines,proto3" json:"lines,omitempty"`
 	// The version of the latest write that had one: see NewImage.external_version. It does not affect the etag.
 	ExternalVersion *uint64 `protobuf:"varint,13,opt,name=external_version,json=externalVersion,proto3,oneof" json:"external_version,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The objects that the fields with the source "objects" have detected, in descending order of score for each field.
+	Objects       []*DetectedObject `protobuf:"bytes,14,rep,name=objects,proto3" json:"objects,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Image) Reset() {
@@ -616,6 +620,76 @@ func (x *Image) GetExternalVersion() uint64 {
 	return 0
 }
 
+func (x *Image) GetObjects() []*DetectedObject {
+	if x != nil {
+		return x.Objects
+	}
+	return nil
+}
+
+// An object in an image.
+type DetectedObject struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One of ObjectSettings.labels.
+	Label string `protobuf:"bytes,1,opt,name=label,proto3" json:"label,omitempty"`
+	// The detector's confidence: 0 to 1.
+	Score         float32      `protobuf:"fixed32,2,opt,name=score,proto3" json:"score,omitempty"`
+	Box           *BoundingBox `protobuf:"bytes,3,opt,name=box,proto3" json:"box,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DetectedObject) Reset() {
+	*x = DetectedObject{}
+	mi := &file_omma_v1_types_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DetectedObject) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DetectedObject) ProtoMessage() {}
+
+func (x *DetectedObject) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_types_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DetectedObject.ProtoReflect.Descriptor instead.
+func (*DetectedObject) Descriptor() ([]byte, []int) {
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *DetectedObject) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
+func (x *DetectedObject) GetScore() float32 {
+	if x != nil {
+		return x.Score
+	}
+	return 0
+}
+
+func (x *DetectedObject) GetBox() *BoundingBox {
+	if x != nil {
+		return x.Box
+	}
+	return nil
+}
+
 // A line of text in an image.
 type TextLine struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -627,7 +701,7 @@ type TextLine struct {
 
 func (x *TextLine) Reset() {
 	*x = TextLine{}
-	mi := &file_omma_v1_types_proto_msgTypes[6]
+	mi := &file_omma_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -639,7 +713,7 @@ func (x *TextLine) String() string {
 func (*TextLine) ProtoMessage() {}
 
 func (x *TextLine) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_types_proto_msgTypes[6]
+	mi := &file_omma_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -652,7 +726,7 @@ func (x *TextLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TextLine.ProtoReflect.Descriptor instead.
 func (*TextLine) Descriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TextLine) GetText() string {
@@ -680,7 +754,7 @@ type SessionToken struct {
 
 func (x *SessionToken) Reset() {
 	*x = SessionToken{}
-	mi := &file_omma_v1_types_proto_msgTypes[7]
+	mi := &file_omma_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -692,7 +766,7 @@ func (x *SessionToken) String() string {
 func (*SessionToken) ProtoMessage() {}
 
 func (x *SessionToken) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_types_proto_msgTypes[7]
+	mi := &file_omma_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -705,7 +779,7 @@ func (x *SessionToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionToken.ProtoReflect.Descriptor instead.
 func (*SessionToken) Descriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SessionToken) GetValue() []byte {
@@ -731,7 +805,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_omma_v1_types_proto_msgTypes[8]
+	mi := &file_omma_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -743,7 +817,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_types_proto_msgTypes[8]
+	mi := &file_omma_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -756,7 +830,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Status) GetCode() int32 {
@@ -795,7 +869,7 @@ type Coverage struct {
 
 func (x *Coverage) Reset() {
 	*x = Coverage{}
-	mi := &file_omma_v1_types_proto_msgTypes[9]
+	mi := &file_omma_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -807,7 +881,7 @@ func (x *Coverage) String() string {
 func (*Coverage) ProtoMessage() {}
 
 func (x *Coverage) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_types_proto_msgTypes[9]
+	mi := &file_omma_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -820,7 +894,7 @@ func (x *Coverage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coverage.ProtoReflect.Descriptor instead.
 func (*Coverage) Descriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Coverage) GetTotalGroups() uint32 {
@@ -857,7 +931,7 @@ type GroupFailure struct {
 
 func (x *GroupFailure) Reset() {
 	*x = GroupFailure{}
-	mi := &file_omma_v1_types_proto_msgTypes[10]
+	mi := &file_omma_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -869,7 +943,7 @@ func (x *GroupFailure) String() string {
 func (*GroupFailure) ProtoMessage() {}
 
 func (x *GroupFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_types_proto_msgTypes[10]
+	mi := &file_omma_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -882,7 +956,7 @@ func (x *GroupFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupFailure.ProtoReflect.Descriptor instead.
 func (*GroupFailure) Descriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GroupFailure) GetGroupId() uint32 {
@@ -934,7 +1008,7 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	"\x06values\x18\x01 \x03(\x01R\x06values\"$\n" +
 	"\n" +
 	"StringList\x12\x16\n" +
-	"\x06values\x18\x01 \x03(\tR\x06values\"\xbf\a\n" +
+	"\x06values\x18\x01 \x03(\tR\x06values\"\xf2\a\n" +
 	"\x05Image\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12>\n" +
 	"\n" +
@@ -954,7 +1028,8 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	" \x03(\v2\".omma.v1.Image.FileAttributesEntryR\x0efileAttributes\x12!\n" +
 	"\frename_token\x18\v \x01(\fR\vrenameToken\x12'\n" +
 	"\x05lines\x18\f \x03(\v2\x11.omma.v1.TextLineR\x05lines\x12.\n" +
-	"\x10external_version\x18\r \x01(\x04H\x00R\x0fexternalVersion\x88\x01\x01\x1aV\n" +
+	"\x10external_version\x18\r \x01(\x04H\x00R\x0fexternalVersion\x88\x01\x01\x121\n" +
+	"\aobjects\x18\x0e \x03(\v2\x17.omma.v1.DetectedObjectR\aobjects\x1aV\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\x1aQ\n" +
@@ -967,7 +1042,11 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	"\x13FileAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01B\x13\n" +
-	"\x11_external_version\"F\n" +
+	"\x11_external_version\"d\n" +
+	"\x0eDetectedObject\x12\x14\n" +
+	"\x05label\x18\x01 \x01(\tR\x05label\x12\x14\n" +
+	"\x05score\x18\x02 \x01(\x02R\x05score\x12&\n" +
+	"\x03box\x18\x03 \x01(\v2\x14.omma.v1.BoundingBoxR\x03box\"F\n" +
 	"\bTextLine\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12&\n" +
 	"\x03box\x18\x02 \x01(\v2\x14.omma.v1.BoundingBoxR\x03box\"$\n" +
@@ -1004,7 +1083,7 @@ func file_omma_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_omma_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_omma_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_omma_v1_types_proto_goTypes = []any{
 	(Consistency)(0),              // 0: omma.v1.Consistency
 	(*Embedding)(nil),             // 1: omma.v1.Embedding
@@ -1013,40 +1092,43 @@ var file_omma_v1_types_proto_goTypes = []any{
 	(*NumberList)(nil),            // 4: omma.v1.NumberList
 	(*StringList)(nil),            // 5: omma.v1.StringList
 	(*Image)(nil),                 // 6: omma.v1.Image
-	(*TextLine)(nil),              // 7: omma.v1.TextLine
-	(*SessionToken)(nil),          // 8: omma.v1.SessionToken
-	(*Status)(nil),                // 9: omma.v1.Status
-	(*Coverage)(nil),              // 10: omma.v1.Coverage
-	(*GroupFailure)(nil),          // 11: omma.v1.GroupFailure
-	nil,                           // 12: omma.v1.Image.AttributesEntry
-	nil,                           // 13: omma.v1.Image.EmbeddingsEntry
-	nil,                           // 14: omma.v1.Image.FieldsEntry
-	nil,                           // 15: omma.v1.Image.FileAttributesEntry
-	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
-	(*anypb.Any)(nil),             // 17: google.protobuf.Any
+	(*DetectedObject)(nil),        // 7: omma.v1.DetectedObject
+	(*TextLine)(nil),              // 8: omma.v1.TextLine
+	(*SessionToken)(nil),          // 9: omma.v1.SessionToken
+	(*Status)(nil),                // 10: omma.v1.Status
+	(*Coverage)(nil),              // 11: omma.v1.Coverage
+	(*GroupFailure)(nil),          // 12: omma.v1.GroupFailure
+	nil,                           // 13: omma.v1.Image.AttributesEntry
+	nil,                           // 14: omma.v1.Image.EmbeddingsEntry
+	nil,                           // 15: omma.v1.Image.FieldsEntry
+	nil,                           // 16: omma.v1.Image.FileAttributesEntry
+	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
+	(*anypb.Any)(nil),             // 18: google.protobuf.Any
 }
 var file_omma_v1_types_proto_depIdxs = []int32{
-	16, // 0: omma.v1.AttributeValue.timestamp_value:type_name -> google.protobuf.Timestamp
+	17, // 0: omma.v1.AttributeValue.timestamp_value:type_name -> google.protobuf.Timestamp
 	5,  // 1: omma.v1.AttributeValue.string_list_value:type_name -> omma.v1.StringList
 	4,  // 2: omma.v1.AttributeValue.number_list_value:type_name -> omma.v1.NumberList
-	12, // 3: omma.v1.Image.attributes:type_name -> omma.v1.Image.AttributesEntry
-	13, // 4: omma.v1.Image.embeddings:type_name -> omma.v1.Image.EmbeddingsEntry
-	16, // 5: omma.v1.Image.create_time:type_name -> google.protobuf.Timestamp
-	14, // 6: omma.v1.Image.fields:type_name -> omma.v1.Image.FieldsEntry
-	15, // 7: omma.v1.Image.file_attributes:type_name -> omma.v1.Image.FileAttributesEntry
-	7,  // 8: omma.v1.Image.lines:type_name -> omma.v1.TextLine
-	2,  // 9: omma.v1.TextLine.box:type_name -> omma.v1.BoundingBox
-	17, // 10: omma.v1.Status.details:type_name -> google.protobuf.Any
-	11, // 11: omma.v1.Coverage.failures:type_name -> omma.v1.GroupFailure
-	3,  // 12: omma.v1.Image.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	1,  // 13: omma.v1.Image.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
-	3,  // 14: omma.v1.Image.FieldsEntry.value:type_name -> omma.v1.AttributeValue
-	3,  // 15: omma.v1.Image.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	13, // 3: omma.v1.Image.attributes:type_name -> omma.v1.Image.AttributesEntry
+	14, // 4: omma.v1.Image.embeddings:type_name -> omma.v1.Image.EmbeddingsEntry
+	17, // 5: omma.v1.Image.create_time:type_name -> google.protobuf.Timestamp
+	15, // 6: omma.v1.Image.fields:type_name -> omma.v1.Image.FieldsEntry
+	16, // 7: omma.v1.Image.file_attributes:type_name -> omma.v1.Image.FileAttributesEntry
+	8,  // 8: omma.v1.Image.lines:type_name -> omma.v1.TextLine
+	7,  // 9: omma.v1.Image.objects:type_name -> omma.v1.DetectedObject
+	2,  // 10: omma.v1.DetectedObject.box:type_name -> omma.v1.BoundingBox
+	2,  // 11: omma.v1.TextLine.box:type_name -> omma.v1.BoundingBox
+	18, // 12: omma.v1.Status.details:type_name -> google.protobuf.Any
+	12, // 13: omma.v1.Coverage.failures:type_name -> omma.v1.GroupFailure
+	3,  // 14: omma.v1.Image.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	1,  // 15: omma.v1.Image.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
+	3,  // 16: omma.v1.Image.FieldsEntry.value:type_name -> omma.v1.AttributeValue
+	3,  // 17: omma.v1.Image.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_types_proto_init() }
@@ -1070,7 +1152,7 @@ func file_omma_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_types_proto_rawDesc), len(file_omma_v1_types_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -173,6 +173,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/cluster/recover": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** @description Forms new quorums from the surviving replicas, after a group has permanently lost the majority of its nodes. Acknowledged writes that only the lost nodes had are lost, and those nodes can never rejoin with their data.  Without lost_node_ids, this is a dry run. If every group has a quorum, nothing is changed. It is therefore safe to repeat the request, which also completes an interrupted recovery. */
+        post: operations["RecoverCluster"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/collections": {
         parameters: {
             query?: never;
@@ -202,7 +219,7 @@ export interface paths {
         /** @description Creates a collection. Fails with ALREADY_EXISTS if the name is taken, unless this is a retry with the same request ID. */
         put: operations["CreateCollection"];
         post?: never;
-        /** @description Deletes a collection and every image in it. After it returns, no write to the collection can succeed. Fails with COLLECTION_IN_USE if the collection has an alias. */
+        /** @description Deletes a collection, and frees its name. Unless purge is set, its data is retained for the time in the coordinator's --deleted-collection-retention, and can be recovered with UndeleteCollection. Fails with COLLECTION_IN_USE if the collection has an alias. */
         delete: operations["DeleteCollection"];
         options?: never;
         head?: never;
@@ -234,11 +251,27 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or if its node restarted. In that case, begin the backup of that group again. */
-        get: operations["ReadBackup"];
+        get?: never;
         put?: never;
         /** @description Takes a snapshot of a collection in each shard group. The snapshots can be read while writes continue. */
         post: operations["BeginBackup"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/collections/{collection}/backup/read": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** @description Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or if its node restarted. In that case, begin the backup of that group again.  For an incremental backup, read each page with digests_only, and then request the missing images by their keys. */
+        post: operations["ReadBackup"];
         delete?: never;
         options?: never;
         head?: never;
@@ -524,6 +557,40 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/collections/{collection}/images/{id}/playback": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** @description Returns the video file of a frame, or a `Range` of it. Requires `omma serve --originals`. */
+        get: operations["PlayVideo"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/collections/{collection}/images/{id}/playback-ticket": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** @description Returns a ticket for a player that cannot send headers. Fails if the video is unavailable. */
+        get: operations["GetPlaybackTicket"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/collections/{collection}/images/{id}/thumbnail": {
         parameters: {
             query?: never;
@@ -775,6 +842,57 @@ export interface paths {
         put?: never;
         /** @description Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end. The job is queued behind the collection's earlier updates and deletions by filter. */
         post: operations["UpdateMatchingImages"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/deleted-collections": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** @description Lists the deleted collections that the caller can undelete, ordered by UID. */
+        get: operations["ListDeletedCollections"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/deleted-collections/{collection}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post?: never;
+        /** @description Permanently removes the data of a deleted collection, without waiting for its purge time. It never affects a collection that has not been deleted. */
+        delete: operations["PurgeCollection"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/deleted-collections/{collection}/undelete": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** @description Recovers a deleted collection with its images, settings and subscriptions. Backfills continue, but other jobs stay canceled. Fails with COLLECTION_EXISTS if the name has been reused: set new_name in that case. */
+        post: operations["UndeleteCollection"];
         delete?: never;
         options?: never;
         head?: never;
@@ -1286,6 +1404,8 @@ export interface components {
              *     expire, and every coordinator accepts it. It grows by 8 characters for each hit, and for each group_by value.
              */
             next_page_token?: string;
+            /** @description The objects in the query image, in descending order of score. Only returned with Query.objects, on the first page. */
+            objects?: components["schemas"]["ObjectHits"][];
             /** @description Absent unless the query text has a negation, or a date that was parsed: see Query.parse_dates. */
             parsed_query?: components["schemas"]["ParsedQuery"];
             /** @description The work of each step, in the order of execution. Only returned with Query.explain. */
@@ -1420,6 +1540,14 @@ export interface components {
              */
             time_left?: number;
         };
+        /** @description The health of the cluster, as one coordinator sees it. The messages are for people, and may change between versions. */
+        ClusterHealth: {
+            /** @description Why the cluster is not healthy, the most serious problem first. */
+            problems: string[];
+            state: components["schemas"]["HealthState"];
+            /** @description Risks that do not affect the state, such as a quorum that depends on one zone. */
+            warnings: string[];
+        };
         ClusterStatus: {
             cluster_id: string;
             /** @description The encoder nodes that are connected to a reachable shard node. */
@@ -1431,6 +1559,7 @@ export interface components {
             epoch: number;
             /** @description The metadata group (ID 0) first, then the shard groups. */
             groups: components["schemas"]["GroupStatus"][];
+            health?: components["schemas"]["ClusterHealth"];
             /** @description Moves are paused until ResumeMoves. */
             moves_paused: boolean;
             nodes: components["schemas"]["NodeStatus"][];
@@ -1784,6 +1913,11 @@ export interface components {
         };
         /** @description A stored query. */
         CreateSubscriptionResponse: {
+            /**
+             * Format: double
+             * @description See CreateSubscriptionRequest.appearance_gap.
+             */
+            appearance_gap?: number;
             /** Format: date-time */
             create_time?: string;
             /** @description The field that is searched. Empty if the subscription only has a filter. */
@@ -1817,7 +1951,18 @@ export interface components {
          */
         Decision: "kept" | "hidden" | "unspecified";
         DeleteAliasResponse: Record<string, never>;
-        DeleteCollectionResponse: Record<string, never>;
+        DeleteCollectionResponse: {
+            /**
+             * Format: date-time
+             * @description See DeletedCollection.purge_time. Absent if the collection has been purged.
+             */
+            purge_time?: string;
+            /**
+             * Format: uint64
+             * @description See DeletedCollection.uid.
+             */
+            uid: number;
+        };
         DeleteImagesResponse: {
             /**
              * Format: uint64
@@ -1853,6 +1998,48 @@ export interface components {
         };
         DeleteModelResponse: Record<string, never>;
         DeleteSubscriptionResponse: Record<string, never>;
+        /**
+         * @description A collection that was deleted, but can still be undeleted. It keeps its memory and disk space, and counts toward
+         *     quotas.
+         */
+        DeletedCollection: {
+            /** Format: date-time */
+            delete_time?: string;
+            /**
+             * Format: uint64
+             * @description The number of images just before the deletion. Absent if a shard group did not respond then.
+             */
+            image_count?: number;
+            /**
+             * Format: uint64
+             * @description See Collection.memory_bytes. Measured together with image_count.
+             */
+            memory_bytes?: number;
+            name: string;
+            /**
+             * Format: date-time
+             * @description When the data will be removed permanently.
+             */
+            purge_time?: string;
+            /** @description See Collection.tenant. */
+            tenant: string;
+            /**
+             * Format: uint64
+             * @description See Collection.uid. Distinguishes deleted collections that have the same name.
+             */
+            uid: number;
+        };
+        /** @description An object in an image. */
+        DetectedObject: {
+            box?: components["schemas"]["BoundingBox"];
+            /** @description One of ObjectSettings.labels. */
+            label: string;
+            /**
+             * Format: float
+             * @description The detector's confidence: 0 to 1.
+             */
+            score: number;
+        };
         /**
          * @description How two images differ after alignment.
          *     - "grayscale": One of them is grayscale.
@@ -2335,6 +2522,8 @@ export interface components {
              * @default
              */
             name?: string;
+            /** @description The settings of the source "objects". */
+            objects?: components["schemas"]["ObjectSettings"];
             /** @description The settings of the source "ocr". */
             ocr?: components["schemas"]["OcrSettings"];
             /** @description The settings of the source "projection". This and the following settings are only allowed with the matching source. */
@@ -2346,6 +2535,8 @@ export interface components {
              *     It cannot be changed later. Default: built-in prompts, if the field's model has a text encoder.
              */
             query_sample?: components["schemas"]["Weights"];
+            /** @description The settings of the source "regions". */
+            regions?: components["schemas"]["RegionSettings"];
             /**
              * @description How the values are computed. If empty, it is inferred from model, projection or vector_space.
              *     - "supplied": clients send embeddings in the given vector_space.
@@ -2355,6 +2546,8 @@ export interface components {
              *     - "projection": a linear projection of the input field. Queries are embedded as for the input, and then projected.
              *     - "ocr": the model recognizes the text in the image. This requires the original file: see Image.needs_content. A
              *        collection has at most one such field.
+             *     - "objects": the model, a detector, finds objects. The attribute NAME lists their labels, and NAME.LABEL is the
+             *        number of objects with that label, if there are any. Image.objects has their boxes and scores.
              *     - "tags": the tag that best matches the input embedding, if any.
              *     - "map": the image's position on a map of the collection (NAME.x and NAME.y, from 0 to 1), and its cluster
              *        (NAME.cluster). AddField lays out a sample, which may take a minute. Other images are placed next to the most
@@ -2661,6 +2854,8 @@ export interface components {
              *        properties such as animation or transparency, and `has_place` says whether the file has a GPS location.
              *     - PDF and SVG: page_text, and warnings (what could not be rendered or read in full).
              *     - DICOM: modality, body_part and series.
+             *     - Video frames, if the client sent them: end_second (when the next stored frame begins), duration (of the video,
+             *        in seconds), subtitles and live (the frame is from a camera stream).
              *     - With Collection.keep_gps: place.latitude and place.longitude.
              *     - If the client sent them: folder, boxes, link (the file is a symbolic link), missing (the file was absent when its
              *        folder was last indexed) and file_digest (the digest of the original, if a smaller copy was uploaded).
@@ -2674,6 +2869,8 @@ export interface components {
             lines?: components["schemas"]["TextLine"][];
             /** @description The image lacks a value, such as OCR text, that can only be computed from the original file. Upsert the file again. */
             needs_content?: boolean;
+            /** @description The objects that the fields with the source "objects" have detected, in descending order of score for each field. */
+            objects?: components["schemas"]["DetectedObject"][];
             /**
              * @description To rename the image, upsert it under the new ID with this opaque value as NewImage.rename_token. Only returned on
              *     request, and empty if the image has no values to carry over.
@@ -2766,9 +2963,36 @@ export interface components {
             group_id: number;
             message: string;
         };
+        /** @description What survives of one Raft group. */
+        GroupRecovery: {
+            action: components["schemas"]["RecoveryAction"];
+            /**
+             * Format: uint32
+             * @description 0 is the metadata group.
+             */
+            group_id: number;
+            /**
+             * Format: uint64
+             * @description The number of images in that replica.
+             */
+            image_count: number;
+            /** @description The node with the most up-to-date surviving replica, or the node on which the group is recreated. */
+            node_id: string;
+            /** Format: uint32 */
+            surviving_voter_count: number;
+            /**
+             * Format: uint64
+             * @description The number of log entries that the replica has stored, but not applied yet. They are recovered too, and image_count
+             *     does not reflect them.
+             */
+            unapplied_entry_count: number;
+            /** Format: uint32 */
+            voter_count: number;
+        };
         GroupStatus: {
             /** Format: uint32 */
             group_id: number;
+            health: components["schemas"]["HealthState"];
             /** @description 0 while there is no leader. */
             leader_node_id: string;
             replicas: components["schemas"]["ReplicaStatus"][];
@@ -2781,6 +3005,14 @@ export interface components {
             /** Format: uint64 */
             term: number;
         };
+        /**
+         * @description The health of a cluster or of one Raft group.
+         *     - "healthy": All replicas are online and up to date.
+         *     - "degraded": Every group has a leader and a quorum, but something needs repair, such as a node that is down or a full disk.
+         *     - "unavailable": A group has no leader with a quorum. Its writes and linearizable reads fail.
+         * @enum {string}
+         */
+        HealthState: "unspecified" | "healthy" | "degraded" | "unavailable";
         /** @description One result of a search. */
         Hit: {
             attributes: {
@@ -2800,9 +3032,16 @@ export interface components {
             id: string;
             /**
              * @description The keyword matches that raised the score. Keyword search covers the ID, the attributes folder, title, caption,
-             *     keywords and page_text, Collection.text_attributes, and TEXT fields.
+             *     keywords, subtitles and page_text, Collection.text_attributes, and TEXT fields.
              */
             matches?: components["schemas"]["TextMatch"][];
+            /**
+             * @description The part of a video that this hit is the best frame of. Only returned with Query.moments, and only for a frame: an
+             *     image with an ID such as "cam2.mp4#t=94.0".
+             */
+            moment?: components["schemas"]["Moment"];
+            /** @description See Image.objects. Returned with attributes, unless attribute_names omits the name of their field. */
+            objects?: components["schemas"]["DetectedObject"][];
             /**
              * Format: float
              * @description The score on a calibrated scale that is comparable across models and queries: 0 to 1. Matching images have at least
@@ -2873,6 +3112,8 @@ export interface components {
              *        properties such as animation or transparency, and `has_place` says whether the file has a GPS location.
              *     - PDF and SVG: page_text, and warnings (what could not be rendered or read in full).
              *     - DICOM: modality, body_part and series.
+             *     - Video frames, if the client sent them: end_second (when the next stored frame begins), duration (of the video,
+             *        in seconds), subtitles and live (the frame is from a camera stream).
              *     - With Collection.keep_gps: place.latitude and place.longitude.
              *     - If the client sent them: folder, boxes, link (the file is a symbolic link), missing (the file was absent when its
              *        folder was last indexed) and file_digest (the digest of the original, if a smaller copy was uploaded).
@@ -2886,6 +3127,8 @@ export interface components {
             lines?: components["schemas"]["TextLine"][];
             /** @description The image lacks a value, such as OCR text, that can only be computed from the original file. Upsert the file again. */
             needs_content?: boolean;
+            /** @description The objects that the fields with the source "objects" have detected, in descending order of score for each field. */
+            objects?: components["schemas"]["DetectedObject"][];
             /**
              * @description To rename the image, upsert it under the new ID with this opaque value as NewImage.rename_token. Only returned on
              *     request, and empty if the image has no values to carry over.
@@ -3073,6 +3316,9 @@ export interface components {
             /** @description Empty on the last page. */
             next_page_token: string;
         };
+        ListDeletedCollectionsResponse: {
+            collections: components["schemas"]["DeletedCollection"][];
+        };
         ListDuplicatesResponse: {
             /** @description The number of duplicates of each kind in all groups, excluding representatives. Only set on the first page. */
             counts: components["schemas"]["DuplicateKindCount"][];
@@ -3083,8 +3329,10 @@ export interface components {
         ListEventsResponse: {
             /** @description Resumes reading after these events. */
             cursor: string;
-            /** @description In approximate chronological order. Empty if the reader has caught up. */
+            /** @description In approximate chronological order. The reader has caught up if this is empty and has_more is false. */
             events: components["schemas"]["Event"][];
+            /** @description The page is empty only because time ran out while skipping the later frames of appearances. Request the next page. */
+            has_more: boolean;
             /** @description Some events after the request's cursor have already expired. */
             missed: boolean;
         };
@@ -3196,13 +3444,13 @@ export interface components {
              */
             label_attribute?: string;
         };
-        /** @description An embedding model for images and optionally text, or an OCR model. */
+        /** @description An embedding model for images and optionally text, an object detector, or an OCR model. */
         Model: {
             /** @description Ordered by path. Empty for built-in models, and for the cluster's default model. */
             files: components["schemas"]["ModelFile"][];
             /** @description 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit. */
             name: string;
-            /** @description For an OCR model, only the ID is set, and it begins with "omma-text-". */
+            /** @description For an OCR model, only the ID is set, and it begins with "omma-text-". A detector's ID begins with "omma-det-". */
             vector_space?: components["schemas"]["VectorSpace"];
         };
         /** @description One file of a model's folder. */
@@ -3244,6 +3492,30 @@ export interface components {
             loaded: boolean;
             /** @description See Model.name. */
             name: string;
+        };
+        /** @description A continuous part of a video that matches a query. Times are in seconds from the start of the video. */
+        Moment: {
+            /**
+             * Format: double
+             * @description The time of the best frame.
+             */
+            best_second: number;
+            /**
+             * Format: double
+             * @description The end of the last frame, or its start if it lacks the attribute end_second.
+             */
+            end_second: number;
+            /**
+             * Format: uint32
+             * @description The number of frames that were merged: at least 1.
+             */
+            frame_count: number;
+            /** @description The frames come from a live camera, and the times are Unix times. */
+            live: boolean;
+            /** Format: double */
+            start_second: number;
+            /** @description The video's ID, such as "cam2.mp4". */
+            video: string;
         };
         /** @description A replica that is moving from one node to another. */
         Move: {
@@ -3392,6 +3664,31 @@ export interface components {
             version: string;
             zone: string;
         };
+        /** @description An object in the query image, and the images that are similar to it. */
+        ObjectHits: {
+            box?: components["schemas"]["BoundingBox"];
+            /** @description The first page of the same query with this box as Query.box, and without facets or a total. */
+            hits: components["schemas"]["Hit"][];
+            /** @description See DetectedObject. */
+            label: string;
+            /** Format: float */
+            score: number;
+            /** @description Some hits were omitted, because the response would exceed 4 MiB. Search with the box to get them. */
+            truncated: boolean;
+        };
+        /** @description Open-vocabulary object detection. */
+        ObjectSettings: {
+            /**
+             * @description What to detect, as English nouns such as "car" or "traffic light": 1 to 100 distinct strings of at most 64 bytes.
+             * @default []
+             */
+            labels?: string[];
+            /**
+             * Format: float
+             * @description Objects with a lower score are ignored: 0 to 1. Default: 0.2.
+             */
+            min_score?: number;
+        };
         /** @description Optical character recognition. */
         OcrSettings: {
             /**
@@ -3478,6 +3775,10 @@ export interface components {
          * @enum {string}
          */
         Period: "unspecified" | "day" | "month" | "year";
+        PlaybackTicket: {
+            /** @description Lets its holder play this video with the caller's permissions for one hour. */
+            ticket: string;
+        };
         /** @description A linear projection: subtracts a center from an embedding, multiplies by a matrix, and normalizes to unit length. */
         ProjectionSettings: {
             /**
@@ -3499,6 +3800,7 @@ export interface components {
              */
             weights?: components["schemas"]["Weights"];
         };
+        PurgeCollectionResponse: Record<string, never>;
         /** @description How well a search by image retrieves other images of the same class. Both metrics range from 0 to 1. */
         Quality: {
             /** Format: float */
@@ -3602,9 +3904,19 @@ export interface components {
             keywords?: string;
             /**
              * Format: uint32
+             * @description The maximum number of objects to search for: 1 to 16, default 8.
+             */
+            max_objects?: number;
+            /**
+             * Format: uint32
              * @description The maximum size of the result set: 1 to 10,000, default 1000.
              */
             max_total?: number;
+            /**
+             * Format: float
+             * @description The minimum score of a detected object: 0 to 1, default 0.01.
+             */
+            min_object_score?: number;
             /**
              * Format: float
              * @description The minimum relevance of a hit: 0 to 1. Use 0.5 to get only good matches.
@@ -3615,6 +3927,23 @@ export interface components {
              * @description The minimum score of a hit: -1 to 1.
              */
             min_score?: number;
+            /**
+             * @description Merges neighboring video frames into one hit, whose `moment` has their start and end.
+             * @default false
+             */
+            moments?: boolean;
+            /** @description The field whose detector and labels to use. Defaults to the newest field of detected objects. */
+            object_field?: string;
+            /**
+             * @description Up to 100 objects to detect, such as `shoe`, instead of the field's labels.
+             * @default []
+             */
+            object_labels?: string[];
+            /**
+             * @description Detects objects in the query image, and also returns the hits for each of them. Implied by the next four options.
+             * @default false
+             */
+            objects?: boolean;
             /** @description Sorts the result set by an attribute. Prefix its name with `-` for descending order. */
             order_by?: string;
             /** @description The `next_page_token` of the previous page of the same query. Not supported in batch searches. */
@@ -3645,15 +3974,27 @@ export interface components {
             without_regions?: boolean;
         };
         ReadBackupResponse: {
+            /** @description With digests_only: for each image or tombstone, the first 16 bytes of the BLAKE3 hash of its encoded BackupImage. */
+            digests: string;
             images: components["schemas"]["BackupImage"][];
+            /**
+             * @description With digests_only: the first image's key, and then the difference between each key and the previous one. A key
+             *     identifies an image within this snapshot.
+             */
+            key_deltas: number[];
             /** @description Empty after the last page. */
             next_page_token: string;
+            /**
+             * Format: uint32
+             * @description The number of tombstones among the images or digests.
+             */
+            tombstone_count: number;
         };
         /**
          * @description The values of `reason` in a `Failure`. Later versions may add more.
          * @enum {string}
          */
-        Reason: "INVALID_ARGUMENT" | "INVALID_EMBEDDING" | "INVALID_IMAGE" | "UNSUPPORTED_IMAGE" | "IMAGE_TOO_LARGE" | "COLLECTION_NOT_FOUND" | "COLLECTION_EXISTS" | "COLLECTION_DELETING" | "QUOTA_EXCEEDED" | "COLLECTION_IN_USE" | "ALIAS_NOT_FOUND" | "IMAGE_NOT_FOUND" | "IMAGE_CHANGED" | "CONDITION_NOT_MET" | "IMAGE_HAS_CONTENT" | "FIELD_NOT_FOUND" | "FIELD_EXISTS" | "FIELD_IN_USE" | "SCHEMA_CHANGED" | "MODEL_NOT_FOUND" | "MODEL_EXISTS" | "MODEL_IN_USE" | "MODEL_NOT_READY" | "UNUSABLE_MODEL" | "SUBSCRIPTION_NOT_FOUND" | "SUBSCRIPTION_EXISTS" | "JOB_NOT_FOUND" | "JOB_ENDED" | "VECTOR_SPACE_MISMATCH" | "NOT_CALIBRATED" | "NO_ENCODER" | "NOT_LEADER" | "UNKNOWN_GROUP" | "SLOTS_MOVED" | "GROUP_UNAVAILABLE" | "PARTIAL_RESULT" | "NODE_UNREACHABLE" | "CLUSTER_FORMING" | "WORKER_KILLED" | "SHUTTING_DOWN" | "UNAUTHENTICATED" | "PERMISSION_DENIED" | "OVERLOADED" | "INDEX_BEHIND" | "DISK_FULL" | "MEMORY_FULL" | "MESSAGE_TOO_LARGE" | "BACKUP_EXPIRED" | "OUTCOME_UNKNOWN" | "DEADLINE_EXCEEDED" | "WRONG_CLUSTER" | "NODE_NOT_FOUND" | "TOO_FEW_NODES" | "NODE_IN_USE" | "NODE_REMOVED" | "ADDRESS_IN_USE" | "MEMBERS_CHANGED" | "DATA_LOSS" | "INTERNAL";
+        Reason: "INVALID_ARGUMENT" | "INVALID_EMBEDDING" | "INVALID_IMAGE" | "UNSUPPORTED_IMAGE" | "IMAGE_TOO_LARGE" | "COLLECTION_NOT_FOUND" | "COLLECTION_EXISTS" | "DELETED_COLLECTION_NOT_FOUND" | "QUOTA_EXCEEDED" | "COLLECTION_IN_USE" | "ALIAS_NOT_FOUND" | "IMAGE_NOT_FOUND" | "IMAGE_CHANGED" | "CONDITION_NOT_MET" | "IMAGE_HAS_CONTENT" | "FIELD_NOT_FOUND" | "FIELD_EXISTS" | "FIELD_IN_USE" | "SCHEMA_CHANGED" | "MODEL_NOT_FOUND" | "MODEL_EXISTS" | "MODEL_IN_USE" | "MODEL_NOT_READY" | "UNUSABLE_MODEL" | "SUBSCRIPTION_NOT_FOUND" | "SUBSCRIPTION_EXISTS" | "JOB_NOT_FOUND" | "JOB_ENDED" | "VECTOR_SPACE_MISMATCH" | "NOT_CALIBRATED" | "NO_ENCODER" | "NOT_LEADER" | "UNKNOWN_GROUP" | "SLOTS_MOVED" | "GROUP_UNAVAILABLE" | "PARTIAL_RESULT" | "NODE_UNREACHABLE" | "CLUSTER_FORMING" | "WORKER_KILLED" | "SHUTTING_DOWN" | "UNAUTHENTICATED" | "ISSUER_UNAVAILABLE" | "PERMISSION_DENIED" | "OVERLOADED" | "INDEX_BEHIND" | "DISK_FULL" | "MEMORY_FULL" | "MESSAGE_TOO_LARGE" | "BACKUP_EXPIRED" | "OUTCOME_UNKNOWN" | "DEADLINE_EXCEEDED" | "WRONG_CLUSTER" | "NODE_NOT_FOUND" | "TOO_FEW_NODES" | "NODE_IN_USE" | "NODE_REMOVED" | "ADDRESS_IN_USE" | "MEMBERS_CHANGED" | "DATA_LOSS" | "INTERNAL";
         RecommendResponse: {
             /** @description Name of the field that was compared. */
             field: string;
@@ -3679,6 +4020,48 @@ export interface components {
              *     if no like remains.
              */
             unknown_ids: string[];
+        };
+        RecoverClusterResponse: {
+            /** @description The cluster's ID after the request. A recovery changes it. */
+            cluster_id: string;
+            /** @description The groups as they were before the request, beginning with the metadata group. */
+            groups: components["schemas"]["GroupRecovery"][];
+            /** @description The nodes that are unreachable, or that have lost their data. */
+            lost_nodes: components["schemas"]["RecoveryNode"][];
+            state: components["schemas"]["RecoveryState"];
+            surviving_nodes: components["schemas"]["RecoveryNode"][];
+            /** @description What to review after a completed recovery, such as jobs that were paused. */
+            warnings: string[];
+        };
+        /**
+         * @description - "keep": The group still has a quorum, and loses nothing.
+         *     - "force_quorum": The group continues from its most up-to-date surviving replica. Acknowledged writes may be missing.
+         *     - "recreate": No replica survives, so the group starts empty.
+         * @enum {string}
+         */
+        RecoveryAction: "unspecified" | "keep" | "force_quorum" | "recreate";
+        /** @description A shard node in a recovery. */
+        RecoveryNode: {
+            address: string;
+            node_id: string;
+            zone: string;
+        };
+        /**
+         * @description - "not_needed": Every group has a quorum. Nothing was changed.
+         *     - "needed": The dry run found a group without a quorum.
+         *     - "interrupted": The dry run found an unfinished recovery. The cluster is unavailable until the recovery is repeated.
+         *     - "completed": This request has recovered the cluster.
+         * @enum {string}
+         */
+        RecoveryState: "unspecified" | "not_needed" | "needed" | "interrupted" | "completed";
+        /** @description Chooses the regions of images that have no NewImage.boxes. Without these settings, the regions form a grid. */
+        RegionSettings: {
+            /**
+             * @description A field with the source "objects". The boxes of an image's 16 most confident objects become its regions. An image
+             *     without objects gets the grid.
+             * @default
+             */
+            objects_field?: string;
         };
         /** @description How an image relates to another image. Coordinates are fractions of the width and height, from the top left corner. */
         Relation: {
@@ -4015,6 +4398,8 @@ export interface components {
              *     expire, and every coordinator accepts it. It grows by 8 characters for each hit, and for each group_by value.
              */
             next_page_token: string;
+            /** @description The objects in the query image, in descending order of score. Only returned with Query.objects, on the first page. */
+            objects?: components["schemas"]["ObjectHits"][];
             /** @description Absent unless the query text has a negation, or a date that was parsed: see Query.parse_dates. */
             parsed_query?: components["schemas"]["ParsedQuery"];
             /** @description The work of each step, in the order of execution. Only returned with Query.explain. */
@@ -4146,6 +4531,11 @@ export interface components {
         SlotMovePhase: "unspecified" | "waiting" | "copying" | "switching" | "clearing";
         /** @description A stored query. */
         Subscription: {
+            /**
+             * Format: double
+             * @description See CreateSubscriptionRequest.appearance_gap.
+             */
+            appearance_gap?: number;
             /** Format: date-time */
             create_time?: string;
             /** @description The field that is searched. Empty if the subscription only has a filter. */
@@ -4265,6 +4655,143 @@ export interface components {
             capped: boolean;
             /** Format: uint32 */
             count: number;
+        };
+        /** @description A named set of images. */
+        UndeleteCollectionResponse: {
+            /**
+             * @description Optional type declarations for up to 64 attributes. A write converts each value to its declared type, or is
+             *     rejected if that is impossible.
+             */
+            attribute_types?: {
+                [key: string]: components["schemas"]["AttributeType"];
+            };
+            /** Format: date-time */
+            create_time?: string;
+            /**
+             * @description The field that a search uses if it names none.
+             * @default
+             */
+            default_field?: string;
+            /**
+             * @description A digest of all images, which changes whenever one is added, updated or deleted. Only returned by GetCollection,
+             *     and empty while a shard group has no leader.
+             * @default
+             */
+            digest?: string;
+            /**
+             * @description The field for client-supplied embeddings that come without a field name. It is always the collection's first VECTOR
+             *     field, even if the default field changes, so that the embeddings of two models never mix. Empty if it was dropped.
+             * @default
+             */
+            embedding_field?: string;
+            /**
+             * @description The name of a timestamp attribute that sets each image's expiry time (TTL). Expired images are no longer returned,
+             *     and are deleted soon after. Images without the attribute do not expire. A write that sets it to any other type is
+             *     rejected. At most 256 bytes. If empty, no image expires.
+             * @default
+             */
+            expiry_attribute?: string;
+            /**
+             * @description The schema: 1 to 16 fields, ordered by creation time. At most 8 of them have embeddings.
+             * @default []
+             */
+            fields?: components["schemas"]["Field"][];
+            /**
+             * Format: uint64
+             * @description The number of images. Not returned by ListCollections.
+             */
+            image_count?: number;
+            /**
+             * @description A URL template for links to the original images: "<https://…/{id}",> where {id} is replaced by the image's ID.
+             *     Optional.
+             * @default
+             */
+            image_url?: string;
+            /**
+             * @description The type of the vector indexes. Default: AUTO.
+             * @default unspecified
+             */
+            index?: components["schemas"]["IndexType"];
+            /**
+             * @description Stores the GPS coordinates from the image files: see Image.file_attributes.
+             * @default false
+             */
+            keep_gps?: boolean;
+            /**
+             * @description The languages for stemming and stop words in keyword search: up to 4 ISO 639-1 codes, such as "en" and "de". The
+             *     single entry "none" disables both. Default: English.
+             */
+            languages?: string[];
+            /**
+             * Format: uint64
+             * @description The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
+             *     image_count.
+             */
+            memory_bytes?: number;
+            /**
+             * @description 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit.
+             * @default
+             */
+            name?: string;
+            /**
+             * @description Default: the shard nodes' setting.
+             * @default unspecified
+             */
+            quantization?: components["schemas"]["Quantization"];
+            /**
+             * @description The measured recall of each field's index, by field name. Omits fields that have not been measured yet. Not
+             *     returned by ListCollections.
+             */
+            recalls?: {
+                [key: string]: number;
+            };
+            /**
+             * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
+             *     "sofa, couch" or "tv, television set".
+             */
+            synonyms?: string[];
+            /**
+             * Format: double
+             * @description The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
+             *     and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
+             */
+            target_recall?: number;
+            /**
+             * @description The tenant that is charged for the collection's resources. Empty if the collection was created without credentials,
+             *     in which case only the cluster-wide limits apply.
+             * @default
+             */
+            tenant?: string;
+            /**
+             * @description Additional attributes for keyword search: up to 16 names of at most 64 bytes. See Hit.matches. A suffix sets the
+             *     attribute's weight, from 0 to 100: "title^3" or "description^0.5". The default is 1, and 0 excludes the attribute.
+             *     An entry may also set the weight of an attribute that is searched by default. "id" refers to the image's ID.
+             */
+            text_attributes?: string[];
+            /**
+             * Format: uint64
+             * @description The size of all thumbnails, without replication. Returned together with image_count.
+             */
+            thumbnail_bytes?: number;
+            /**
+             * Format: double
+             * @description How long the external version of a deleted image is kept, from 1 second to 365 days. Until then, an older write
+             *     cannot recreate the image: see NewImage.external_version. Absent: 7 days.
+             */
+            tombstone_retention?: number;
+            /**
+             * Format: uint64
+             * @description A unique ID that is never reused, even after the collection is deleted.
+             * @default 0
+             */
+            uid?: number;
+            /** @description The vector space of the default field. */
+            vector_space?: components["schemas"]["VectorSpace"];
+            /**
+             * @description The collection stores no thumbnails.
+             * @default false
+             */
+            without_thumbnails?: boolean;
         };
         UndrainNodeResponse: {
             node_id: string;
@@ -5001,6 +5528,50 @@ export interface operations {
             };
         };
     };
+    RecoverCluster: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": {
+                    /**
+                     * @description Confirms that these nodes are permanently lost. It must include every unreachable node, and no surviving one.
+                     * @default []
+                     */
+                    lost_node_ids?: number[];
+                    /**
+                     * @description Allows shard groups without a surviving replica to be recreated empty. All of their images are lost.
+                     * @default false
+                     */
+                    recreate_lost_groups?: boolean;
+                };
+            };
+        };
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RecoverClusterResponse"];
+                };
+            };
+            /** @description Error. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
     ListCollections: {
         parameters: {
             query?: {
@@ -5181,7 +5752,9 @@ export interface operations {
     };
     DeleteCollection: {
         parameters: {
-            query?: never;
+            query?: {
+                purge?: boolean;
+            };
             header?: {
                 "Idempotency-Key"?: string;
             };
@@ -5346,40 +5919,6 @@ export interface operations {
             };
         };
     };
-    ReadBackup: {
-        parameters: {
-            query?: {
-                backup_token?: string;
-                page_token?: string;
-            };
-            header?: never;
-            path: {
-                collection: string;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description Success. */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["ReadBackupResponse"];
-                };
-            };
-            /** @description Error. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["Error"];
-                };
-            };
-        };
-    };
     BeginBackup: {
         parameters: {
             query?: never;
@@ -5408,6 +5947,60 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["BeginBackupResponse"];
+                };
+            };
+            /** @description Error. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
+    ReadBackup: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                collection: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": {
+                    /** @default  */
+                    backup_token?: string;
+                    /**
+                     * @description Returns the digests and keys of the page's images instead of the images.
+                     * @default false
+                     */
+                    digests_only?: boolean;
+                    /**
+                     * @description Returns the images with these keys instead of a page, in the same order. If they do not fit into one response, only
+                     *     the first ones are returned. At most 1,000. Cannot be combined with page_token or digests_only.
+                     * @default []
+                     */
+                    keys?: number[];
+                    /**
+                     * @description The next_page_token of the previous page. The latest page can be read again, but not earlier ones.
+                     * @default
+                     */
+                    page_token?: string;
+                };
+            };
+        };
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ReadBackupResponse"];
                 };
             };
             /** @description Error. */
@@ -6396,6 +6989,79 @@ export interface operations {
             };
         };
     };
+    PlayVideo: {
+        parameters: {
+            query?: {
+                consistency?: components["schemas"]["Consistency"];
+                ticket?: string;
+            };
+            header?: {
+                "omma-session-token"?: string;
+            };
+            path: {
+                collection: string;
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "video/*": string;
+                };
+            };
+            /** @description Error. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
+    GetPlaybackTicket: {
+        parameters: {
+            query?: {
+                consistency?: components["schemas"]["Consistency"];
+            };
+            header?: {
+                "omma-session-token"?: string;
+            };
+            path: {
+                collection: string;
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PlaybackTicket"];
+                };
+            };
+            /** @description Error. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
     GetThumbnail: {
         parameters: {
             query?: {
@@ -6785,9 +7451,15 @@ export interface operations {
                 include_total?: boolean;
                 k?: number;
                 keywords?: string;
+                max_objects?: number;
                 max_total?: number;
+                min_object_score?: number;
                 min_relevance?: number;
                 min_score?: number;
+                moments?: boolean;
+                object_field?: string;
+                object_labels?: string[];
+                objects?: boolean;
                 order_by?: string;
                 page_token?: string;
                 parse_dates?: boolean;
@@ -6850,9 +7522,15 @@ export interface operations {
                 include_total?: boolean;
                 k?: number;
                 keywords?: string;
+                max_objects?: number;
                 max_total?: number;
+                min_object_score?: number;
                 min_relevance?: number;
                 min_score?: number;
+                moments?: boolean;
+                object_field?: string;
+                object_labels?: string[];
+                objects?: boolean;
                 order_by?: string;
                 page_token?: string;
                 parse_dates?: boolean;
@@ -6988,6 +7666,15 @@ export interface operations {
         requestBody?: {
             content: {
                 "application/json": {
+                    /**
+                     * Format: double
+                     * @description If set, readers get one event for each appearance in a video or camera stream, instead of one for each matching
+                     *     frame. Two matching frames belong to the same appearance if they are consecutive, or at most this far apart in the
+                     *     video. A frame is an image with the attributes `video` and `second`, and consecutive frames have consecutive values
+                     *     of `page`. If the filter asks for a detector's label, an additional object with that label is a new appearance.
+                     *     Other images are not affected. 0 seconds to 1 day.
+                     */
+                    appearance_gap?: number;
                     /** @description See Query.box. */
                     box?: components["schemas"]["BoundingBox"];
                     embedding?: number[];
@@ -7254,6 +7941,119 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["UpdateMatchingImagesResponse"];
+                };
+            };
+            /** @description Error. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
+    ListDeletedCollections: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListDeletedCollectionsResponse"];
+                };
+            };
+            /** @description Error. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
+    PurgeCollection: {
+        parameters: {
+            query?: {
+                uid?: number;
+            };
+            header?: {
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                collection: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PurgeCollectionResponse"];
+                };
+            };
+            /** @description Error. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
+    UndeleteCollection: {
+        parameters: {
+            query?: never;
+            header?: {
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                collection: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": {
+                    /**
+                     * @description The name of the recovered collection. Default: its old name. The caller needs access to both names.
+                     * @default
+                     */
+                    new_name?: string;
+                    /**
+                     * Format: uint64
+                     * @description See DeletedCollection.uid. Required only if several deleted collections have this name.
+                     * @default 0
+                     */
+                    uid?: number;
+                };
+            };
+        };
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["UndeleteCollectionResponse"];
                 };
             };
             /** @description Error. */

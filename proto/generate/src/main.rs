@@ -39,9 +39,10 @@ fn main() -> Result<()> {
     ]);
     // The message `Field` describes a field of a collection. These settings are rarely set, so box them to keep the
     // struct small.
-    for settings in ["projection", "tags", "map"] {
+    for settings in ["projection", "tags", "map", "objects", "regions"] {
         prost.boxed(format!(".omma.v1.Field.{settings}"));
     }
+    prost.boxed(".omma.v1.Query.objects");
     // Replicas compare digests of encoded attribute maps, so the encoding must have a deterministic order.
     prost.btree_map(["."]);
     // `CheckedCodec` needs the name of a message type to find its descriptor.

@@ -538,6 +538,9 @@ pub struct SubscriptionMatch {
     pub score: f32,
     #[prost(message, optional, tag = "3")]
     pub r#box: ::core::option::Option<super::super::v1::BoundingBox>,
+    /// Set if the record is a video frame, and the subscription has an appearance gap.
+    #[prost(message, optional, tag = "4")]
+    pub frame: ::core::option::Option<FrameRange>,
 }
 impl ::prost::Name for SubscriptionMatch {
     const NAME: &'static str = "SubscriptionMatch";
@@ -547,6 +550,36 @@ impl ::prost::Name for SubscriptionMatch {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.SubscriptionMatch".into()
+    }
+}
+/// One frame of a video, or a run of frames.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FrameRange {
+    /// A hash of the video's ID and its file digest.
+    #[prost(fixed64, tag = "1")]
+    pub video_hash: u64,
+    /// The numbers of the first and the last frame, counted from 1. 0 if the frames are not numbered.
+    #[prost(uint64, tag = "2")]
+    pub first_number: u64,
+    #[prost(uint64, tag = "3")]
+    pub last_number: u64,
+    /// Positions in the video.
+    #[prost(uint64, tag = "4")]
+    pub start_millis: u64,
+    #[prost(uint64, tag = "5")]
+    pub end_millis: u64,
+    /// The number of detected objects that have a label which the subscription's filter asks for.
+    #[prost(uint32, tag = "6")]
+    pub object_count: u32,
+}
+impl ::prost::Name for FrameRange {
+    const NAME: &'static str = "FrameRange";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.FrameRange".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.FrameRange".into()
     }
 }
 /// The position of an event. The events of one subscription that originate in one group form a log.
@@ -590,6 +623,9 @@ pub struct StoredEvent {
     /// For a header: the key of the last event that was removed from the log.
     #[prost(uint64, tag = "6")]
     pub last_removed_key: u64,
+    /// See SubscriptionMatch.frame.
+    #[prost(message, optional, tag = "7")]
+    pub frame: ::core::option::Option<FrameRange>,
 }
 impl ::prost::Name for StoredEvent {
     const NAME: &'static str = "StoredEvent";
@@ -631,6 +667,9 @@ pub struct EventCursor {
     /// The key of the last event that was read, by origin group.
     #[prost(btree_map = "uint32, uint64", tag = "3")]
     pub keys: ::prost::alloc::collections::BTreeMap<u32, u64>,
+    /// The appearances that the reader was told about, with the most recently extended one last.
+    #[prost(message, repeated, tag = "4")]
+    pub appearances: ::prost::alloc::vec::Vec<FrameRange>,
 }
 impl ::prost::Name for EventCursor {
     const NAME: &'static str = "EventCursor";
@@ -658,8 +697,12 @@ pub struct Metadata {
     pub nodes: ::prost::alloc::vec::Vec<Node>,
     #[prost(message, repeated, tag = "5")]
     pub groups: ::prost::alloc::vec::Vec<Group>,
+    /// The collections that have not been deleted, ordered by name.
     #[prost(message, repeated, tag = "6")]
     pub collections: ::prost::alloc::vec::Vec<CollectionEntry>,
+    /// The deleted collections whose images are still in the shard groups, ordered by UID.
+    #[prost(message, repeated, tag = "29")]
+    pub deleted_collections: ::prost::alloc::vec::Vec<DeletedCollectionEntry>,
     #[prost(uint64, tag = "7")]
     pub next_collection_uid: u64,
     /// Vector space of the default model, which all nodes are started with. Fixed when the cluster is formed.
@@ -1021,9 +1064,6 @@ impl ::prost::Name for SlotRange {
 pub struct CollectionEntry {
     #[prost(message, optional, tag = "1")]
     pub collection: ::core::option::Option<super::super::v1::Collection>,
-    /// The shard groups are dropping the collection. It is hidden, but its name is still taken.
-    #[prost(bool, tag = "2")]
-    pub deleting: bool,
     /// Highest ID that a field of the collection has had.
     #[prost(uint32, tag = "4")]
     pub last_field_id: u32,
@@ -1045,6 +1085,31 @@ impl ::prost::Name for CollectionEntry {
         "/omma.internal.v1.CollectionEntry".into()
     }
 }
+/// A deleted collection. Its subscriptions and its ended jobs stay in the metadata's lists until it is removed.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeletedCollectionEntry {
+    #[prost(message, optional, tag = "1")]
+    pub entry: ::core::option::Option<CollectionEntry>,
+    /// The command that deleted the collection.
+    #[prost(message, optional, tag = "2")]
+    pub deletion: ::core::option::Option<DeleteCollection>,
+    /// The unfinished backfills, which continue if the collection is undeleted.
+    #[prost(message, repeated, tag = "3")]
+    pub suspended_jobs: ::prost::alloc::vec::Vec<JobEntry>,
+    /// The shard groups may drop the images, so the collection can no longer be undeleted. Never reset.
+    #[prost(bool, tag = "4")]
+    pub purging: bool,
+}
+impl ::prost::Name for DeletedCollectionEntry {
+    const NAME: &'static str = "DeletedCollectionEntry";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.DeletedCollectionEntry".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.DeletedCollectionEntry".into()
+    }
+}
 /// A replicated change of the metadata.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MetadataCommand {
@@ -1053,7 +1118,7 @@ pub struct MetadataCommand {
     pub request: ::core::option::Option<IdempotencyKey>,
     #[prost(
         oneof = "metadata_command::Command",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 40, 23, 24, 25, 26, 27, 35, 28, 29, 41, 30, 31, 32, 33, 34"
+        tags = "1, 2, 3, 4, 37, 38, 39, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 40, 23, 24, 25, 26, 27, 35, 28, 29, 41, 30, 31, 32, 33, 34, 50"
     )]
     pub command: ::core::option::Option<metadata_command::Command>,
 }
@@ -1068,7 +1133,13 @@ pub mod metadata_command {
         #[prost(message, tag = "3")]
         CreateCollection(super::CreateCollection),
         #[prost(message, tag = "4")]
-        MarkCollectionDeleting(super::MarkCollectionDeleting),
+        DeleteCollection(super::DeleteCollection),
+        #[prost(message, tag = "37")]
+        UndeleteCollection(super::UndeleteCollection),
+        #[prost(message, tag = "38")]
+        PurgeCollection(super::PurgeCollection),
+        #[prost(message, tag = "39")]
+        PurgeExpiredCollections(super::PurgeExpiredCollections),
         #[prost(message, tag = "5")]
         RemoveCollection(super::RemoveCollection),
         #[prost(message, tag = "6")]
@@ -1138,6 +1209,8 @@ pub mod metadata_command {
         DeleteSubscription(super::DeleteSubscription),
         #[prost(message, tag = "34")]
         RestoreCollection(super::RestoreCollection),
+        #[prost(message, tag = "50")]
+        CompleteRecovery(super::CompleteRecovery),
     }
 }
 impl ::prost::Name for MetadataCommand {
@@ -1593,21 +1666,105 @@ impl ::prost::Name for RememberRequest {
         "/omma.internal.v1.RememberRequest".into()
     }
 }
+/// See omma.v1.CollectionService.DeleteCollection.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MarkCollectionDeleting {
+pub struct DeleteCollection {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "2")]
     pub time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The end of the retention period. If absent, the purge begins at once.
+    #[prost(message, optional, tag = "3")]
+    pub purge_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// After the purge, also delete the collection's models unless other collections use them.
+    #[prost(bool, tag = "4")]
+    pub delete_unused_models: bool,
+    /// See omma.v1.DeletedCollection.
+    #[prost(uint64, optional, tag = "5")]
+    pub image_count: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "6")]
+    pub memory_bytes: ::core::option::Option<u64>,
 }
-impl ::prost::Name for MarkCollectionDeleting {
-    const NAME: &'static str = "MarkCollectionDeleting";
+impl ::prost::Name for DeleteCollection {
+    const NAME: &'static str = "DeleteCollection";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.MarkCollectionDeleting".into()
+        "omma.internal.v1.DeleteCollection".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.MarkCollectionDeleting".into()
+        "/omma.internal.v1.DeleteCollection".into()
+    }
+}
+/// Selects one of the deleted collections that are not being purged.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeletedCollectionSelector {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// 0 matches any UID.
+    #[prost(uint64, tag = "2")]
+    pub uid: u64,
+    /// If set, only the collections of this tenant match.
+    #[prost(string, optional, tag = "3")]
+    pub tenant: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for DeletedCollectionSelector {
+    const NAME: &'static str = "DeletedCollectionSelector";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.DeletedCollectionSelector".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.DeletedCollectionSelector".into()
+    }
+}
+/// See omma.v1.CollectionService.UndeleteCollection.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UndeleteCollection {
+    #[prost(message, optional, tag = "1")]
+    pub selector: ::core::option::Option<DeletedCollectionSelector>,
+    #[prost(string, tag = "2")]
+    pub new_name: ::prost::alloc::string::String,
+}
+impl ::prost::Name for UndeleteCollection {
+    const NAME: &'static str = "UndeleteCollection";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.UndeleteCollection".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.UndeleteCollection".into()
+    }
+}
+/// Begins to purge a deleted collection.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PurgeCollection {
+    #[prost(message, optional, tag = "1")]
+    pub selector: ::core::option::Option<DeletedCollectionSelector>,
+}
+impl ::prost::Name for PurgeCollection {
+    const NAME: &'static str = "PurgeCollection";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.PurgeCollection".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.PurgeCollection".into()
+    }
+}
+/// Begins to purge the deleted collections whose retention period has ended by this time.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PurgeExpiredCollections {
+    #[prost(message, optional, tag = "1")]
+    pub time: ::core::option::Option<::prost_types::Timestamp>,
+}
+impl ::prost::Name for PurgeExpiredCollections {
+    const NAME: &'static str = "PurgeExpiredCollections";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.PurgeExpiredCollections".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.PurgeExpiredCollections".into()
     }
 }
 /// Removes a collection from the metadata after all shard groups have dropped it. Rejected with STALE_EPOCH if a group
@@ -1869,6 +2026,60 @@ impl ::prost::Name for RaiseFeatureLevel {
         "/omma.internal.v1.RaiseFeatureLevel".into()
     }
 }
+/// The last step of a recovery from quorum loss: makes the metadata match what has survived.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CompleteRecovery {
+    /// See Fence.generation. It becomes part of the cluster ID.
+    #[prost(uint64, tag = "1")]
+    pub generation: u64,
+    /// They are marked as replaced.
+    #[prost(message, repeated, tag = "2")]
+    pub lost_nodes: ::prost::alloc::vec::Vec<Node>,
+    /// These three fields replace the fields of the same names in Metadata.
+    #[prost(message, repeated, tag = "3")]
+    pub groups: ::prost::alloc::vec::Vec<Group>,
+    #[prost(message, repeated, tag = "4")]
+    pub slot_moves: ::prost::alloc::vec::Vec<SlotMove>,
+    #[prost(uint64, tag = "5")]
+    pub last_move_id: u64,
+    /// The collections of which the shard groups know more than the metadata does. Each entry has only the fields that the
+    /// metadata lacks.
+    #[prost(message, repeated, tag = "6")]
+    pub newer_collections: ::prost::alloc::vec::Vec<CollectionEntry>,
+    #[prost(message, optional, tag = "7")]
+    pub time: ::core::option::Option<::prost_types::Timestamp>,
+}
+impl ::prost::Name for CompleteRecovery {
+    const NAME: &'static str = "CompleteRecovery";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.CompleteRecovery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.CompleteRecovery".into()
+    }
+}
+/// Separates the survivors of a recovery from the nodes that were declared lost. Each node stores the latest one.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Fence {
+    /// Increases with each attempt to recover the cluster, and is 0 before the first one. Nodes reject requests from other
+    /// generations.
+    #[prost(uint64, tag = "1")]
+    pub generation: u64,
+    /// The nodes of earlier generations that may enter this one.
+    #[prost(uint64, repeated, tag = "2")]
+    pub survivor_ids: ::prost::alloc::vec::Vec<u64>,
+}
+impl ::prost::Name for Fence {
+    const NAME: &'static str = "Fence";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.Fence".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.Fence".into()
+    }
+}
 /// Result of a metadata command.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MetadataOutcome {
@@ -1944,7 +2155,8 @@ pub enum MetadataRejection {
     Unspecified = 0,
     CollectionExists = 1,
     CollectionNotFound = 2,
-    CollectionDeleting = 3,
+    /// Several deleted collections have the name, and the command has no UID.
+    AmbiguousName = 3,
     ClusterExists = 5,
     NoCluster = 6,
     Invalid = 7,
@@ -1988,7 +2200,7 @@ impl MetadataRejection {
             Self::Unspecified => "METADATA_REJECTION_UNSPECIFIED",
             Self::CollectionExists => "METADATA_REJECTION_COLLECTION_EXISTS",
             Self::CollectionNotFound => "METADATA_REJECTION_COLLECTION_NOT_FOUND",
-            Self::CollectionDeleting => "METADATA_REJECTION_COLLECTION_DELETING",
+            Self::AmbiguousName => "METADATA_REJECTION_AMBIGUOUS_NAME",
             Self::ClusterExists => "METADATA_REJECTION_CLUSTER_EXISTS",
             Self::NoCluster => "METADATA_REJECTION_NO_CLUSTER",
             Self::Invalid => "METADATA_REJECTION_INVALID",
@@ -2024,7 +2236,7 @@ impl MetadataRejection {
             "METADATA_REJECTION_UNSPECIFIED" => Some(Self::Unspecified),
             "METADATA_REJECTION_COLLECTION_EXISTS" => Some(Self::CollectionExists),
             "METADATA_REJECTION_COLLECTION_NOT_FOUND" => Some(Self::CollectionNotFound),
-            "METADATA_REJECTION_COLLECTION_DELETING" => Some(Self::CollectionDeleting),
+            "METADATA_REJECTION_AMBIGUOUS_NAME" => Some(Self::AmbiguousName),
             "METADATA_REJECTION_CLUSTER_EXISTS" => Some(Self::ClusterExists),
             "METADATA_REJECTION_NO_CLUSTER" => Some(Self::NoCluster),
             "METADATA_REJECTION_INVALID" => Some(Self::Invalid),
@@ -2914,7 +3126,7 @@ pub struct ImageCommand {
     pub request_scope: u64,
     #[prost(
         oneof = "image_command::Command",
-        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13"
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 20"
     )]
     pub command: ::core::option::Option<image_command::Command>,
 }
@@ -2944,6 +3156,8 @@ pub mod image_command {
         SetFields(super::SetFields),
         #[prost(message, tag = "13")]
         ExpireTombstones(super::ExpireTombstones),
+        #[prost(message, tag = "20")]
+        ResetSlots(super::ResetSlots),
     }
 }
 impl ::prost::Name for ImageCommand {
@@ -3207,6 +3421,31 @@ impl ::prost::Name for AdvanceSlotMove {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.AdvanceSlotMove".into()
+    }
+}
+/// Cancels the group's slot move, and sets which slots it serves. Only a recovery from quorum loss proposes it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ResetSlots {
+    #[prost(message, repeated, tag = "1")]
+    pub owned_slots: ::prost::alloc::vec::Vec<SlotRange>,
+    /// Slots of other groups, of which this group may still have records. It purges them like the source of a slot move.
+    #[prost(message, repeated, tag = "2")]
+    pub released_slots: ::prost::alloc::vec::Vec<SlotRange>,
+    /// The ID of the move that purges released_slots.
+    #[prost(uint64, tag = "3")]
+    pub move_id: u64,
+    /// The highest move ID in the cluster.
+    #[prost(uint64, tag = "4")]
+    pub last_move_id: u64,
+}
+impl ::prost::Name for ResetSlots {
+    const NAME: &'static str = "ResetSlots";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ResetSlots".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ResetSlots".into()
     }
 }
 /// A batch of changes that a slot move copies from the source group to the target group. Dropped collections and
@@ -3696,6 +3935,9 @@ pub struct GetMetadataRequest {
     /// Identifies a client request that may be a retry. If the response to an earlier attempt was saved, it is returned.
     #[prost(message, optional, tag = "5")]
     pub saved_response_for: ::core::option::Option<IdempotencyKey>,
+    /// The node waits until its metadata has at least this version.
+    #[prost(uint64, tag = "9")]
+    pub min_version: u64,
 }
 impl ::prost::Name for GetMetadataRequest {
     const NAME: &'static str = "GetMetadataRequest";
@@ -3943,6 +4185,8 @@ pub struct DiscoverResponse {
     /// commands.
     #[prost(uint32, tag = "7")]
     pub feature_level: u32,
+    #[prost(message, optional, tag = "8")]
+    pub fence: ::core::option::Option<Fence>,
 }
 impl ::prost::Name for DiscoverResponse {
     const NAME: &'static str = "DiscoverResponse";
@@ -4656,7 +4900,7 @@ impl ::prost::Name for EncoderLoad {
 pub struct TaskResult {
     #[prost(uint64, tag = "1")]
     pub task_id: u64,
-    /// Packed little-endian f32. Empty if inference failed.
+    /// The embedding, or a detector's predictions, as packed little-endian f32. Empty if inference failed.
     #[prost(bytes = "bytes", tag = "2")]
     pub embedding: ::prost::bytes::Bytes,
     /// The time that the task spent on the remote encoder.
@@ -7456,6 +7700,868 @@ pub mod placement_service_server {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RunRecoveryRequest {
+    #[prost(message, optional, tag = "1")]
+    pub request: ::core::option::Option<super::super::v1::RecoverClusterRequest>,
+    /// The cluster that the coordinator serves.
+    #[prost(string, tag = "2")]
+    pub cluster_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for RunRecoveryRequest {
+    const NAME: &'static str = "RunRecoveryRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.RunRecoveryRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.RunRecoveryRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RunRecoveryResponse {
+    #[prost(message, optional, tag = "1")]
+    pub response: ::core::option::Option<super::super::v1::RecoverClusterResponse>,
+}
+impl ::prost::Name for RunRecoveryResponse {
+    const NAME: &'static str = "RunRecoveryResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.RunRecoveryResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.RunRecoveryResponse".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectNodeRequest {
+    /// Includes InspectedReplica.content.
+    #[prost(bool, tag = "1")]
+    pub with_content: bool,
+    /// Also includes GroupContent.slot_image_counts, which takes a scan of all image IDs.
+    #[prost(bool, tag = "2")]
+    pub with_slot_counts: bool,
+}
+impl ::prost::Name for InspectNodeRequest {
+    const NAME: &'static str = "InspectNodeRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.InspectNodeRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.InspectNodeRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InspectNodeResponse {
+    #[prost(message, optional, tag = "1")]
+    pub node: ::core::option::Option<Node>,
+    #[prost(message, optional, tag = "2")]
+    pub fence: ::core::option::Option<Fence>,
+    /// The node's copy, without subscriptions and saved responses.
+    #[prost(message, optional, tag = "3")]
+    pub metadata: ::core::option::Option<Metadata>,
+    #[prost(message, repeated, tag = "4")]
+    pub replicas: ::prost::alloc::vec::Vec<InspectedReplica>,
+}
+impl ::prost::Name for InspectNodeResponse {
+    const NAME: &'static str = "InspectNodeResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.InspectNodeResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.InspectNodeResponse".into()
+    }
+}
+/// The state of a replica according to its own node.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InspectedReplica {
+    #[prost(uint32, tag = "1")]
+    pub group_id: u32,
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
+    /// Absent if the replica is empty.
+    #[prost(message, optional, tag = "3")]
+    pub last_log_id: ::core::option::Option<RaftLogId>,
+    /// If the replica has erased a damaged log: it only votes for a candidate whose log reaches this ID.
+    #[prost(message, optional, tag = "4")]
+    pub erased_log_id: ::core::option::Option<RaftLogId>,
+    #[prost(uint64, tag = "5")]
+    pub applied_index: u64,
+    /// The newest membership in the log, whether or not it is committed.
+    #[prost(message, optional, tag = "6")]
+    pub membership: ::core::option::Option<RaftMembership>,
+    /// The replica leads a quorum, and has applied the entries of all earlier leaders.
+    #[prost(bool, tag = "7")]
+    pub is_leader: bool,
+    #[prost(uint64, tag = "8")]
+    pub image_count: u64,
+    /// Only the leaders of shard groups report it.
+    #[prost(message, optional, tag = "9")]
+    pub content: ::core::option::Option<GroupContent>,
+}
+impl ::prost::Name for InspectedReplica {
+    const NAME: &'static str = "InspectedReplica";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.InspectedReplica".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.InspectedReplica".into()
+    }
+}
+/// The part of a shard group's state that must be consistent with the metadata.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GroupContent {
+    /// Includes dropped collections.
+    #[prost(message, repeated, tag = "1")]
+    pub collections: ::prost::alloc::vec::Vec<StoredCollection>,
+    #[prost(message, optional, tag = "2")]
+    pub slots: ::core::option::Option<StoredSlots>,
+    /// The number of images in each slot, indexed by slot. Empty unless requested.
+    #[prost(uint64, repeated, tag = "3")]
+    pub slot_image_counts: ::prost::alloc::vec::Vec<u64>,
+}
+impl ::prost::Name for GroupContent {
+    const NAME: &'static str = "GroupContent";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.GroupContent".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.GroupContent".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RaiseFenceRequest {
+    #[prost(message, optional, tag = "1")]
+    pub fence: ::core::option::Option<Fence>,
+}
+impl ::prost::Name for RaiseFenceRequest {
+    const NAME: &'static str = "RaiseFenceRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.RaiseFenceRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.RaiseFenceRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RaiseFenceResponse {}
+impl ::prost::Name for RaiseFenceResponse {
+    const NAME: &'static str = "RaiseFenceResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.RaiseFenceResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.RaiseFenceResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ForceQuorumRequest {
+    /// The request is rejected unless the node is in the recovery with this generation.
+    #[prost(uint64, tag = "1")]
+    pub generation: u64,
+    #[prost(uint32, tag = "2")]
+    pub group_id: u32,
+    /// The position of the new membership. Its term and its index exceed those of all surviving replicas.
+    #[prost(message, optional, tag = "3")]
+    pub log_id: ::core::option::Option<RaftLogId>,
+    #[prost(message, optional, tag = "4")]
+    pub membership: ::core::option::Option<RaftMembership>,
+}
+impl ::prost::Name for ForceQuorumRequest {
+    const NAME: &'static str = "ForceQuorumRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ForceQuorumRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ForceQuorumRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForceQuorumResponse {}
+impl ::prost::Name for ForceQuorumResponse {
+    const NAME: &'static str = "ForceQuorumResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ForceQuorumResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ForceQuorumResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ResetGroupSlotsRequest {
+    /// See ForceQuorumRequest.generation.
+    #[prost(uint64, tag = "1")]
+    pub generation: u64,
+    #[prost(uint32, tag = "2")]
+    pub group_id: u32,
+    #[prost(message, optional, tag = "3")]
+    pub reset: ::core::option::Option<ResetSlots>,
+}
+impl ::prost::Name for ResetGroupSlotsRequest {
+    const NAME: &'static str = "ResetGroupSlotsRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ResetGroupSlotsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ResetGroupSlotsRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResetGroupSlotsResponse {
+    /// The log index of the command.
+    #[prost(uint64, tag = "1")]
+    pub log_index: u64,
+}
+impl ::prost::Name for ResetGroupSlotsResponse {
+    const NAME: &'static str = "ResetGroupSlotsResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ResetGroupSlotsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ResetGroupSlotsResponse".into()
+    }
+}
+/// Generated client implementations.
+pub mod recovery_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Recovery from quorum loss. A coordinator sends RunRecovery to one shard node, which sends the other RPCs.
+    #[derive(Debug, Clone)]
+    pub struct RecoveryServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl RecoveryServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> RecoveryServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> RecoveryServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            RecoveryServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// See omma.v1.ClusterService.RecoverCluster.
+        pub async fn run_recovery(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RunRecoveryRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RunRecoveryResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.RecoveryService/RunRecovery",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.RecoveryService", "RunRecovery"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Reports what the node has stored.
+        pub async fn inspect_node(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InspectNodeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.RecoveryService/InspectNode",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.RecoveryService", "InspectNode"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Durably moves the node to a later generation.
+        pub async fn raise_fence(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RaiseFenceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RaiseFenceResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.RecoveryService/RaiseFence",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.RecoveryService", "RaiseFence"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Applies a replica's whole log, and replaces its membership without consensus. Creates the replica if necessary.
+        pub async fn force_quorum(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ForceQuorumRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ForceQuorumResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.RecoveryService/ForceQuorum",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.RecoveryService", "ForceQuorum"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Proposes ResetSlots. Must be sent to the group's leader.
+        pub async fn reset_group_slots(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ResetGroupSlotsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResetGroupSlotsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.RecoveryService/ResetGroupSlots",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "omma.internal.v1.RecoveryService",
+                        "ResetGroupSlots",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod recovery_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with RecoveryServiceServer.
+    #[async_trait]
+    pub trait RecoveryService: std::marker::Send + std::marker::Sync + 'static {
+        /// See omma.v1.ClusterService.RecoverCluster.
+        async fn run_recovery(
+            &self,
+            request: tonic::Request<super::RunRecoveryRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RunRecoveryResponse>,
+            tonic::Status,
+        >;
+        /// Reports what the node has stored.
+        async fn inspect_node(
+            &self,
+            request: tonic::Request<super::InspectNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InspectNodeResponse>,
+            tonic::Status,
+        >;
+        /// Durably moves the node to a later generation.
+        async fn raise_fence(
+            &self,
+            request: tonic::Request<super::RaiseFenceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RaiseFenceResponse>,
+            tonic::Status,
+        >;
+        /// Applies a replica's whole log, and replaces its membership without consensus. Creates the replica if necessary.
+        async fn force_quorum(
+            &self,
+            request: tonic::Request<super::ForceQuorumRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ForceQuorumResponse>,
+            tonic::Status,
+        >;
+        /// Proposes ResetSlots. Must be sent to the group's leader.
+        async fn reset_group_slots(
+            &self,
+            request: tonic::Request<super::ResetGroupSlotsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResetGroupSlotsResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Recovery from quorum loss. A coordinator sends RunRecovery to one shard node, which sends the other RPCs.
+    #[derive(Debug)]
+    pub struct RecoveryServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> RecoveryServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for RecoveryServiceServer<T>
+    where
+        T: RecoveryService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/omma.internal.v1.RecoveryService/RunRecovery" => {
+                    #[allow(non_camel_case_types)]
+                    struct RunRecoverySvc<T: RecoveryService>(pub Arc<T>);
+                    impl<
+                        T: RecoveryService,
+                    > tonic::server::UnaryService<super::RunRecoveryRequest>
+                    for RunRecoverySvc<T> {
+                        type Response = super::RunRecoveryResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RunRecoveryRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RecoveryService>::run_recovery(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RunRecoverySvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.RecoveryService/InspectNode" => {
+                    #[allow(non_camel_case_types)]
+                    struct InspectNodeSvc<T: RecoveryService>(pub Arc<T>);
+                    impl<
+                        T: RecoveryService,
+                    > tonic::server::UnaryService<super::InspectNodeRequest>
+                    for InspectNodeSvc<T> {
+                        type Response = super::InspectNodeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectNodeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RecoveryService>::inspect_node(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = InspectNodeSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.RecoveryService/RaiseFence" => {
+                    #[allow(non_camel_case_types)]
+                    struct RaiseFenceSvc<T: RecoveryService>(pub Arc<T>);
+                    impl<
+                        T: RecoveryService,
+                    > tonic::server::UnaryService<super::RaiseFenceRequest>
+                    for RaiseFenceSvc<T> {
+                        type Response = super::RaiseFenceResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RaiseFenceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RecoveryService>::raise_fence(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RaiseFenceSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.RecoveryService/ForceQuorum" => {
+                    #[allow(non_camel_case_types)]
+                    struct ForceQuorumSvc<T: RecoveryService>(pub Arc<T>);
+                    impl<
+                        T: RecoveryService,
+                    > tonic::server::UnaryService<super::ForceQuorumRequest>
+                    for ForceQuorumSvc<T> {
+                        type Response = super::ForceQuorumResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ForceQuorumRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RecoveryService>::force_quorum(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ForceQuorumSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.RecoveryService/ResetGroupSlots" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResetGroupSlotsSvc<T: RecoveryService>(pub Arc<T>);
+                    impl<
+                        T: RecoveryService,
+                    > tonic::server::UnaryService<super::ResetGroupSlotsRequest>
+                    for ResetGroupSlotsSvc<T> {
+                        type Response = super::ResetGroupSlotsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ResetGroupSlotsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RecoveryService>::reset_group_slots(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResetGroupSlotsSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for RecoveryServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "omma.internal.v1.RecoveryService";
+    impl<T> tonic::server::NamedService for RecoveryServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProjectEmbeddingRequest {
     #[prost(message, optional, tag = "1")]
     pub weights: ::core::option::Option<super::super::v1::Weights>,
@@ -7795,6 +8901,14 @@ pub struct GroupRequestHeader {
     pub embedding_field: ::prost::alloc::string::String,
     #[prost(enumeration = "super::super::v1::IndexType", tag = "16")]
     pub index: i32,
+    /// A metadata version at which the sender knows that the collection was not deleted, or 0. A node with older metadata
+    /// can tell from it that the collection has been undeleted.
+    #[prost(uint64, tag = "20")]
+    pub live_at_version: u64,
+    /// For a read by a caller with a namespace: keyword statistics and missing_counts only cover the IDs with this prefix.
+    /// It does not restrict the results, for which the coordinator extends the request's filters.
+    #[prost(string, tag = "17")]
+    pub statistics_id_prefix: ::prost::alloc::string::String,
 }
 impl ::prost::Name for GroupRequestHeader {
     const NAME: &'static str = "GroupRequestHeader";
@@ -8356,6 +9470,12 @@ pub struct EncodeImageRequest {
     /// For a query: also return a thumbnail.
     #[prost(bool, tag = "8")]
     pub thumbnail: bool,
+    /// Set if the model is a detector. The response then has objects instead of embeddings.
+    #[prost(message, optional, tag = "9")]
+    pub objects: ::core::option::Option<super::super::v1::ObjectSettings>,
+    /// Queues the image with the client's writes instead of its queries.
+    #[prost(bool, tag = "10")]
+    pub is_write: bool,
 }
 impl ::prost::Name for EncodeImageRequest {
     const NAME: &'static str = "EncodeImageRequest";
@@ -8380,6 +9500,9 @@ pub struct EncodeImageResponse {
     pub inference_micros: u64,
     #[prost(bytes = "bytes", tag = "5")]
     pub thumbnail: ::prost::bytes::Bytes,
+    /// In descending order of score.
+    #[prost(message, repeated, tag = "6")]
+    pub objects: ::prost::alloc::vec::Vec<super::super::v1::DetectedObject>,
 }
 impl ::prost::Name for EncodeImageResponse {
     const NAME: &'static str = "EncodeImageResponse";
@@ -8666,6 +9789,12 @@ pub struct GetNodeStatusResponse {
     /// The encoder nodes that are connected to this node.
     #[prost(message, repeated, tag = "4")]
     pub encoder_nodes: ::prost::alloc::vec::Vec<super::super::v1::EncoderNodeStatus>,
+    /// The node has too little disk space for new images.
+    #[prost(bool, tag = "5")]
+    pub is_disk_full: bool,
+    /// The node has too little memory for new images.
+    #[prost(bool, tag = "6")]
+    pub is_memory_full: bool,
 }
 impl ::prost::Name for GetNodeStatusResponse {
     const NAME: &'static str = "GetNodeStatusResponse";
@@ -8691,6 +9820,12 @@ pub struct ReplicaState {
     /// The slot move that the group takes part in.
     #[prost(message, optional, tag = "5")]
     pub slot_move: ::core::option::Option<StoredSlotMove>,
+    /// The group's voters, as far as this replica knows.
+    #[prost(uint64, repeated, tag = "6")]
+    pub voter_node_ids: ::prost::alloc::vec::Vec<u64>,
+    /// The replica is the leader, and has heard from a quorum within two election timeouts.
+    #[prost(bool, tag = "7")]
+    pub is_active_leader: bool,
 }
 impl ::prost::Name for ReplicaState {
     const NAME: &'static str = "ReplicaState";
@@ -8783,6 +9918,12 @@ pub struct ReadGroupBackupRequest {
     /// Only return documents with greater IDs.
     #[prost(uint64, tag = "3")]
     pub after_doc: u64,
+    /// See omma.v1.ReadBackupRequest.digests_only.
+    #[prost(bool, tag = "4")]
+    pub digests_only: bool,
+    /// Document IDs. See omma.v1.ReadBackupRequest.keys.
+    #[prost(uint64, repeated, tag = "5")]
+    pub keys: ::prost::alloc::vec::Vec<u64>,
 }
 impl ::prost::Name for ReadGroupBackupRequest {
     const NAME: &'static str = "ReadGroupBackupRequest";
@@ -8796,12 +9937,19 @@ impl ::prost::Name for ReadGroupBackupRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadGroupBackupResponse {
-    /// Ordered by document ID. The key of a tombstone counts as its document ID.
+    /// A page is ordered by document ID. The key of a tombstone counts as its document ID.
     #[prost(message, repeated, tag = "1")]
     pub images: ::prost::alloc::vec::Vec<super::super::v1::BackupImage>,
     /// The document ID of the last image, or 0 if no more follow.
     #[prost(uint64, tag = "2")]
     pub last_doc: u64,
+    /// See omma.v1.ReadBackupResponse for this field and the following ones.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub digests: ::prost::bytes::Bytes,
+    #[prost(uint64, repeated, tag = "4")]
+    pub key_deltas: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint32, tag = "5")]
+    pub tombstone_count: u32,
 }
 impl ::prost::Name for ReadGroupBackupResponse {
     const NAME: &'static str = "ReadGroupBackupResponse";

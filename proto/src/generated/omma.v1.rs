@@ -169,6 +169,8 @@ pub struct Image {
     ///    properties such as animation or transparency, and `has_place` says whether the file has a GPS location.
     /// - PDF and SVG: page_text, and warnings (what could not be rendered or read in full).
     /// - DICOM: modality, body_part and series.
+    /// - Video frames, if the client sent them: end_second (when the next stored frame begins), duration (of the video,
+    ///    in seconds), subtitles and live (the frame is from a camera stream).
     /// - With Collection.keep_gps: place.latitude and place.longitude.
     /// - If the client sent them: folder, boxes, link (the file is a symbolic link), missing (the file was absent when its
     ///    folder was last indexed) and file_digest (the digest of the original, if a smaller copy was uploaded).
@@ -191,6 +193,10 @@ pub struct Image {
     #[prost(uint64, optional, tag = "13")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_version: ::core::option::Option<u64>,
+    /// The objects that the fields with the source "objects" have detected, in descending order of score for each field.
+    #[prost(message, repeated, tag = "14")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub objects: ::prost::alloc::vec::Vec<DetectedObject>,
 }
 impl ::prost::Name for Image {
     const NAME: &'static str = "Image";
@@ -200,6 +206,31 @@ impl ::prost::Name for Image {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.Image".into()
+    }
+}
+/// An object in an image.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DetectedObject {
+    /// One of ObjectSettings.labels.
+    #[prost(string, tag = "1")]
+    pub label: ::prost::alloc::string::String,
+    /// The detector's confidence: 0 to 1.
+    #[prost(float, tag = "2")]
+    pub score: f32,
+    #[prost(message, optional, tag = "3")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub r#box: ::core::option::Option<BoundingBox>,
+}
+impl ::prost::Name for DetectedObject {
+    const NAME: &'static str = "DetectedObject";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DetectedObject".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DetectedObject".into()
     }
 }
 /// A line of text in an image.
@@ -1022,6 +1053,15 @@ pub struct Query {
     /// Returns Hit.explanation and SearchResponse.steps.
     #[prost(bool, tag = "27")]
     pub explain: bool,
+    /// Detects objects in the query image, and also searches for each of them: see SearchResponse.objects. The target must
+    /// be image or image_id, without a box. Not supported by BatchSearch.
+    #[prost(message, optional, boxed, tag = "28")]
+    pub objects: ::core::option::Option<::prost::alloc::boxed::Box<ObjectQuery>>,
+    /// Merges neighboring video frames with similar scores into one hit: see Hit.moment. Other images are not affected.
+    /// k, group_by, the total, facets and order_by then apply to moments, each of which has the attributes of its best
+    /// frame. Moments are formed from the best max_total images, and a page beyond them fails with INVALID_ARGUMENT.
+    #[prost(bool, tag = "29")]
+    pub moments: bool,
     /// Set either this or targets. Both may be absent if keywords is set.
     #[prost(oneof = "query::Target", tags = "1, 2, 3, 7")]
     pub target: ::core::option::Option<query::Target>,
@@ -1074,6 +1114,63 @@ impl ::prost::Name for OrderBy {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.OrderBy".into()
+    }
+}
+/// Which objects to detect in a query image.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ObjectQuery {
+    /// The field whose detector and labels to use. Default: the newest field with the source "objects". If the collection
+    /// has none, labels must be set, and the cluster must have exactly one detector.
+    #[prost(string, tag = "1")]
+    pub field: ::prost::alloc::string::String,
+    /// Replaces the field's labels: see ObjectSettings.labels.
+    #[prost(string, repeated, tag = "2")]
+    pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Objects with a lower score are ignored: 0 to 1. Default: 0.01.
+    #[prost(float, optional, tag = "3")]
+    pub min_score: ::core::option::Option<f32>,
+    /// Searches for only this many of the most confident objects: 1 to 16; 0 means 8.
+    #[prost(uint32, tag = "4")]
+    pub max_objects: u32,
+}
+impl ::prost::Name for ObjectQuery {
+    const NAME: &'static str = "ObjectQuery";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ObjectQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ObjectQuery".into()
+    }
+}
+/// An object in the query image, and the images that are similar to it.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ObjectHits {
+    /// See DetectedObject.
+    #[prost(string, tag = "1")]
+    pub label: ::prost::alloc::string::String,
+    #[prost(float, tag = "2")]
+    pub score: f32,
+    #[prost(message, optional, tag = "3")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub r#box: ::core::option::Option<BoundingBox>,
+    /// The first page of the same query with this box as Query.box, and without facets or a total.
+    #[prost(message, repeated, tag = "4")]
+    pub hits: ::prost::alloc::vec::Vec<Hit>,
+    /// Some hits were omitted, because the response would exceed 4 MiB. Search with the box to get them.
+    #[prost(bool, tag = "5")]
+    pub truncated: bool,
+}
+impl ::prost::Name for ObjectHits {
+    const NAME: &'static str = "ObjectHits";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ObjectHits".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ObjectHits".into()
     }
 }
 /// A field in a query.
@@ -1260,6 +1357,10 @@ pub struct SearchResponse {
     #[prost(message, repeated, tag = "14")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub steps: ::prost::alloc::vec::Vec<SearchStep>,
+    /// The objects in the query image, in descending order of score. Only returned with Query.objects, on the first page.
+    #[prost(message, repeated, tag = "15")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub objects: ::prost::alloc::vec::Vec<ObjectHits>,
 }
 impl ::prost::Name for SearchResponse {
     const NAME: &'static str = "SearchResponse";
@@ -1363,7 +1464,7 @@ pub struct Hit {
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub thumbnail: ::prost::alloc::vec::Vec<u8>,
     /// The keyword matches that raised the score. Keyword search covers the ID, the attributes folder, title, caption,
-    /// keywords and page_text, Collection.text_attributes, and TEXT fields.
+    /// keywords, subtitles and page_text, Collection.text_attributes, and TEXT fields.
     #[prost(message, repeated, tag = "12")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub matches: ::prost::alloc::vec::Vec<TextMatch>,
@@ -1371,6 +1472,15 @@ pub struct Hit {
     #[prost(message, optional, tag = "13")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explanation: ::core::option::Option<Explanation>,
+    /// See Image.objects. Returned with attributes, unless attribute_names omits the name of their field.
+    #[prost(message, repeated, tag = "14")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub objects: ::prost::alloc::vec::Vec<DetectedObject>,
+    /// The part of a video that this hit is the best frame of. Only returned with Query.moments, and only for a frame: an
+    /// image with an ID such as "cam2.mp4#t=94.0".
+    #[prost(message, optional, tag = "15")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moment: ::core::option::Option<Moment>,
 }
 impl ::prost::Name for Hit {
     const NAME: &'static str = "Hit";
@@ -1380,6 +1490,39 @@ impl ::prost::Name for Hit {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.Hit".into()
+    }
+}
+/// A continuous part of a video that matches a query. Times are in seconds from the start of the video.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Moment {
+    /// The video's ID, such as "cam2.mp4".
+    #[prost(string, tag = "1")]
+    pub video: ::prost::alloc::string::String,
+    #[prost(double, tag = "2")]
+    pub start_second: f64,
+    /// The end of the last frame, or its start if it lacks the attribute end_second.
+    #[prost(double, tag = "3")]
+    pub end_second: f64,
+    /// The time of the best frame.
+    #[prost(double, tag = "4")]
+    pub best_second: f64,
+    /// The number of frames that were merged: at least 1.
+    #[prost(uint32, tag = "5")]
+    pub frame_count: u32,
+    /// The frames come from a live camera, and the times are Unix times.
+    #[prost(bool, tag = "6")]
+    pub live: bool,
+}
+impl ::prost::Name for Moment {
+    const NAME: &'static str = "Moment";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Moment".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Moment".into()
     }
 }
 /// The keyword matches in one attribute or field.
@@ -2349,6 +2492,11 @@ pub struct Subscription {
     #[serde(with = "crate::json::Time")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub create_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// See CreateSubscriptionRequest.appearance_gap.
+    #[prost(message, optional, tag = "9")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub appearance_gap: ::core::option::Option<::prost_types::Duration>,
 }
 impl ::prost::Name for Subscription {
     const NAME: &'static str = "Subscription";
@@ -2452,6 +2600,14 @@ pub struct CreateSubscriptionRequest {
     /// See CreateCollectionRequest.request_id.
     #[prost(string, tag = "13")]
     pub request_id: ::prost::alloc::string::String,
+    /// If set, readers get one event for each appearance in a video or camera stream, instead of one for each matching
+    /// frame. Two matching frames belong to the same appearance if they are consecutive, or at most this far apart in the
+    /// video. A frame is an image with the attributes `video` and `second`, and consecutive frames have consecutive values
+    /// of `page`. If the filter asks for a detector's label, an additional object with that label is a new appearance.
+    /// Other images are not affected. 0 seconds to 1 day.
+    #[prost(message, optional, tag = "14")]
+    #[serde(with = "crate::json::Seconds")]
+    pub appearance_gap: ::core::option::Option<::prost_types::Duration>,
 }
 impl ::prost::Name for CreateSubscriptionRequest {
     const NAME: &'static str = "CreateSubscriptionRequest";
@@ -2601,7 +2757,7 @@ impl ::prost::Name for ListEventsRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListEventsResponse {
-    /// In approximate chronological order. Empty if the reader has caught up.
+    /// In approximate chronological order. The reader has caught up if this is empty and has_more is false.
     #[prost(message, repeated, tag = "1")]
     pub events: ::prost::alloc::vec::Vec<Event>,
     /// Resumes reading after these events.
@@ -2610,6 +2766,9 @@ pub struct ListEventsResponse {
     /// Some events after the request's cursor have already expired.
     #[prost(bool, tag = "3")]
     pub missed: bool,
+    /// The page is empty only because time ran out while skipping the later frames of appearances. Request the next page.
+    #[prost(bool, tag = "4")]
+    pub has_more: bool,
 }
 impl ::prost::Name for ListEventsResponse {
     const NAME: &'static str = "ListEventsResponse";
@@ -3348,6 +3507,8 @@ pub struct Field {
     /// - "projection": a linear projection of the input field. Queries are embedded as for the input, and then projected.
     /// - "ocr": the model recognizes the text in the image. This requires the original file: see Image.needs_content. A
     ///    collection has at most one such field.
+    /// - "objects": the model, a detector, finds objects. The attribute NAME lists their labels, and NAME.LABEL is the
+    ///    number of objects with that label, if there are any. Image.objects has their boxes and scores.
     /// - "tags": the tag that best matches the input embedding, if any.
     /// - "map": the image's position on a map of the collection (NAME.x and NAME.y, from 0 to 1), and its cluster
     ///    (NAME.cluster). AddField lays out a sample, which may take a minute. Other images are placed next to the most
@@ -3420,6 +3581,14 @@ pub struct Field {
     #[prost(message, optional, tag = "21")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub query_sample: ::core::option::Option<Weights>,
+    /// The settings of the source "objects".
+    #[prost(message, optional, boxed, tag = "22")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub objects: ::core::option::Option<::prost::alloc::boxed::Box<ObjectSettings>>,
+    /// The settings of the source "regions".
+    #[prost(message, optional, boxed, tag = "23")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub regions: ::core::option::Option<::prost::alloc::boxed::Box<RegionSettings>>,
 }
 impl ::prost::Name for Field {
     const NAME: &'static str = "Field";
@@ -3505,6 +3674,54 @@ impl ::prost::Name for OcrSettings {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.OcrSettings".into()
+    }
+}
+/// Open-vocabulary object detection.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ObjectSettings {
+    /// What to detect, as English nouns such as "car" or "traffic light": 1 to 100 distinct strings of at most 64 bytes.
+    #[prost(string, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Objects with a lower score are ignored: 0 to 1. Default: 0.2.
+    #[prost(float, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min_score: ::core::option::Option<f32>,
+}
+impl ::prost::Name for ObjectSettings {
+    const NAME: &'static str = "ObjectSettings";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ObjectSettings".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ObjectSettings".into()
+    }
+}
+/// Chooses the regions of images that have no NewImage.boxes. Without these settings, the regions form a grid.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RegionSettings {
+    /// A field with the source "objects". The boxes of an image's 16 most confident objects become its regions. An image
+    /// without objects gets the grid.
+    #[prost(string, tag = "1")]
+    pub objects_field: ::prost::alloc::string::String,
+}
+impl ::prost::Name for RegionSettings {
+    const NAME: &'static str = "RegionSettings";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RegionSettings".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RegionSettings".into()
     }
 }
 /// Zero-shot classification: each image gets the tag whose embedding is most similar to its own.
@@ -3681,6 +3898,23 @@ impl ::prost::Name for AttributesValue {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.AttributesValue".into()
+    }
+}
+/// The AttributesValue.payload of a field with the source "objects".
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ObjectsPayload {
+    /// Up to 100, in descending order of score.
+    #[prost(message, repeated, tag = "1")]
+    pub objects: ::prost::alloc::vec::Vec<DetectedObject>,
+}
+impl ::prost::Name for ObjectsPayload {
+    const NAME: &'static str = "ObjectsPayload";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ObjectsPayload".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ObjectsPayload".into()
     }
 }
 /// The stored form of a TEXT value. It is wire-compatible with AttributeValue.
@@ -4021,6 +4255,121 @@ impl ::prost::Name for SetGroupCountResponse {
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecoverClusterRequest {
+    /// Confirms that these nodes are permanently lost. It must include every unreachable node, and no surviving one.
+    #[prost(uint64, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub lost_node_ids: ::prost::alloc::vec::Vec<u64>,
+    /// Allows shard groups without a surviving replica to be recreated empty. All of their images are lost.
+    #[prost(bool, tag = "2")]
+    pub recreate_lost_groups: bool,
+}
+impl ::prost::Name for RecoverClusterRequest {
+    const NAME: &'static str = "RecoverClusterRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RecoverClusterRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RecoverClusterRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecoverClusterResponse {
+    #[prost(enumeration = "RecoveryState", tag = "1")]
+    #[serde(with = "crate::json::EnumName::<RecoveryState>")]
+    pub state: i32,
+    /// The cluster's ID after the request. A recovery changes it.
+    #[prost(string, tag = "2")]
+    pub cluster_id: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "3")]
+    pub surviving_nodes: ::prost::alloc::vec::Vec<RecoveryNode>,
+    /// The nodes that are unreachable, or that have lost their data.
+    #[prost(message, repeated, tag = "4")]
+    pub lost_nodes: ::prost::alloc::vec::Vec<RecoveryNode>,
+    /// The groups as they were before the request, beginning with the metadata group.
+    #[prost(message, repeated, tag = "5")]
+    pub groups: ::prost::alloc::vec::Vec<GroupRecovery>,
+    /// What to review after a completed recovery, such as jobs that were paused.
+    #[prost(string, repeated, tag = "6")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for RecoverClusterResponse {
+    const NAME: &'static str = "RecoverClusterResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RecoverClusterResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RecoverClusterResponse".into()
+    }
+}
+/// A shard node in a recovery.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecoveryNode {
+    #[prost(uint64, tag = "1")]
+    #[serde(with = "crate::json::Decimal")]
+    pub node_id: u64,
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub zone: ::prost::alloc::string::String,
+}
+impl ::prost::Name for RecoveryNode {
+    const NAME: &'static str = "RecoveryNode";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RecoveryNode".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RecoveryNode".into()
+    }
+}
+/// What survives of one Raft group.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupRecovery {
+    /// 0 is the metadata group.
+    #[prost(uint32, tag = "1")]
+    pub group_id: u32,
+    #[prost(enumeration = "RecoveryAction", tag = "2")]
+    #[serde(with = "crate::json::EnumName::<RecoveryAction>")]
+    pub action: i32,
+    #[prost(uint32, tag = "3")]
+    pub voter_count: u32,
+    #[prost(uint32, tag = "4")]
+    pub surviving_voter_count: u32,
+    /// The node with the most up-to-date surviving replica, or the node on which the group is recreated.
+    #[prost(uint64, tag = "5")]
+    #[serde(with = "crate::json::Decimal")]
+    pub node_id: u64,
+    /// The number of images in that replica.
+    #[prost(uint64, tag = "6")]
+    pub image_count: u64,
+    /// The number of log entries that the replica has stored, but not applied yet. They are recovered too, and image_count
+    /// does not reflect them.
+    #[prost(uint64, tag = "7")]
+    pub unapplied_entry_count: u64,
+}
+impl ::prost::Name for GroupRecovery {
+    const NAME: &'static str = "GroupRecovery";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GroupRecovery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GroupRecovery".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListMovesRequest {
     /// The maximum number of moves per page, up to 1000; 0 means 100.
     #[prost(int32, tag = "1")]
@@ -4199,6 +4548,9 @@ pub struct GetClusterStatusResponse {
     /// The encoder nodes that are connected to a reachable shard node.
     #[prost(message, repeated, tag = "9")]
     pub encoder_nodes: ::prost::alloc::vec::Vec<EncoderNodeStatus>,
+    #[prost(message, optional, tag = "10")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: ::core::option::Option<ClusterHealth>,
 }
 impl ::prost::Name for GetClusterStatusResponse {
     const NAME: &'static str = "GetClusterStatusResponse";
@@ -4208,6 +4560,31 @@ impl ::prost::Name for GetClusterStatusResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.GetClusterStatusResponse".into()
+    }
+}
+/// The health of the cluster, as one coordinator sees it. The messages are for people, and may change between versions.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterHealth {
+    #[prost(enumeration = "HealthState", tag = "1")]
+    #[serde(with = "crate::json::EnumName::<HealthState>")]
+    pub state: i32,
+    /// Why the cluster is not healthy, the most serious problem first.
+    #[prost(string, repeated, tag = "2")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Risks that do not affect the state, such as a quorum that depends on one zone.
+    #[prost(string, repeated, tag = "3")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ClusterHealth {
+    const NAME: &'static str = "ClusterHealth";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ClusterHealth".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ClusterHealth".into()
     }
 }
 /// A node that only runs models. It stores no data, and is not a member of any Raft group.
@@ -4370,6 +4747,9 @@ pub struct GroupStatus {
     #[prost(enumeration = "SyncState", tag = "6")]
     #[serde(with = "crate::json::EnumName::<SyncState>")]
     pub sync_state: i32,
+    #[prost(enumeration = "HealthState", tag = "7")]
+    #[serde(with = "crate::json::EnumName::<HealthState>")]
+    pub health: i32,
 }
 impl ::prost::Name for GroupStatus {
     const NAME: &'static str = "GroupStatus";
@@ -4433,6 +4813,84 @@ impl ::prost::Name for ReplicaStatus {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.ReplicaStatus".into()
+    }
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RecoveryState {
+    Unspecified = 0,
+    /// Every group has a quorum. Nothing was changed.
+    NotNeeded = 1,
+    /// The dry run found a group without a quorum.
+    Needed = 2,
+    /// The dry run found an unfinished recovery. The cluster is unavailable until the recovery is repeated.
+    Interrupted = 3,
+    /// This request has recovered the cluster.
+    Completed = 4,
+}
+impl RecoveryState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "RECOVERY_STATE_UNSPECIFIED",
+            Self::NotNeeded => "RECOVERY_STATE_NOT_NEEDED",
+            Self::Needed => "RECOVERY_STATE_NEEDED",
+            Self::Interrupted => "RECOVERY_STATE_INTERRUPTED",
+            Self::Completed => "RECOVERY_STATE_COMPLETED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "RECOVERY_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "RECOVERY_STATE_NOT_NEEDED" => Some(Self::NotNeeded),
+            "RECOVERY_STATE_NEEDED" => Some(Self::Needed),
+            "RECOVERY_STATE_INTERRUPTED" => Some(Self::Interrupted),
+            "RECOVERY_STATE_COMPLETED" => Some(Self::Completed),
+            _ => None,
+        }
+    }
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RecoveryAction {
+    Unspecified = 0,
+    /// The group still has a quorum, and loses nothing.
+    Keep = 1,
+    /// The group continues from its most up-to-date surviving replica. Acknowledged writes may be missing.
+    ForceQuorum = 2,
+    /// No replica survives, so the group starts empty.
+    Recreate = 3,
+}
+impl RecoveryAction {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "RECOVERY_ACTION_UNSPECIFIED",
+            Self::Keep => "RECOVERY_ACTION_KEEP",
+            Self::ForceQuorum => "RECOVERY_ACTION_FORCE_QUORUM",
+            Self::Recreate => "RECOVERY_ACTION_RECREATE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "RECOVERY_ACTION_UNSPECIFIED" => Some(Self::Unspecified),
+            "RECOVERY_ACTION_KEEP" => Some(Self::Keep),
+            "RECOVERY_ACTION_FORCE_QUORUM" => Some(Self::ForceQuorum),
+            "RECOVERY_ACTION_RECREATE" => Some(Self::Recreate),
+            _ => None,
+        }
     }
 }
 /// The phase of a slot move.
@@ -4595,6 +5053,44 @@ impl NodeState {
             "NODE_STATE_DRAINING" => Some(Self::Draining),
             "NODE_STATE_DRAINED" => Some(Self::Drained),
             "NODE_STATE_REPLACED" => Some(Self::Replaced),
+            _ => None,
+        }
+    }
+}
+/// The health of a cluster or of one Raft group.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum HealthState {
+    Unspecified = 0,
+    /// All replicas are online and up to date.
+    Healthy = 1,
+    /// Every group has a leader and a quorum, but something needs repair, such as a node that is down or a full disk.
+    Degraded = 2,
+    /// A group has no leader with a quorum. Its writes and linearizable reads fail.
+    Unavailable = 3,
+}
+impl HealthState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "HEALTH_STATE_UNSPECIFIED",
+            Self::Healthy => "HEALTH_STATE_HEALTHY",
+            Self::Degraded => "HEALTH_STATE_DEGRADED",
+            Self::Unavailable => "HEALTH_STATE_UNAVAILABLE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "HEALTH_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "HEALTH_STATE_HEALTHY" => Some(Self::Healthy),
+            "HEALTH_STATE_DEGRADED" => Some(Self::Degraded),
+            "HEALTH_STATE_UNAVAILABLE" => Some(Self::Unavailable),
             _ => None,
         }
     }
@@ -4974,6 +5470,35 @@ pub mod cluster_service_client {
                 .insert(GrpcMethod::new("omma.v1.ClusterService", "SetGroupCount"));
             self.inner.unary(req, path, codec).await
         }
+        /// Forms new quorums from the surviving replicas, after a group has permanently lost the majority of its nodes.
+        /// Acknowledged writes that only the lost nodes had are lost, and those nodes can never rejoin with their data.
+        ///
+        /// Without lost_node_ids, this is a dry run. If every group has a quorum, nothing is changed. It is therefore safe to
+        /// repeat the request, which also completes an interrupted recovery.
+        pub async fn recover_cluster(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RecoverClusterRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecoverClusterResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ClusterService/RecoverCluster",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ClusterService", "RecoverCluster"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -5054,6 +5579,18 @@ pub mod cluster_service_server {
             request: tonic::Request<super::SetGroupCountRequest>,
         ) -> std::result::Result<
             tonic::Response<super::SetGroupCountResponse>,
+            tonic::Status,
+        >;
+        /// Forms new quorums from the surviving replicas, after a group has permanently lost the majority of its nodes.
+        /// Acknowledged writes that only the lost nodes had are lost, and those nodes can never rejoin with their data.
+        ///
+        /// Without lost_node_ids, this is a dry run. If every group has a quorum, nothing is changed. It is therefore safe to
+        /// repeat the request, which also completes an interrupted recovery.
+        async fn recover_cluster(
+            &self,
+            request: tonic::Request<super::RecoverClusterRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecoverClusterResponse>,
             tonic::Status,
         >;
     }
@@ -5499,6 +6036,52 @@ pub mod cluster_service_server {
                     };
                     Box::pin(fut)
                 }
+                "/omma.v1.ClusterService/RecoverCluster" => {
+                    #[allow(non_camel_case_types)]
+                    struct RecoverClusterSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::RecoverClusterRequest>
+                    for RecoverClusterSvc<T> {
+                        type Response = super::RecoverClusterResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RecoverClusterRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::recover_cluster(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RecoverClusterSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -5882,6 +6465,9 @@ pub struct DeleteCollectionRequest {
     /// See CreateCollectionRequest.request_id.
     #[prost(string, tag = "2")]
     pub request_id: ::prost::alloc::string::String,
+    /// Removes the data at once, so that the collection cannot be undeleted.
+    #[prost(bool, tag = "3")]
+    pub purge: bool,
 }
 impl ::prost::Name for DeleteCollectionRequest {
     const NAME: &'static str = "DeleteCollectionRequest";
@@ -5896,7 +6482,16 @@ impl ::prost::Name for DeleteCollectionRequest {
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DeleteCollectionResponse {}
+pub struct DeleteCollectionResponse {
+    /// See DeletedCollection.uid.
+    #[prost(uint64, tag = "1")]
+    pub uid: u64,
+    /// See DeletedCollection.purge_time. Absent if the collection has been purged.
+    #[prost(message, optional, tag = "2")]
+    #[serde(with = "crate::json::Time")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purge_time: ::core::option::Option<::prost_types::Timestamp>,
+}
 impl ::prost::Name for DeleteCollectionResponse {
     const NAME: &'static str = "DeleteCollectionResponse";
     const PACKAGE: &'static str = "omma.v1";
@@ -5905,6 +6500,166 @@ impl ::prost::Name for DeleteCollectionResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.DeleteCollectionResponse".into()
+    }
+}
+/// A collection that was deleted, but can still be undeleted. It keeps its memory and disk space, and counts toward
+/// quotas.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeletedCollection {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// See Collection.uid. Distinguishes deleted collections that have the same name.
+    #[prost(uint64, tag = "2")]
+    pub uid: u64,
+    /// See Collection.tenant.
+    #[prost(string, tag = "3")]
+    pub tenant: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    #[serde(with = "crate::json::Time")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delete_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// When the data will be removed permanently.
+    #[prost(message, optional, tag = "5")]
+    #[serde(with = "crate::json::Time")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purge_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The number of images just before the deletion. Absent if a shard group did not respond then.
+    #[prost(uint64, optional, tag = "6")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image_count: ::core::option::Option<u64>,
+    /// See Collection.memory_bytes. Measured together with image_count.
+    #[prost(uint64, optional, tag = "7")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory_bytes: ::core::option::Option<u64>,
+}
+impl ::prost::Name for DeletedCollection {
+    const NAME: &'static str = "DeletedCollection";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DeletedCollection".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DeletedCollection".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListDeletedCollectionsRequest {}
+impl ::prost::Name for ListDeletedCollectionsRequest {
+    const NAME: &'static str = "ListDeletedCollectionsRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListDeletedCollectionsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListDeletedCollectionsRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListDeletedCollectionsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub collections: ::prost::alloc::vec::Vec<DeletedCollection>,
+}
+impl ::prost::Name for ListDeletedCollectionsResponse {
+    const NAME: &'static str = "ListDeletedCollectionsResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListDeletedCollectionsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListDeletedCollectionsResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UndeleteCollectionRequest {
+    /// The name that the collection had when it was deleted.
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// See DeletedCollection.uid. Required only if several deleted collections have this name.
+    #[prost(uint64, tag = "2")]
+    pub uid: u64,
+    /// The name of the recovered collection. Default: its old name. The caller needs access to both names.
+    #[prost(string, tag = "3")]
+    pub new_name: ::prost::alloc::string::String,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "4")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for UndeleteCollectionRequest {
+    const NAME: &'static str = "UndeleteCollectionRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.UndeleteCollectionRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.UndeleteCollectionRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UndeleteCollectionResponse {
+    #[prost(message, optional, tag = "1")]
+    #[serde(flatten)]
+    #[schemars(required)]
+    pub collection: ::core::option::Option<Collection>,
+}
+impl ::prost::Name for UndeleteCollectionResponse {
+    const NAME: &'static str = "UndeleteCollectionResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.UndeleteCollectionResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.UndeleteCollectionResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PurgeCollectionRequest {
+    /// The name that the collection had when it was deleted.
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// See UndeleteCollectionRequest.uid.
+    #[prost(uint64, tag = "2")]
+    pub uid: u64,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for PurgeCollectionRequest {
+    const NAME: &'static str = "PurgeCollectionRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.PurgeCollectionRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.PurgeCollectionRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PurgeCollectionResponse {}
+impl ::prost::Name for PurgeCollectionResponse {
+    const NAME: &'static str = "PurgeCollectionResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.PurgeCollectionResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.PurgeCollectionResponse".into()
     }
 }
 #[derive(schemars::JsonSchema)]
@@ -6761,7 +7516,8 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("omma.v1.CollectionService", "ListCollections"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes a collection and every image in it. After it returns, no write to the collection can succeed. Fails with
+        /// Deletes a collection, and frees its name. Unless purge is set, its data is retained for the time in the
+        /// coordinator's --deleted-collection-retention, and can be recovered with UndeleteCollection. Fails with
         /// COLLECTION_IN_USE if the collection has an alias.
         pub async fn delete_collection(
             &mut self,
@@ -6787,6 +7543,90 @@ pub mod collection_service_client {
                 .insert(
                     GrpcMethod::new("omma.v1.CollectionService", "DeleteCollection"),
                 );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the deleted collections that the caller can undelete, ordered by UID.
+        pub async fn list_deleted_collections(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListDeletedCollectionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDeletedCollectionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.CollectionService/ListDeletedCollections",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "omma.v1.CollectionService",
+                        "ListDeletedCollections",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Recovers a deleted collection with its images, settings and subscriptions. Backfills continue, but other jobs stay
+        /// canceled. Fails with COLLECTION_EXISTS if the name has been reused: set new_name in that case.
+        pub async fn undelete_collection(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UndeleteCollectionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UndeleteCollectionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.CollectionService/UndeleteCollection",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.v1.CollectionService", "UndeleteCollection"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Permanently removes the data of a deleted collection, without waiting for its purge time. It never affects a
+        /// collection that has not been deleted.
+        pub async fn purge_collection(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PurgeCollectionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PurgeCollectionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.CollectionService/PurgeCollection",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.CollectionService", "PurgeCollection"));
             self.inner.unary(req, path, codec).await
         }
         /// Updates the settings that are present in the request.
@@ -7067,13 +7907,40 @@ pub mod collection_service_server {
             tonic::Response<super::ListCollectionsResponse>,
             tonic::Status,
         >;
-        /// Deletes a collection and every image in it. After it returns, no write to the collection can succeed. Fails with
+        /// Deletes a collection, and frees its name. Unless purge is set, its data is retained for the time in the
+        /// coordinator's --deleted-collection-retention, and can be recovered with UndeleteCollection. Fails with
         /// COLLECTION_IN_USE if the collection has an alias.
         async fn delete_collection(
             &self,
             request: tonic::Request<super::DeleteCollectionRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DeleteCollectionResponse>,
+            tonic::Status,
+        >;
+        /// Lists the deleted collections that the caller can undelete, ordered by UID.
+        async fn list_deleted_collections(
+            &self,
+            request: tonic::Request<super::ListDeletedCollectionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDeletedCollectionsResponse>,
+            tonic::Status,
+        >;
+        /// Recovers a deleted collection with its images, settings and subscriptions. Backfills continue, but other jobs stay
+        /// canceled. Fails with COLLECTION_EXISTS if the name has been reused: set new_name in that case.
+        async fn undelete_collection(
+            &self,
+            request: tonic::Request<super::UndeleteCollectionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UndeleteCollectionResponse>,
+            tonic::Status,
+        >;
+        /// Permanently removes the data of a deleted collection, without waiting for its purge time. It never affects a
+        /// collection that has not been deleted.
+        async fn purge_collection(
+            &self,
+            request: tonic::Request<super::PurgeCollectionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PurgeCollectionResponse>,
             tonic::Status,
         >;
         /// Updates the settings that are present in the request.
@@ -7405,6 +8272,150 @@ pub mod collection_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteCollectionSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.CollectionService/ListDeletedCollections" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListDeletedCollectionsSvc<T: CollectionService>(pub Arc<T>);
+                    impl<
+                        T: CollectionService,
+                    > tonic::server::UnaryService<super::ListDeletedCollectionsRequest>
+                    for ListDeletedCollectionsSvc<T> {
+                        type Response = super::ListDeletedCollectionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListDeletedCollectionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::list_deleted_collections(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListDeletedCollectionsSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.CollectionService/UndeleteCollection" => {
+                    #[allow(non_camel_case_types)]
+                    struct UndeleteCollectionSvc<T: CollectionService>(pub Arc<T>);
+                    impl<
+                        T: CollectionService,
+                    > tonic::server::UnaryService<super::UndeleteCollectionRequest>
+                    for UndeleteCollectionSvc<T> {
+                        type Response = super::UndeleteCollectionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UndeleteCollectionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::undelete_collection(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UndeleteCollectionSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.CollectionService/PurgeCollection" => {
+                    #[allow(non_camel_case_types)]
+                    struct PurgeCollectionSvc<T: CollectionService>(pub Arc<T>);
+                    impl<
+                        T: CollectionService,
+                    > tonic::server::UnaryService<super::PurgeCollectionRequest>
+                    for PurgeCollectionSvc<T> {
+                        type Response = super::PurgeCollectionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PurgeCollectionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::purge_collection(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PurgeCollectionSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -11229,7 +12240,7 @@ pub mod image_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// An embedding model for images and optionally text, or an OCR model.
+/// An embedding model for images and optionally text, an object detector, or an OCR model.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -11237,7 +12248,7 @@ pub struct Model {
     /// 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// For an OCR model, only the ID is set, and it begins with "omma-text-".
+    /// For an OCR model, only the ID is set, and it begins with "omma-text-". A detector's ID begins with "omma-det-".
     #[prost(message, optional, tag = "2")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vector_space: ::core::option::Option<VectorSpace>,
@@ -13435,6 +14446,14 @@ pub struct ReadBackupRequest {
     /// The next_page_token of the previous page. The latest page can be read again, but not earlier ones.
     #[prost(string, tag = "3")]
     pub page_token: ::prost::alloc::string::String,
+    /// Returns the digests and keys of the page's images instead of the images.
+    #[prost(bool, tag = "4")]
+    pub digests_only: bool,
+    /// Returns the images with these keys instead of a page, in the same order. If they do not fit into one response, only
+    /// the first ones are returned. At most 1,000. Cannot be combined with page_token or digests_only.
+    #[prost(uint64, repeated, tag = "5")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub keys: ::prost::alloc::vec::Vec<u64>,
 }
 impl ::prost::Name for ReadBackupRequest {
     const NAME: &'static str = "ReadBackupRequest";
@@ -13455,6 +14474,17 @@ pub struct ReadBackupResponse {
     /// Empty after the last page.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
+    /// With digests_only: for each image or tombstone, the first 16 bytes of the BLAKE3 hash of its encoded BackupImage.
+    #[prost(bytes = "vec", tag = "3")]
+    #[serde(with = "crate::json::Base64")]
+    pub digests: ::prost::alloc::vec::Vec<u8>,
+    /// With digests_only: the first image's key, and then the difference between each key and the previous one. A key
+    /// identifies an image within this snapshot.
+    #[prost(uint64, repeated, tag = "4")]
+    pub key_deltas: ::prost::alloc::vec::Vec<u64>,
+    /// The number of tombstones among the images or digests.
+    #[prost(uint32, tag = "5")]
+    pub tombstone_count: u32,
 }
 impl ::prost::Name for ReadBackupResponse {
     const NAME: &'static str = "ReadBackupResponse";
@@ -13677,6 +14707,8 @@ pub mod backup_service_client {
         }
         /// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
         /// if its node restarted. In that case, begin the backup of that group again.
+        ///
+        /// For an incremental backup, read each page with digests_only, and then request the missing images by their keys.
         pub async fn read_backup(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadBackupRequest>,
@@ -13781,6 +14813,8 @@ pub mod backup_service_server {
         >;
         /// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
         /// if its node restarted. In that case, begin the backup of that group again.
+        ///
+        /// For an incremental backup, read each page with digests_only, and then request the missing images by their keys.
         async fn read_backup(
             &self,
             request: tonic::Request<super::ReadBackupRequest>,

@@ -105,6 +105,21 @@ class TextMatchKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     TEXT_MATCH_KIND_PREFIX: _ClassVar[TextMatchKind]
     TEXT_MATCH_KIND_TYPO: _ClassVar[TextMatchKind]
 
+class RecoveryState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    RECOVERY_STATE_UNSPECIFIED: _ClassVar[RecoveryState]
+    RECOVERY_STATE_NOT_NEEDED: _ClassVar[RecoveryState]
+    RECOVERY_STATE_NEEDED: _ClassVar[RecoveryState]
+    RECOVERY_STATE_INTERRUPTED: _ClassVar[RecoveryState]
+    RECOVERY_STATE_COMPLETED: _ClassVar[RecoveryState]
+
+class RecoveryAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    RECOVERY_ACTION_UNSPECIFIED: _ClassVar[RecoveryAction]
+    RECOVERY_ACTION_KEEP: _ClassVar[RecoveryAction]
+    RECOVERY_ACTION_FORCE_QUORUM: _ClassVar[RecoveryAction]
+    RECOVERY_ACTION_RECREATE: _ClassVar[RecoveryAction]
+
 class SlotMovePhase(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     SLOT_MOVE_PHASE_UNSPECIFIED: _ClassVar[SlotMovePhase]
@@ -135,6 +150,13 @@ class NodeState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     NODE_STATE_DRAINING: _ClassVar[NodeState]
     NODE_STATE_DRAINED: _ClassVar[NodeState]
     NODE_STATE_REPLACED: _ClassVar[NodeState]
+
+class HealthState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    HEALTH_STATE_UNSPECIFIED: _ClassVar[HealthState]
+    HEALTH_STATE_HEALTHY: _ClassVar[HealthState]
+    HEALTH_STATE_DEGRADED: _ClassVar[HealthState]
+    HEALTH_STATE_UNAVAILABLE: _ClassVar[HealthState]
 
 class ReplicaRole(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -273,6 +295,15 @@ TEXT_MATCH_KIND_EXACT: TextMatchKind
 TEXT_MATCH_KIND_VARIANT: TextMatchKind
 TEXT_MATCH_KIND_PREFIX: TextMatchKind
 TEXT_MATCH_KIND_TYPO: TextMatchKind
+RECOVERY_STATE_UNSPECIFIED: RecoveryState
+RECOVERY_STATE_NOT_NEEDED: RecoveryState
+RECOVERY_STATE_NEEDED: RecoveryState
+RECOVERY_STATE_INTERRUPTED: RecoveryState
+RECOVERY_STATE_COMPLETED: RecoveryState
+RECOVERY_ACTION_UNSPECIFIED: RecoveryAction
+RECOVERY_ACTION_KEEP: RecoveryAction
+RECOVERY_ACTION_FORCE_QUORUM: RecoveryAction
+RECOVERY_ACTION_RECREATE: RecoveryAction
 SLOT_MOVE_PHASE_UNSPECIFIED: SlotMovePhase
 SLOT_MOVE_PHASE_WAITING: SlotMovePhase
 SLOT_MOVE_PHASE_COPYING: SlotMovePhase
@@ -292,6 +323,10 @@ NODE_STATE_ACTIVE: NodeState
 NODE_STATE_DRAINING: NodeState
 NODE_STATE_DRAINED: NodeState
 NODE_STATE_REPLACED: NodeState
+HEALTH_STATE_UNSPECIFIED: HealthState
+HEALTH_STATE_HEALTHY: HealthState
+HEALTH_STATE_DEGRADED: HealthState
+HEALTH_STATE_UNAVAILABLE: HealthState
 REPLICA_ROLE_UNSPECIFIED: ReplicaRole
 REPLICA_ROLE_LEADER: ReplicaRole
 REPLICA_ROLE_FOLLOWER: ReplicaRole
@@ -393,7 +428,7 @@ class StringList(_message.Message):
     def __init__(self, values: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Image(_message.Message):
-    __slots__ = ("id", "attributes", "content_digest", "embeddings", "thumbnail", "create_time", "etag", "fields", "needs_content", "file_attributes", "rename_token", "lines", "external_version")
+    __slots__ = ("id", "attributes", "content_digest", "embeddings", "thumbnail", "create_time", "etag", "fields", "needs_content", "file_attributes", "rename_token", "lines", "external_version", "objects")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -435,6 +470,7 @@ class Image(_message.Message):
     RENAME_TOKEN_FIELD_NUMBER: _ClassVar[int]
     LINES_FIELD_NUMBER: _ClassVar[int]
     EXTERNAL_VERSION_FIELD_NUMBER: _ClassVar[int]
+    OBJECTS_FIELD_NUMBER: _ClassVar[int]
     id: str
     attributes: _containers.MessageMap[str, AttributeValue]
     content_digest: bytes
@@ -448,7 +484,18 @@ class Image(_message.Message):
     rename_token: bytes
     lines: _containers.RepeatedCompositeFieldContainer[TextLine]
     external_version: int
-    def __init__(self, id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., content_digest: _Optional[bytes] = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., thumbnail: _Optional[bytes] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., etag: _Optional[str] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., needs_content: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., rename_token: _Optional[bytes] = ..., lines: _Optional[_Iterable[_Union[TextLine, _Mapping]]] = ..., external_version: _Optional[int] = ...) -> None: ...
+    objects: _containers.RepeatedCompositeFieldContainer[DetectedObject]
+    def __init__(self, id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., content_digest: _Optional[bytes] = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., thumbnail: _Optional[bytes] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., etag: _Optional[str] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., needs_content: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., rename_token: _Optional[bytes] = ..., lines: _Optional[_Iterable[_Union[TextLine, _Mapping]]] = ..., external_version: _Optional[int] = ..., objects: _Optional[_Iterable[_Union[DetectedObject, _Mapping]]] = ...) -> None: ...
+
+class DetectedObject(_message.Message):
+    __slots__ = ("label", "score", "box")
+    LABEL_FIELD_NUMBER: _ClassVar[int]
+    SCORE_FIELD_NUMBER: _ClassVar[int]
+    BOX_FIELD_NUMBER: _ClassVar[int]
+    label: str
+    score: float
+    box: BoundingBox
+    def __init__(self, label: _Optional[str] = ..., score: _Optional[float] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ...) -> None: ...
 
 class TextLine(_message.Message):
     __slots__ = ("text", "box")
@@ -754,7 +801,7 @@ class SearchStep(_message.Message):
     def __init__(self, name: _Optional[str] = ..., duration: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., counters: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class Field(_message.Message):
-    __slots__ = ("name", "id", "kind", "source", "input", "model", "vector_space", "background", "state", "image_count", "attributes", "projection", "ocr", "tags", "map", "mislabeled", "query_sample")
+    __slots__ = ("name", "id", "kind", "source", "input", "model", "vector_space", "background", "state", "image_count", "attributes", "projection", "ocr", "tags", "map", "mislabeled", "query_sample", "objects", "regions")
     NAME_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
@@ -772,6 +819,8 @@ class Field(_message.Message):
     MAP_FIELD_NUMBER: _ClassVar[int]
     MISLABELED_FIELD_NUMBER: _ClassVar[int]
     QUERY_SAMPLE_FIELD_NUMBER: _ClassVar[int]
+    OBJECTS_FIELD_NUMBER: _ClassVar[int]
+    REGIONS_FIELD_NUMBER: _ClassVar[int]
     name: str
     id: int
     kind: FieldKind
@@ -789,7 +838,9 @@ class Field(_message.Message):
     map: MapSettings
     mislabeled: MislabeledSettings
     query_sample: Weights
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., kind: _Optional[_Union[FieldKind, str]] = ..., source: _Optional[str] = ..., input: _Optional[str] = ..., model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., background: bool = ..., state: _Optional[_Union[FieldState, str]] = ..., image_count: _Optional[int] = ..., attributes: _Optional[_Iterable[str]] = ..., projection: _Optional[_Union[ProjectionSettings, _Mapping]] = ..., ocr: _Optional[_Union[OcrSettings, _Mapping]] = ..., tags: _Optional[_Union[TagSettings, _Mapping]] = ..., map: _Optional[_Union[MapSettings, _Mapping]] = ..., mislabeled: _Optional[_Union[MislabeledSettings, _Mapping]] = ..., query_sample: _Optional[_Union[Weights, _Mapping]] = ...) -> None: ...
+    objects: ObjectSettings
+    regions: RegionSettings
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., kind: _Optional[_Union[FieldKind, str]] = ..., source: _Optional[str] = ..., input: _Optional[str] = ..., model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., background: bool = ..., state: _Optional[_Union[FieldState, str]] = ..., image_count: _Optional[int] = ..., attributes: _Optional[_Iterable[str]] = ..., projection: _Optional[_Union[ProjectionSettings, _Mapping]] = ..., ocr: _Optional[_Union[OcrSettings, _Mapping]] = ..., tags: _Optional[_Union[TagSettings, _Mapping]] = ..., map: _Optional[_Union[MapSettings, _Mapping]] = ..., mislabeled: _Optional[_Union[MislabeledSettings, _Mapping]] = ..., query_sample: _Optional[_Union[Weights, _Mapping]] = ..., objects: _Optional[_Union[ObjectSettings, _Mapping]] = ..., regions: _Optional[_Union[RegionSettings, _Mapping]] = ...) -> None: ...
 
 class VectorSpace(_message.Message):
     __slots__ = ("id", "dimension")
@@ -814,6 +865,20 @@ class OcrSettings(_message.Message):
     PREFILTER_FIELD_NUMBER: _ClassVar[int]
     prefilter: bool
     def __init__(self, prefilter: bool = ...) -> None: ...
+
+class ObjectSettings(_message.Message):
+    __slots__ = ("labels", "min_score")
+    LABELS_FIELD_NUMBER: _ClassVar[int]
+    MIN_SCORE_FIELD_NUMBER: _ClassVar[int]
+    labels: _containers.RepeatedScalarFieldContainer[str]
+    min_score: float
+    def __init__(self, labels: _Optional[_Iterable[str]] = ..., min_score: _Optional[float] = ...) -> None: ...
+
+class RegionSettings(_message.Message):
+    __slots__ = ("objects_field",)
+    OBJECTS_FIELD_FIELD_NUMBER: _ClassVar[int]
+    objects_field: str
+    def __init__(self, objects_field: _Optional[str] = ...) -> None: ...
 
 class TagSettings(_message.Message):
     __slots__ = ("names", "embeddings", "min_score")
@@ -881,6 +946,12 @@ class AttributesValue(_message.Message):
     attributes: _containers.MessageMap[str, AttributeValue]
     payload: bytes
     def __init__(self, attributes: _Optional[_Mapping[str, AttributeValue]] = ..., payload: _Optional[bytes] = ...) -> None: ...
+
+class ObjectsPayload(_message.Message):
+    __slots__ = ("objects",)
+    OBJECTS_FIELD_NUMBER: _ClassVar[int]
+    objects: _containers.RepeatedCompositeFieldContainer[DetectedObject]
+    def __init__(self, objects: _Optional[_Iterable[_Union[DetectedObject, _Mapping]]] = ...) -> None: ...
 
 class TextValue(_message.Message):
     __slots__ = ("text", "boxes", "truncated")
@@ -1062,14 +1133,80 @@ class ListCollectionsResponse(_message.Message):
     def __init__(self, collections: _Optional[_Iterable[_Union[Collection, _Mapping]]] = ..., next_page_token: _Optional[str] = ...) -> None: ...
 
 class DeleteCollectionRequest(_message.Message):
-    __slots__ = ("collection", "request_id")
+    __slots__ = ("collection", "request_id", "purge")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    PURGE_FIELD_NUMBER: _ClassVar[int]
     collection: str
     request_id: str
-    def __init__(self, collection: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
+    purge: bool
+    def __init__(self, collection: _Optional[str] = ..., request_id: _Optional[str] = ..., purge: bool = ...) -> None: ...
 
 class DeleteCollectionResponse(_message.Message):
+    __slots__ = ("uid", "purge_time")
+    UID_FIELD_NUMBER: _ClassVar[int]
+    PURGE_TIME_FIELD_NUMBER: _ClassVar[int]
+    uid: int
+    purge_time: _timestamp_pb2.Timestamp
+    def __init__(self, uid: _Optional[int] = ..., purge_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+
+class DeletedCollection(_message.Message):
+    __slots__ = ("name", "uid", "tenant", "delete_time", "purge_time", "image_count", "memory_bytes")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    UID_FIELD_NUMBER: _ClassVar[int]
+    TENANT_FIELD_NUMBER: _ClassVar[int]
+    DELETE_TIME_FIELD_NUMBER: _ClassVar[int]
+    PURGE_TIME_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    MEMORY_BYTES_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    uid: int
+    tenant: str
+    delete_time: _timestamp_pb2.Timestamp
+    purge_time: _timestamp_pb2.Timestamp
+    image_count: int
+    memory_bytes: int
+    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., tenant: _Optional[str] = ..., delete_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., purge_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., memory_bytes: _Optional[int] = ...) -> None: ...
+
+class ListDeletedCollectionsRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ListDeletedCollectionsResponse(_message.Message):
+    __slots__ = ("collections",)
+    COLLECTIONS_FIELD_NUMBER: _ClassVar[int]
+    collections: _containers.RepeatedCompositeFieldContainer[DeletedCollection]
+    def __init__(self, collections: _Optional[_Iterable[_Union[DeletedCollection, _Mapping]]] = ...) -> None: ...
+
+class UndeleteCollectionRequest(_message.Message):
+    __slots__ = ("collection", "uid", "new_name", "request_id")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    UID_FIELD_NUMBER: _ClassVar[int]
+    NEW_NAME_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    uid: int
+    new_name: str
+    request_id: str
+    def __init__(self, collection: _Optional[str] = ..., uid: _Optional[int] = ..., new_name: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
+
+class UndeleteCollectionResponse(_message.Message):
+    __slots__ = ("collection",)
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    collection: Collection
+    def __init__(self, collection: _Optional[_Union[Collection, _Mapping]] = ...) -> None: ...
+
+class PurgeCollectionRequest(_message.Message):
+    __slots__ = ("collection", "uid", "request_id")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    UID_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    uid: int
+    request_id: str
+    def __init__(self, collection: _Optional[str] = ..., uid: _Optional[int] = ..., request_id: _Optional[str] = ...) -> None: ...
+
+class PurgeCollectionResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
@@ -1747,7 +1884,7 @@ class DeleteMatchingImagesResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., collection_uid: _Optional[int] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class Query(_message.Message):
-    __slots__ = ("image", "embedding", "image_id", "text", "targets", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "fields", "collapse_duplicates", "include_hidden", "box", "without_regions", "diversity", "text_weight", "treat_as_unseen", "parse_dates", "keywords", "boosts", "include_total", "facets", "order_by", "max_total", "explain")
+    __slots__ = ("image", "embedding", "image_id", "text", "targets", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "fields", "collapse_duplicates", "include_hidden", "box", "without_regions", "diversity", "text_weight", "treat_as_unseen", "parse_dates", "keywords", "boosts", "include_total", "facets", "order_by", "max_total", "explain", "objects", "moments")
     IMAGE_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1775,6 +1912,8 @@ class Query(_message.Message):
     ORDER_BY_FIELD_NUMBER: _ClassVar[int]
     MAX_TOTAL_FIELD_NUMBER: _ClassVar[int]
     EXPLAIN_FIELD_NUMBER: _ClassVar[int]
+    OBJECTS_FIELD_NUMBER: _ClassVar[int]
+    MOMENTS_FIELD_NUMBER: _ClassVar[int]
     image: bytes
     embedding: Embedding
     image_id: str
@@ -1802,7 +1941,9 @@ class Query(_message.Message):
     order_by: OrderBy
     max_total: int
     explain: bool
-    def __init__(self, image: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., targets: _Optional[_Iterable[_Union[WeightedTarget, _Mapping]]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., fields: _Optional[_Iterable[_Union[WeightedField, _Mapping]]] = ..., collapse_duplicates: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ..., diversity: _Optional[float] = ..., text_weight: _Optional[float] = ..., treat_as_unseen: bool = ..., parse_dates: bool = ..., keywords: _Optional[str] = ..., boosts: _Optional[_Iterable[_Union[Boost, _Mapping]]] = ..., include_total: bool = ..., facets: _Optional[_Iterable[_Union[Facet, _Mapping]]] = ..., order_by: _Optional[_Union[OrderBy, _Mapping]] = ..., max_total: _Optional[int] = ..., explain: bool = ...) -> None: ...
+    objects: ObjectQuery
+    moments: bool
+    def __init__(self, image: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., targets: _Optional[_Iterable[_Union[WeightedTarget, _Mapping]]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., fields: _Optional[_Iterable[_Union[WeightedField, _Mapping]]] = ..., collapse_duplicates: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ..., diversity: _Optional[float] = ..., text_weight: _Optional[float] = ..., treat_as_unseen: bool = ..., parse_dates: bool = ..., keywords: _Optional[str] = ..., boosts: _Optional[_Iterable[_Union[Boost, _Mapping]]] = ..., include_total: bool = ..., facets: _Optional[_Iterable[_Union[Facet, _Mapping]]] = ..., order_by: _Optional[_Union[OrderBy, _Mapping]] = ..., max_total: _Optional[int] = ..., explain: bool = ..., objects: _Optional[_Union[ObjectQuery, _Mapping]] = ..., moments: bool = ...) -> None: ...
 
 class OrderBy(_message.Message):
     __slots__ = ("attribute", "descending")
@@ -1811,6 +1952,32 @@ class OrderBy(_message.Message):
     attribute: str
     descending: bool
     def __init__(self, attribute: _Optional[str] = ..., descending: bool = ...) -> None: ...
+
+class ObjectQuery(_message.Message):
+    __slots__ = ("field", "labels", "min_score", "max_objects")
+    FIELD_FIELD_NUMBER: _ClassVar[int]
+    LABELS_FIELD_NUMBER: _ClassVar[int]
+    MIN_SCORE_FIELD_NUMBER: _ClassVar[int]
+    MAX_OBJECTS_FIELD_NUMBER: _ClassVar[int]
+    field: str
+    labels: _containers.RepeatedScalarFieldContainer[str]
+    min_score: float
+    max_objects: int
+    def __init__(self, field: _Optional[str] = ..., labels: _Optional[_Iterable[str]] = ..., min_score: _Optional[float] = ..., max_objects: _Optional[int] = ...) -> None: ...
+
+class ObjectHits(_message.Message):
+    __slots__ = ("label", "score", "box", "hits", "truncated")
+    LABEL_FIELD_NUMBER: _ClassVar[int]
+    SCORE_FIELD_NUMBER: _ClassVar[int]
+    BOX_FIELD_NUMBER: _ClassVar[int]
+    HITS_FIELD_NUMBER: _ClassVar[int]
+    TRUNCATED_FIELD_NUMBER: _ClassVar[int]
+    label: str
+    score: float
+    box: BoundingBox
+    hits: _containers.RepeatedCompositeFieldContainer[Hit]
+    truncated: bool
+    def __init__(self, label: _Optional[str] = ..., score: _Optional[float] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., truncated: bool = ...) -> None: ...
 
 class WeightedField(_message.Message):
     __slots__ = ("name", "weight")
@@ -1867,7 +2034,7 @@ class SearchRequest(_message.Message):
     def __init__(self, collection: _Optional[str] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., allow_partial: bool = ..., include_attributes: bool = ..., attribute_names: _Optional[_Iterable[str]] = ..., include_thumbnail: bool = ..., page_token: _Optional[str] = ...) -> None: ...
 
 class SearchResponse(_message.Message):
-    __slots__ = ("hits", "coverage", "timings", "unknown_words", "unknown_attributes", "fields", "missing_counts", "next_page_token", "truncated", "mistyped_attributes", "parsed_query", "total", "facets", "steps")
+    __slots__ = ("hits", "coverage", "timings", "unknown_words", "unknown_attributes", "fields", "missing_counts", "next_page_token", "truncated", "mistyped_attributes", "parsed_query", "total", "facets", "steps", "objects")
     class MissingCountsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1889,6 +2056,7 @@ class SearchResponse(_message.Message):
     TOTAL_FIELD_NUMBER: _ClassVar[int]
     FACETS_FIELD_NUMBER: _ClassVar[int]
     STEPS_FIELD_NUMBER: _ClassVar[int]
+    OBJECTS_FIELD_NUMBER: _ClassVar[int]
     hits: _containers.RepeatedCompositeFieldContainer[Hit]
     coverage: Coverage
     timings: SearchTimings
@@ -1903,7 +2071,8 @@ class SearchResponse(_message.Message):
     total: Total
     facets: _containers.RepeatedCompositeFieldContainer[FacetCounts]
     steps: _containers.RepeatedCompositeFieldContainer[SearchStep]
-    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., coverage: _Optional[_Union[Coverage, _Mapping]] = ..., timings: _Optional[_Union[SearchTimings, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., fields: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ..., next_page_token: _Optional[str] = ..., truncated: bool = ..., mistyped_attributes: _Optional[_Iterable[str]] = ..., parsed_query: _Optional[_Union[ParsedQuery, _Mapping]] = ..., total: _Optional[_Union[Total, _Mapping]] = ..., facets: _Optional[_Iterable[_Union[FacetCounts, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[SearchStep, _Mapping]]] = ...) -> None: ...
+    objects: _containers.RepeatedCompositeFieldContainer[ObjectHits]
+    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., coverage: _Optional[_Union[Coverage, _Mapping]] = ..., timings: _Optional[_Union[SearchTimings, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., fields: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ..., next_page_token: _Optional[str] = ..., truncated: bool = ..., mistyped_attributes: _Optional[_Iterable[str]] = ..., parsed_query: _Optional[_Union[ParsedQuery, _Mapping]] = ..., total: _Optional[_Union[Total, _Mapping]] = ..., facets: _Optional[_Iterable[_Union[FacetCounts, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[SearchStep, _Mapping]]] = ..., objects: _Optional[_Iterable[_Union[ObjectHits, _Mapping]]] = ...) -> None: ...
 
 class ParsedQuery(_message.Message):
     __slots__ = ("date", "filter", "text", "negated")
@@ -1918,7 +2087,7 @@ class ParsedQuery(_message.Message):
     def __init__(self, date: _Optional[str] = ..., filter: _Optional[str] = ..., text: _Optional[str] = ..., negated: _Optional[str] = ...) -> None: ...
 
 class Hit(_message.Message):
-    __slots__ = ("id", "score", "attributes", "relevance", "file_attributes", "fields", "box", "verified", "seed_id", "scores", "thumbnail", "matches", "explanation")
+    __slots__ = ("id", "score", "attributes", "relevance", "file_attributes", "fields", "box", "verified", "seed_id", "scores", "thumbnail", "matches", "explanation", "objects", "moment")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1960,6 +2129,8 @@ class Hit(_message.Message):
     THUMBNAIL_FIELD_NUMBER: _ClassVar[int]
     MATCHES_FIELD_NUMBER: _ClassVar[int]
     EXPLANATION_FIELD_NUMBER: _ClassVar[int]
+    OBJECTS_FIELD_NUMBER: _ClassVar[int]
+    MOMENT_FIELD_NUMBER: _ClassVar[int]
     id: str
     score: float
     attributes: _containers.MessageMap[str, AttributeValue]
@@ -1973,7 +2144,25 @@ class Hit(_message.Message):
     thumbnail: bytes
     matches: _containers.RepeatedCompositeFieldContainer[TextMatch]
     explanation: Explanation
-    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., verified: bool = ..., seed_id: _Optional[str] = ..., scores: _Optional[_Mapping[str, float]] = ..., thumbnail: _Optional[bytes] = ..., matches: _Optional[_Iterable[_Union[TextMatch, _Mapping]]] = ..., explanation: _Optional[_Union[Explanation, _Mapping]] = ...) -> None: ...
+    objects: _containers.RepeatedCompositeFieldContainer[DetectedObject]
+    moment: Moment
+    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., verified: bool = ..., seed_id: _Optional[str] = ..., scores: _Optional[_Mapping[str, float]] = ..., thumbnail: _Optional[bytes] = ..., matches: _Optional[_Iterable[_Union[TextMatch, _Mapping]]] = ..., explanation: _Optional[_Union[Explanation, _Mapping]] = ..., objects: _Optional[_Iterable[_Union[DetectedObject, _Mapping]]] = ..., moment: _Optional[_Union[Moment, _Mapping]] = ...) -> None: ...
+
+class Moment(_message.Message):
+    __slots__ = ("video", "start_second", "end_second", "best_second", "frame_count", "live")
+    VIDEO_FIELD_NUMBER: _ClassVar[int]
+    START_SECOND_FIELD_NUMBER: _ClassVar[int]
+    END_SECOND_FIELD_NUMBER: _ClassVar[int]
+    BEST_SECOND_FIELD_NUMBER: _ClassVar[int]
+    FRAME_COUNT_FIELD_NUMBER: _ClassVar[int]
+    LIVE_FIELD_NUMBER: _ClassVar[int]
+    video: str
+    start_second: float
+    end_second: float
+    best_second: float
+    frame_count: int
+    live: bool
+    def __init__(self, video: _Optional[str] = ..., start_second: _Optional[float] = ..., end_second: _Optional[float] = ..., best_second: _Optional[float] = ..., frame_count: _Optional[int] = ..., live: bool = ...) -> None: ...
 
 class TextMatch(_message.Message):
     __slots__ = ("attribute", "words", "kind")
@@ -2208,6 +2397,58 @@ class SetGroupCountResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class RecoverClusterRequest(_message.Message):
+    __slots__ = ("lost_node_ids", "recreate_lost_groups")
+    LOST_NODE_IDS_FIELD_NUMBER: _ClassVar[int]
+    RECREATE_LOST_GROUPS_FIELD_NUMBER: _ClassVar[int]
+    lost_node_ids: _containers.RepeatedScalarFieldContainer[int]
+    recreate_lost_groups: bool
+    def __init__(self, lost_node_ids: _Optional[_Iterable[int]] = ..., recreate_lost_groups: bool = ...) -> None: ...
+
+class RecoverClusterResponse(_message.Message):
+    __slots__ = ("state", "cluster_id", "surviving_nodes", "lost_nodes", "groups", "warnings")
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    SURVIVING_NODES_FIELD_NUMBER: _ClassVar[int]
+    LOST_NODES_FIELD_NUMBER: _ClassVar[int]
+    GROUPS_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    state: RecoveryState
+    cluster_id: str
+    surviving_nodes: _containers.RepeatedCompositeFieldContainer[RecoveryNode]
+    lost_nodes: _containers.RepeatedCompositeFieldContainer[RecoveryNode]
+    groups: _containers.RepeatedCompositeFieldContainer[GroupRecovery]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, state: _Optional[_Union[RecoveryState, str]] = ..., cluster_id: _Optional[str] = ..., surviving_nodes: _Optional[_Iterable[_Union[RecoveryNode, _Mapping]]] = ..., lost_nodes: _Optional[_Iterable[_Union[RecoveryNode, _Mapping]]] = ..., groups: _Optional[_Iterable[_Union[GroupRecovery, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class RecoveryNode(_message.Message):
+    __slots__ = ("node_id", "address", "zone")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    ZONE_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    address: str
+    zone: str
+    def __init__(self, node_id: _Optional[int] = ..., address: _Optional[str] = ..., zone: _Optional[str] = ...) -> None: ...
+
+class GroupRecovery(_message.Message):
+    __slots__ = ("group_id", "action", "voter_count", "surviving_voter_count", "node_id", "image_count", "unapplied_entry_count")
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    ACTION_FIELD_NUMBER: _ClassVar[int]
+    VOTER_COUNT_FIELD_NUMBER: _ClassVar[int]
+    SURVIVING_VOTER_COUNT_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    UNAPPLIED_ENTRY_COUNT_FIELD_NUMBER: _ClassVar[int]
+    group_id: int
+    action: RecoveryAction
+    voter_count: int
+    surviving_voter_count: int
+    node_id: int
+    image_count: int
+    unapplied_entry_count: int
+    def __init__(self, group_id: _Optional[int] = ..., action: _Optional[_Union[RecoveryAction, str]] = ..., voter_count: _Optional[int] = ..., surviving_voter_count: _Optional[int] = ..., node_id: _Optional[int] = ..., image_count: _Optional[int] = ..., unapplied_entry_count: _Optional[int] = ...) -> None: ...
+
 class ListMovesRequest(_message.Message):
     __slots__ = ("page_size", "page_token")
     PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
@@ -2277,7 +2518,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class GetClusterStatusResponse(_message.Message):
-    __slots__ = ("cluster_id", "epoch", "nodes", "groups", "vector_space", "version", "moves_paused", "target_group_count", "encoder_nodes")
+    __slots__ = ("cluster_id", "epoch", "nodes", "groups", "vector_space", "version", "moves_paused", "target_group_count", "encoder_nodes", "health")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
@@ -2287,6 +2528,7 @@ class GetClusterStatusResponse(_message.Message):
     MOVES_PAUSED_FIELD_NUMBER: _ClassVar[int]
     TARGET_GROUP_COUNT_FIELD_NUMBER: _ClassVar[int]
     ENCODER_NODES_FIELD_NUMBER: _ClassVar[int]
+    HEALTH_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     epoch: int
     nodes: _containers.RepeatedCompositeFieldContainer[NodeStatus]
@@ -2296,7 +2538,18 @@ class GetClusterStatusResponse(_message.Message):
     moves_paused: bool
     target_group_count: int
     encoder_nodes: _containers.RepeatedCompositeFieldContainer[EncoderNodeStatus]
-    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[NodeStatus, _Mapping]]] = ..., groups: _Optional[_Iterable[_Union[GroupStatus, _Mapping]]] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., version: _Optional[str] = ..., moves_paused: bool = ..., target_group_count: _Optional[int] = ..., encoder_nodes: _Optional[_Iterable[_Union[EncoderNodeStatus, _Mapping]]] = ...) -> None: ...
+    health: ClusterHealth
+    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[NodeStatus, _Mapping]]] = ..., groups: _Optional[_Iterable[_Union[GroupStatus, _Mapping]]] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., version: _Optional[str] = ..., moves_paused: bool = ..., target_group_count: _Optional[int] = ..., encoder_nodes: _Optional[_Iterable[_Union[EncoderNodeStatus, _Mapping]]] = ..., health: _Optional[_Union[ClusterHealth, _Mapping]] = ...) -> None: ...
+
+class ClusterHealth(_message.Message):
+    __slots__ = ("state", "problems", "warnings")
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    state: HealthState
+    problems: _containers.RepeatedScalarFieldContainer[str]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, state: _Optional[_Union[HealthState, str]] = ..., problems: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class EncoderNodeStatus(_message.Message):
     __slots__ = ("node_id", "name", "version", "models")
@@ -2369,20 +2622,22 @@ class EncoderStatus(_message.Message):
     def __init__(self, model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., device: _Optional[str] = ..., runtime: _Optional[str] = ..., images_encoded: _Optional[int] = ..., batches: _Optional[int] = ..., text_encoder: _Optional[str] = ...) -> None: ...
 
 class GroupStatus(_message.Message):
-    __slots__ = ("group_id", "leader_node_id", "term", "slot_count", "replicas", "sync_state")
+    __slots__ = ("group_id", "leader_node_id", "term", "slot_count", "replicas", "sync_state", "health")
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     LEADER_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
     SLOT_COUNT_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     SYNC_STATE_FIELD_NUMBER: _ClassVar[int]
+    HEALTH_FIELD_NUMBER: _ClassVar[int]
     group_id: int
     leader_node_id: int
     term: int
     slot_count: int
     replicas: _containers.RepeatedCompositeFieldContainer[ReplicaStatus]
     sync_state: SyncState
-    def __init__(self, group_id: _Optional[int] = ..., leader_node_id: _Optional[int] = ..., term: _Optional[int] = ..., slot_count: _Optional[int] = ..., replicas: _Optional[_Iterable[_Union[ReplicaStatus, _Mapping]]] = ..., sync_state: _Optional[_Union[SyncState, str]] = ...) -> None: ...
+    health: HealthState
+    def __init__(self, group_id: _Optional[int] = ..., leader_node_id: _Optional[int] = ..., term: _Optional[int] = ..., slot_count: _Optional[int] = ..., replicas: _Optional[_Iterable[_Union[ReplicaStatus, _Mapping]]] = ..., sync_state: _Optional[_Union[SyncState, str]] = ..., health: _Optional[_Union[HealthState, str]] = ...) -> None: ...
 
 class ReplicaStatus(_message.Message):
     __slots__ = ("node_id", "reachable", "role", "last_log_index", "committed_index", "applied_index", "image_count", "digest", "graph_count", "unindexed_count", "tombstone_count", "checkpoint_index", "received_count", "thumbnail_bytes")
@@ -2796,7 +3051,7 @@ class DuplicatesOfImage(_message.Message):
     def __init__(self, id: _Optional[str] = ..., duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ..., incomplete: bool = ...) -> None: ...
 
 class Subscription(_message.Message):
-    __slots__ = ("name", "text", "image_id", "field", "min_score", "filter", "retention", "create_time")
+    __slots__ = ("name", "text", "image_id", "field", "min_score", "filter", "retention", "create_time", "appearance_gap")
     NAME_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -2805,6 +3060,7 @@ class Subscription(_message.Message):
     FILTER_FIELD_NUMBER: _ClassVar[int]
     RETENTION_FIELD_NUMBER: _ClassVar[int]
     CREATE_TIME_FIELD_NUMBER: _ClassVar[int]
+    APPEARANCE_GAP_FIELD_NUMBER: _ClassVar[int]
     name: str
     text: str
     image_id: str
@@ -2813,7 +3069,8 @@ class Subscription(_message.Message):
     filter: Filter
     retention: _duration_pb2.Duration
     create_time: _timestamp_pb2.Timestamp
-    def __init__(self, name: _Optional[str] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., field: _Optional[str] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+    appearance_gap: _duration_pb2.Duration
+    def __init__(self, name: _Optional[str] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., field: _Optional[str] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., appearance_gap: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class Event(_message.Message):
     __slots__ = ("image_id", "score", "box", "time", "cursor", "relevance", "attributes", "image_deleted")
@@ -2843,7 +3100,7 @@ class Event(_message.Message):
     def __init__(self, image_id: _Optional[str] = ..., score: _Optional[float] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., cursor: _Optional[str] = ..., relevance: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., image_deleted: bool = ...) -> None: ...
 
 class CreateSubscriptionRequest(_message.Message):
-    __slots__ = ("collection", "subscription", "image", "text", "image_id", "embedding", "box", "field", "filter", "min_score", "min_relevance", "retention", "request_id")
+    __slots__ = ("collection", "subscription", "image", "text", "image_id", "embedding", "box", "field", "filter", "min_score", "min_relevance", "retention", "request_id", "appearance_gap")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     IMAGE_FIELD_NUMBER: _ClassVar[int]
@@ -2857,6 +3114,7 @@ class CreateSubscriptionRequest(_message.Message):
     MIN_RELEVANCE_FIELD_NUMBER: _ClassVar[int]
     RETENTION_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    APPEARANCE_GAP_FIELD_NUMBER: _ClassVar[int]
     collection: str
     subscription: str
     image: bytes
@@ -2870,7 +3128,8 @@ class CreateSubscriptionRequest(_message.Message):
     min_relevance: float
     retention: _duration_pb2.Duration
     request_id: str
-    def __init__(self, collection: _Optional[str] = ..., subscription: _Optional[str] = ..., image: _Optional[bytes] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., field: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., min_score: _Optional[float] = ..., min_relevance: _Optional[float] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., request_id: _Optional[str] = ...) -> None: ...
+    appearance_gap: _duration_pb2.Duration
+    def __init__(self, collection: _Optional[str] = ..., subscription: _Optional[str] = ..., image: _Optional[bytes] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., field: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., min_score: _Optional[float] = ..., min_relevance: _Optional[float] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., request_id: _Optional[str] = ..., appearance_gap: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class CreateSubscriptionResponse(_message.Message):
     __slots__ = ("subscription",)
@@ -2927,14 +3186,16 @@ class ListEventsRequest(_message.Message):
     def __init__(self, collection: _Optional[str] = ..., subscription: _Optional[str] = ..., cursor: _Optional[str] = ..., only_new: bool = ..., page_size: _Optional[int] = ..., wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., include_attributes: bool = ...) -> None: ...
 
 class ListEventsResponse(_message.Message):
-    __slots__ = ("events", "cursor", "missed")
+    __slots__ = ("events", "cursor", "missed", "has_more")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
     MISSED_FIELD_NUMBER: _ClassVar[int]
+    HAS_MORE_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[Event]
     cursor: str
     missed: bool
-    def __init__(self, events: _Optional[_Iterable[_Union[Event, _Mapping]]] = ..., cursor: _Optional[str] = ..., missed: bool = ...) -> None: ...
+    has_more: bool
+    def __init__(self, events: _Optional[_Iterable[_Union[Event, _Mapping]]] = ..., cursor: _Optional[str] = ..., missed: bool = ..., has_more: bool = ...) -> None: ...
 
 class FollowEventsRequest(_message.Message):
     __slots__ = ("collection", "subscription", "cursor", "only_new", "include_attributes")
