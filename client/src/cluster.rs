@@ -5,7 +5,8 @@
 
 use omma_proto::v1::{
     DrainNodeRequest, GetClusterStatusRequest, GetClusterStatusResponse, ListMovesRequest, Move, PauseMovesRequest,
-    RemoveNodeRequest, ResumeMovesRequest, SetGroupCountRequest, SlotMove, UndrainNodeRequest,
+    RecoverClusterRequest, RecoverClusterResponse, RemoveNodeRequest, ResumeMovesRequest, SetGroupCountRequest,
+    SlotMove, UndrainNodeRequest,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -97,6 +98,17 @@ impl Omma {
         };
         let send = |request| async move { self.cluster_service().set_group_count(request).await };
         self.call("SetGroupCount", request, send).await.map(drop)
+    }
+
+    /// Forms new quorums from the surviving replicas, after a group has permanently lost most of its nodes.
+    /// Acknowledged writes may be missing afterward. The default request is a dry run, which reports what survives.
+    ///
+    /// # Errors
+    /// Fails with `InvalidArgument` if `lost_node_ids` does not match the unreachable nodes, or if a group has no
+    /// surviving replica and `recreate_lost_groups` is not set. After any other error, repeat the request.
+    pub async fn recover_cluster(&self, request: RecoverClusterRequest) -> Result<RecoverClusterResponse, ClientError> {
+        let send = |request| async move { self.cluster_service().recover_cluster(request).await };
+        self.call("RecoverCluster", request, send).await
     }
 
     /// Returns the slot moves that are in progress.

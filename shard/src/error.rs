@@ -61,6 +61,16 @@ pub enum NodeError {
         /// Why the node could not confirm that its peers have a copy of the data.
         risk: String,
     },
+    /// A recovery from quorum loss has declared this node lost.
+    #[error(
+        "this node is fenced off, because `omma cluster recover` has declared it lost. Its data in {folder} has been \
+         kept, and may contain writes that the cluster lacks. To let the node join as a new one, move the folder away \
+         (mv {folder} {folder}.fenced) and start it again"
+    )]
+    Fenced {
+        /// The data folder.
+        folder: PathBuf,
+    },
     /// A replica's log or state can no longer be written or read. Acknowledged writes are on disk.
     #[error("a replica has failed ({0}): check the disk, then start the node again")]
     Failed(GroupError),

@@ -96,6 +96,7 @@ pub async fn run(listener: TcpListener, config: ShardConfig, shutdown: Shutdown)
     let (server_result, failure) = tokio::select! {
         result = &mut server => (Some(result), None),
         () = shutdown.wait() => (None, None),
+        error = cluster::fence::wait_until_fenced(&node.cluster) => (None, Some(error)),
         error = node.wait_for_failure() => {
             tracing::error!(%error, "the node stops");
             (None, Some(error))

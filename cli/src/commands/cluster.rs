@@ -3,6 +3,8 @@
 //! Image IDs are hashed into 4,096 slots, and each slot belongs to one shard group (a Raft group). Rebalancing moves
 //! replicas between nodes, and slots between shard groups.
 
+mod recover;
+
 use std::time::Duration;
 
 use clap::Subcommand;
@@ -38,7 +40,7 @@ pub(crate) enum ClusterCommand {
         /// ID or address of the node.
         node: String,
     },
-    /// Permanently remove a drained node from the cluster
+    /// Permanently remove a node that is drained, or that is unreachable and has no replicas
     Remove {
         /// ID or address of the node.
         node: String,
@@ -59,6 +61,11 @@ pub(crate) enum ClusterCommand {
     Resume,
     /// Show the replica moves and slot moves that are in progress
     Moves,
+    /// Restore service after a majority of nodes is permanently lost
+    ///
+    /// Without --lost-nodes, this is a dry run that shows what survives. With it, the surviving replicas form new
+    /// quorums. Acknowledged writes may be missing afterward, and the lost nodes can never rejoin with their data.
+    Recover(recover::RecoverArgs),
 }
 
 pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliError> {
@@ -83,6 +90,7 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
             )
         }
         ClusterCommand::Remove { node } => {
+            drain_if_dead_and_empty(&omma, &node).await?;
             let id = omma.remove_node(&node).await?;
             let text = || format!("{node} was removed from the cluster.");
             output.print_result(|| json!({ "node_id": id.to_string(), "removed": true }), text)
@@ -104,6 +112,7 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
             };
             output.print_result(|| json!({ "groups": groups, "done": !no_wait }), text)
         }
+        ClusterCommand::Recover(args) => recover::run(context, &omma, args).await,
         ClusterCommand::Pause => {
             omma.pause_moves().await?;
             output.print_result(
@@ -130,6 +139,22 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
             output.print_result(render_json, render_text)
         }
     }
+}
+
+/// Drains an unreachable node whose replicas have already been rebuilt elsewhere. This moves no images, but ensures that
+/// the node no longer votes in the metadata group.
+async fn drain_if_dead_and_empty(omma: &Omma, name: &str) -> Result<(), CliError> {
+    let status = omma.status().await?;
+    let is_dead_and_empty = status
+        .nodes
+        .iter()
+        .filter(|node| node.address == name || node.node_id.to_string() == name)
+        .any(|node| node.state() == NodeState::Active && !node.reachable && node.replica_count == 0);
+    if is_dead_and_empty {
+        let id = omma.drain_node(name).await?;
+        poll_until_done(|| drain_progress(omma, id)).await?;
+    }
+    Ok(())
 }
 
 fn node_json(id: u64, state: NodeState) -> Value {

@@ -19,6 +19,7 @@ use super::files::{PeerConfigs, PeerTls, ServerTrust};
 use super::plaintext::PlaintextPolicy;
 use super::reloadable::Reloadable;
 use super::{SecurityError, alpn};
+use crate::generation::Generation;
 
 /// An address that cannot be used for a connection.
 #[derive(Debug, thiserror::Error)]
@@ -60,7 +61,10 @@ impl From<DialError> for std::io::Error {
 /// public API. Clones share the certificates, which are reloaded when their files change. Reloaded certificates apply
 /// only to new connections.
 #[derive(Debug, Clone)]
-pub struct Dialer(DialMode);
+pub struct Dialer {
+    mode: DialMode,
+    generation: Generation,
+}
 
 #[derive(Debug, Clone)]
 enum DialMode {
@@ -76,6 +80,18 @@ impl Default for Dialer {
 }
 
 impl Dialer {
+    fn new(mode: DialMode) -> Self {
+        Self {
+            mode,
+            generation: Generation::default(),
+        }
+    }
+
+    /// Returns the cluster generation that requests to shard nodes must carry. Clones of the dialer share it.
+    pub fn generation(&self) -> &Generation {
+        &self.generation
+    }
+
     /// Creates a lazily connected HTTP/2 channel to the shard node at `address`. Keepalive pings detect an unresponsive
     /// node within 2 seconds plus `ping_timeout`.
     ///
@@ -97,7 +113,7 @@ impl Dialer {
 
     /// Creates a dialer that connects without TLS, to the addresses that `plaintext` allows.
     pub fn plain(plaintext: PlaintextPolicy) -> Self {
-        Self(DialMode::Plain(plaintext))
+        Self::new(DialMode::Plain(plaintext))
     }
 
     /// Creates a dialer with which coordinators and shard nodes connect to shard nodes over mutual TLS.
@@ -105,7 +121,7 @@ impl Dialer {
     /// # Errors
     /// Fails if the files are unreadable or invalid.
     pub fn peer(files: &PeerTls) -> Result<Self, SecurityError> {
-        Ok(Self(DialMode::Peer(files.watch()?)))
+        Ok(Self::new(DialMode::Peer(files.watch()?)))
     }
 
     /// Creates a dialer with which clients connect to coordinators over TLS.
@@ -113,7 +129,7 @@ impl Dialer {
     /// # Errors
     /// Fails if the certificate authorities cannot be read.
     pub fn client(trust: &ServerTrust) -> Result<Self, SecurityError> {
-        Ok(Self(DialMode::Client(trust.watch(alpn())?)))
+        Ok(Self::new(DialMode::Client(trust.watch(alpn())?)))
     }
 
     /// Creates an endpoint for `address` (`host:port`). It must be connected with this dialer as its connector.
@@ -127,7 +143,7 @@ impl Dialer {
         };
         // The dialer handles TLS, so the endpoint's scheme is `http`. The origin tells the server the real scheme.
         let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|e| invalid(e.to_string()))?;
-        if matches!(self.0, DialMode::Plain(_)) {
+        if matches!(self.mode, DialMode::Plain(_)) {
             return Ok(endpoint);
         }
         let origin = format!("https://{address}")
@@ -137,7 +153,7 @@ impl Dialer {
     }
 
     fn tls_config(&self) -> Option<Arc<ClientConfig>> {
-        match &self.0 {
+        match &self.mode {
             DialMode::Plain(_) => None,
             DialMode::Peer(configs) => Some(configs.get().client.clone()),
             DialMode::Client(config) => Some(config.get()),
@@ -155,7 +171,7 @@ impl Dialer {
         let tls = self.tls_config();
         let port = uri.port_u16().unwrap_or(if tls.is_some() { 443 } else { 80 });
 
-        let check_plaintext = |ip: IpAddr| match self.0 {
+        let check_plaintext = |ip: IpAddr| match self.mode {
             DialMode::Plain(plaintext) if !plaintext.allows(ip) => {
                 let text = format!("{ip} is not on loopback, and this connection would be plaintext");
                 Err(std::io::Error::new(std::io::ErrorKind::PermissionDenied, text))

@@ -4,15 +4,18 @@
 //! The cluster map is a snapshot of the cluster metadata: the nodes, the Raft groups and the collections. Polls also
 //! return the score calibration of each model, which converts its raw similarity scores to relevances from 0 to 1.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
+use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_common::generation::{generation_of, have_same_origin};
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::models::strip_uncropped_suffix;
 use omma_common::retry::Backoff;
@@ -257,18 +260,52 @@ impl ClusterCache {
     }
 
     async fn poll_all(&self) {
-        let map = self.cached_map();
-        let addresses = map
-            .iter()
-            .flat_map(|map| map.nodes.values())
-            .map(|node| node.address.as_str());
+        let Some(map) = self.cached_map() else {
+            return self.discover().await;
+        };
+        let addresses = map.nodes.values().map(|node| node.address.as_str());
         if self.poll_nodes(addresses.collect()).await {
             return;
         }
-        // There is no map yet, or all addresses in it are outdated.
+        // All addresses in the map are outdated.
         if !self.poll_nodes(self.seeds.iter().map(String::as_str).collect()).await {
             tracing::debug!(seeds = ?self.seeds, "no shard node responded");
         }
+    }
+
+    /// Fetches the first map. The fastest response could come from a node that a recovery from quorum loss has fenced
+    /// off, so this waits for the seeds and for the nodes that they know, and prefers the latest generation.
+    async fn discover(&self) {
+        let mut responses = self.fetch_maps(self.seeds.iter().cloned().collect()).await;
+        let mut addresses = BTreeSet::new();
+        for metadata in responses.iter().filter_map(|response| response.metadata.as_ref()) {
+            addresses.extend(metadata.nodes.iter().map(|node| node.address.clone()));
+        }
+        addresses.retain(|address| !self.seeds.contains(address));
+        responses.extend(self.fetch_maps(addresses).await);
+
+        responses.sort_by_key(|response| {
+            Reverse(
+                response
+                    .metadata
+                    .as_ref()
+                    .map(|metadata| generation_of(&metadata.cluster_id)),
+            )
+        });
+        for response in responses {
+            self.apply_metadata(response);
+        }
+    }
+
+    /// Returns the responses of the nodes at `addresses` that respond within [`POLL_TIMEOUT`].
+    async fn fetch_maps(&self, addresses: BTreeSet<String>) -> Vec<GetMetadataResponse> {
+        let deadline = Deadline::after(POLL_TIMEOUT);
+        let fetch = |address: String| async move {
+            let client = self.nodes.get(&address).ok()?;
+            client.send(deadline, GetMetadataRequest::default()).await.ok()
+        };
+        let responses = join_all(addresses.into_iter().map(fetch)).await;
+        responses.into_iter().flatten().collect()
     }
 
     /// Polls the nodes at `addresses`, and returns whether any node of this cluster responded.
@@ -278,12 +315,17 @@ impl ClusterCache {
         let poll_node = |client: Arc<NodeClient>| async move { client.send(deadline, self.metadata_request()).await };
         let mut responses: FuturesUnordered<_> = clients.map(poll_node).collect();
 
+        let generation = self.nodes.generation().get();
         let mut wait_until = deadline;
         let mut has_response = false;
         while let Ok(Some(response)) = tokio::time::timeout_at(wait_until.instant(), responses.next()).await {
             if let Ok(response) = response {
                 has_response |= self.apply_metadata(response);
                 wait_until = wait_until.capped_at(POLL_GRACE_PERIOD);
+            }
+            // The remaining responses may name leaders of the previous generation, possibly with higher terms.
+            if self.nodes.generation().get() != generation {
+                break;
             }
         }
         has_response
@@ -320,7 +362,7 @@ impl ClusterCache {
         let is_newer = self.map.send_if_modified(|cached_map| {
             if cached_map
                 .as_ref()
-                .is_some_and(|cached_map| cached_map.version >= map.version || cached_map.cluster_id != map.cluster_id)
+                .is_some_and(|cached_map| !supersedes(&map, cached_map))
             {
                 return false;
             }
@@ -329,6 +371,7 @@ impl ClusterCache {
                 let groups = map.groups.len();
                 tracing::info!(cluster = map.cluster_id, nodes, groups, "found the cluster");
             }
+            self.nodes.generation().set(generation_of(&map.cluster_id));
             *cached_map = Some(Arc::clone(&map));
             true
         });
@@ -354,6 +397,8 @@ impl ClusterCache {
 
     /// Returns whether to accept a response, based on its cluster ID. A different cluster is only accepted if the
     /// cached one has been unreachable for [`DISCONNECT_TIMEOUT`], in which case the cache is cleared.
+    ///
+    /// A recovery from quorum loss also changes the ID. A later generation is accepted at once, and an earlier one never.
     fn accept_cluster(&self, response: &GetMetadataResponse) -> bool {
         let Some(metadata) = &response.metadata else {
             return true;
@@ -364,11 +409,16 @@ impl ClusterCache {
         else {
             return true;
         };
-        if metadata.cluster_id.is_empty()
-            || self
-                .time_since_last_contact()
-                .is_some_and(|age| age <= DISCONNECT_TIMEOUT)
-        {
+        let is_same_origin = have_same_origin(&metadata.cluster_id, &cached_map.cluster_id);
+        let replaces_cached_cluster = if is_same_origin {
+            generation_of(&metadata.cluster_id) > generation_of(&cached_map.cluster_id)
+        } else {
+            !metadata.cluster_id.is_empty()
+                && self
+                    .time_since_last_contact()
+                    .is_none_or(|age| age > DISCONNECT_TIMEOUT)
+        };
+        if !replaces_cached_cluster {
             return false;
         }
 
@@ -378,10 +428,18 @@ impl ClusterCache {
             "the shard nodes now belong to a different cluster"
         );
         self.leaders.send_replace(Leaders::default());
-        self.map.send_replace(None);
-        self.traits.lock().clear();
+        if !is_same_origin {
+            self.map.send_replace(None);
+            self.traits.lock().clear();
+        }
         true
     }
+}
+
+/// Returns whether `map` is a newer map of the same cluster as `other`.
+fn supersedes(map: &ClusterMap, other: &ClusterMap) -> bool {
+    let order = |map: &ClusterMap| (generation_of(&map.cluster_id), map.version);
+    have_same_origin(&map.cluster_id, &other.cluster_id) && order(map) > order(other)
 }
 
 fn disconnected_reason(has_map: bool, time_since_last_contact: Option<Duration>) -> Option<String> {

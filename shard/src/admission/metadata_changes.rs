@@ -30,8 +30,9 @@ impl Admission {
         is_dry_run: bool,
         deadline: Deadline,
     ) -> Result<MetadataOutcome, ApiError> {
-        let replica = &self.cluster.replicas.metadata;
+        let replica = self.cluster.replicas.metadata();
         replica.check_leader()?;
+        self.cluster.check_not_recovering()?;
 
         let permit = deadline
             .run(

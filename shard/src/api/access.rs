@@ -1,8 +1,10 @@
 //! Authorizes the RPCs on a shard node's port by the role in the peer's certificate. Unlisted RPCs are denied.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 
 use omma_common::error::{ApiError, Reason};
+use omma_common::generation::GENERATION_HEADER;
 use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::serve::ConnectInfo;
 use omma_common::tls::PeerRole::{self, Coordinator, Encoder, Shard};
@@ -10,6 +12,8 @@ use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::service::Routes;
 use tower::ServiceExt;
+
+use crate::cluster::Cluster;
 
 /// Rate-limits the log messages about rejected requests.
 static REJECTION_LOG_LIMIT: LogLimit = LogLimit::new();
@@ -41,6 +45,16 @@ const ACCESS_RULES: &[(&str, &[PeerRole], &[&str])] = &[
         "omma.internal.v1.PlacementService",
         SHARDS,
         &["ExportEvents", "ImportEvents"],
+    ),
+    (
+        "omma.internal.v1.RecoveryService",
+        SHARDS,
+        &["InspectNode", "RaiseFence", "ForceQuorum", "ResetGroupSlots"],
+    ),
+    (
+        "omma.internal.v1.RecoveryService",
+        SHARDS_AND_COORDINATORS,
+        &["RunRecovery"],
     ),
     ("omma.internal.v1.MetadataService", SHARDS, &["Discover", "Join"]),
     (
@@ -117,9 +131,20 @@ fn is_allowed(role: PeerRole, path: &str) -> bool {
         .any(|(name, roles, methods)| *name == service && roles.contains(&role) && methods.contains(&method))
 }
 
-/// Serves a request if the peer's certificate allows it. A plaintext port has no certificates to check.
+/// Whether `path` is served regardless of the sender's cluster generation. These RPCs are how servers learn of a new
+/// generation, and how an unfinished recovery is completed.
+fn is_open_to_all_generations(path: &str) -> bool {
+    match path {
+        "/omma.internal.v1.MetadataService/Discover" | "/omma.internal.v1.MetadataService/GetMetadata" => true,
+        _ => path.starts_with("/omma.internal.v1.RecoveryService/"),
+    }
+}
+
+/// Serves a request if the peer's certificate allows it, and the peer belongs to this node's cluster generation. A
+/// plaintext port has no certificates to check.
 pub(super) async fn authorize_and_serve(
     routes: Routes,
+    cluster: Arc<Cluster>,
     request: Request<Body>,
     check_certificates: bool,
 ) -> Result<Response<Body>, Infallible> {
@@ -127,6 +152,12 @@ pub(super) async fn authorize_and_serve(
     let info = request.extensions().get::<ConnectInfo>();
     let role = info.and_then(|info| info.peer_role);
     if !check_certificates || role.is_some_and(|role| is_allowed(role, path)) {
+        let generation = request.headers().get(GENERATION_HEADER);
+        if !is_open_to_all_generations(path)
+            && let Err(error) = cluster.check_generation(generation.map(|value| value.as_bytes()))
+        {
+            return Ok(error.to_status().into_http());
+        }
         return routes.oneshot(request).await;
     }
 
@@ -197,7 +228,9 @@ mod tests {
             let is_node_service = ["RaftService", "PlacementService", "OffloadService"]
                 .iter()
                 .any(|name| service.ends_with(name));
-            let is_for_nodes_only = is_node_service || ["Discover", "Join", "ReadModelFile"].contains(&method.as_str());
+            let is_recovery_step = service.ends_with("RecoveryService") && method != "RunRecovery";
+            let is_for_nodes_only =
+                is_node_service || is_recovery_step || ["Discover", "Join", "ReadModelFile"].contains(&method.as_str());
             assert_eq!(
                 is_allowed(Coordinator, &format!("/{service}/{method}")),
                 !is_for_nodes_only,

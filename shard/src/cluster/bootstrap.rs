@@ -8,11 +8,12 @@
 //! leader is the *metadata leader*. A *feature level* is a version number for the behavior of metadata commands. The
 //! cluster raises its level only when all nodes support the new one, which makes rolling upgrades safe.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
 use omma_common::error::{Reason, reason_of};
+use omma_common::generation::with_generation;
 use omma_common::ids::NodeId;
 use omma_common::models::name_in_cluster;
 use omma_common::retry::Backoff;
@@ -80,15 +81,21 @@ async fn try_join_or_form(cluster: &Cluster) -> Result<(), String> {
 
     if cluster
         .replicas
-        .metadata
+        .metadata()
         .is_initialized()
         .await
         .map_err(|error| error.to_string())?
     {
-        return match cluster.replicas.metadata.status().role {
+        return match cluster.replicas.metadata().status().role {
             Role::Leader => form_cluster(cluster, &discovered_nodes).await,
             _ => Err("waiting for the metadata group's leader".to_owned()),
         };
+    }
+
+    // An empty node enters the latest generation, so that it does not join nodes that a recovery has fenced off.
+    let fences = discovered_nodes.values().filter_map(|peer| peer.fence.clone());
+    if let Some(fence) = fences.max_by_key(|fence| fence.generation) {
+        cluster.fence.raise(fence).await.map_err(|error| error.message)?;
     }
 
     if let Some(peer) = discovered_nodes
@@ -121,7 +128,7 @@ async fn try_join_or_form(cluster: &Cluster) -> Result<(), String> {
                 .map(|node| (node.node_id, node.address.clone()));
             cluster
                 .replicas
-                .metadata
+                .metadata()
                 .initialize(&members.collect::<Vec<_>>())
                 .await
                 .map_err(|error| error.to_string())
@@ -137,7 +144,7 @@ async fn form_cluster(cluster: &Cluster, discovered_nodes: &BTreeMap<NodeId, Dis
 
     let (nodes, groups) = initial_cluster_map(cluster, discovered_nodes)?;
     let form = FormCluster {
-        cluster_id: uuid::Uuid::new_v4().to_string(),
+        cluster_id: with_generation(&uuid::Uuid::new_v4().to_string(), cluster.dialer.generation().get()),
         nodes,
         groups,
         encoder_space: Some(cluster.default_vector_space()),
@@ -191,7 +198,7 @@ async fn request_join(cluster: &Cluster) -> Result<(), String> {
     };
 
     let known_addresses = metadata.nodes.iter().map(|node| node.address.clone());
-    let mut last_error = "no peers".to_owned();
+    let mut errors = BTreeSet::new();
     for address in cluster.config.peers.iter().cloned().chain(known_addresses) {
         match peers::join(&cluster.dialer, &address, request.clone()).await {
             Ok(_) => return Ok(()),
@@ -204,10 +211,17 @@ async fn request_join(cluster: &Cluster) -> Result<(), String> {
             {
                 return Err(status.message().to_owned());
             }
-            Err(status) => last_error = format!("{address}: {}", status.message()),
+            Err(status) => {
+                errors.insert(format!("{address}: {}", status.message()));
+            }
         }
     }
-    Err(last_error)
+
+    let errors: Vec<String> = errors.into_iter().collect();
+    Err(format!(
+        "no metadata leader has accepted this node; if most nodes are permanently lost, run `omma cluster recover` ({})",
+        errors.join("; ")
+    ))
 }
 
 /// Registers this node's address with the cluster: at startup, whenever the cluster map has a different address, and
@@ -225,7 +239,7 @@ pub(crate) async fn keep_registered(cluster: &Cluster) {
         if let Some(problem) = cluster.model_mismatch() {
             // The cluster would reject the request. The replicas keep running, so that they can vote and be backed up.
             tracing::error!(%problem, "this node cannot encode images, and does not become ready");
-        } else if !is_registered || !is_in_map || cluster.replicas.metadata.status().leader.is_none() {
+        } else if !is_registered || !is_in_map || cluster.replicas.metadata().status().leader.is_none() {
             match request_join(cluster).await {
                 Ok(()) => is_registered = true,
                 Err(reason) => {

@@ -30,7 +30,8 @@ impl Cluster {
     /// Returns the state of this node and its replicas, for the placement planner.
     pub(crate) async fn observe(&self) -> ObserveNodeResponse {
         let shard_replicas = self.replicas.shard_replicas();
-        let reports = std::iter::once(&self.replicas.metadata)
+        let metadata_replica = self.replicas.metadata();
+        let reports = std::iter::once(&metadata_replica)
             .chain(shard_replicas.iter().map(|replica| &replica.raft))
             .map(observe_replica);
         let mut replicas = join_all(reports).await;
@@ -124,7 +125,7 @@ fn all_applied(reports: &BTreeMap<NodeId, ObserveNodeResponse>, group: GroupId, 
 }
 
 /// Returns a replica's Raft state. For shard groups, the caller adds the statistics of the images.
-async fn observe_replica(replica: &Replica) -> ObservedReplica {
+pub(super) async fn observe_replica(replica: &Replica) -> ObservedReplica {
     let has_confirmed_leadership = replica.status().role == Role::Leader
         && replica
             .read_barrier(Barrier::Linearizable, Deadline::after(LEASE_CHECK_TIMEOUT))

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use omma_common::deadline::Deadline;
+use omma_common::generation::Generation;
 use omma_common::ids::NodeId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::tls::Dialer;
@@ -13,6 +14,7 @@ use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
 use omma_proto::internal::v1::*;
 use parking_lot::Mutex;
 use tonic::Status;
+use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 
 /// The timeout of an RPC. All of these RPCs are small, so a peer that takes longer is considered unreachable.
@@ -20,15 +22,19 @@ const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 /// A pooled connection is closed if a ping gets no response within this time.
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
 
-async fn connect(dialer: &Dialer, address: &str) -> Result<Channel, Status> {
+/// A connection whose requests carry this node's cluster generation.
+pub(super) type PeerChannel = InterceptedService<Channel, Generation>;
+
+pub(super) async fn connect(dialer: &Dialer, address: &str) -> Result<PeerChannel, Status> {
     let endpoint = dialer
         .endpoint(address)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     let channel = endpoint
         .connect_timeout(RPC_TIMEOUT)
         .connect_with_connector(dialer.clone())
-        .await;
-    channel.map_err(|error| Status::unavailable(format!("cannot reach {address}: {}", format_error_chain(&error))))
+        .await
+        .map_err(|error| Status::unavailable(format!("cannot reach {address}: {}", format_error_chain(&error))))?;
+    Ok(InterceptedService::new(channel, dialer.generation().clone()))
 }
 
 /// Formats an error with its chain of causes. "transport error" alone could mean a wrong certificate or a stopped node.
@@ -63,7 +69,7 @@ define_rpcs! {
 pub(super) async fn placement_client(
     dialer: &Dialer,
     address: &str,
-) -> Result<PlacementServiceClient<Channel>, Status> {
+) -> Result<PlacementServiceClient<PeerChannel>, Status> {
     let client = PlacementServiceClient::new(connect(dialer, address).await?);
     Ok(client
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
@@ -110,7 +116,7 @@ impl Connections {
 /// Each node is dialed only once per round, because a connection costs far more than a request, and each attempt to
 /// reach an unreachable node takes a full timeout.
 #[derive(Default)]
-pub(crate) struct DigestClients(BTreeMap<String, Option<ShardServiceClient<Channel>>>);
+pub(crate) struct DigestClients(BTreeMap<String, Option<ShardServiceClient<PeerChannel>>>);
 
 impl DigestClients {
     /// Returns the digests of a replica on the node at `address`, or `None` if the request fails.

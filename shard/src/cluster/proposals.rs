@@ -15,10 +15,12 @@ use crate::group::{AppliedProposal, Barrier, Role};
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Cluster {
-    /// Returns whether this node leads the metadata group, as confirmed by a linearizable read barrier.
+    /// Returns whether this node leads the metadata group, as confirmed by a linearizable read barrier. Returns
+    /// `false` during a recovery from quorum loss, when the cluster map may be wrong and must not be acted on.
     pub(super) async fn is_metadata_leader(&self) -> bool {
-        let replica = &self.replicas.metadata;
+        let replica = self.replicas.metadata();
         replica.status().role == Role::Leader
+            && !self.is_recovering()
             && replica
                 .read_barrier(Barrier::Linearizable, Deadline::after(PROPOSAL_TIMEOUT))
                 .await
@@ -31,9 +33,14 @@ impl Cluster {
         command: MetadataCommand,
         deadline: Deadline,
     ) -> Result<MetadataOutcome, ApiError> {
+        match &command.command {
+            Some(Command::CompleteRecovery(recovery)) => self.check_in_recovery(recovery.generation)?,
+            _ => self.check_not_recovering()?,
+        }
+
         let proposal = self
             .replicas
-            .metadata
+            .metadata()
             .propose(command.encode_to_vec().into(), deadline)
             .await?;
         decode_metadata_outcome(proposal)

@@ -53,9 +53,11 @@ pub(crate) async fn run(cluster: &Cluster) {
             ensure_running(cluster, &metadata, group, first_seen_at)
         });
         let starts: Vec<_> = starts.collect();
+        let start_guard = cluster.replicas.start_lock.lock().await;
         stream::iter(starts)
             .for_each_concurrent(max_concurrent_starts(), |start| start)
             .await;
+        drop(start_guard);
 
         remove_unassigned_replicas(cluster, &metadata).await;
         let _ = tokio::time::timeout(RETRY_INTERVAL, changes.changed()).await;
@@ -149,6 +151,8 @@ async fn discard_damaged_replicas(cluster: &Cluster, metadata: &Metadata) {
 async fn remove_unassigned_replicas(cluster: &Cluster, metadata: &Metadata) {
     let replicas = &cluster.replicas;
     for group_id in replicas.storage.inventory.groups() {
+        // Even the dry run of a recovery starts unassigned replicas, which must not happen during their removal.
+        let _start_guard = replicas.start_lock.lock().await;
         let group = metadata.groups.iter().find(|group| group.group_id == group_id);
         match group {
             // A group that was retired by resharding needs no replicas, regardless of its last membership.

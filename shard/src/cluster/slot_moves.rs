@@ -26,8 +26,8 @@ use omma_proto::internal::v1::{
 };
 use tokio::time::Instant;
 use tonic::Status;
-use tonic::transport::Channel;
 
+use super::peers::PeerChannel;
 use super::{Cluster, peers};
 use crate::images::move_steps::{MoveAction, MoveSide, next_action};
 
@@ -92,7 +92,7 @@ struct SlotMover {
 #[derive(Default)]
 struct GroupClient {
     group: GroupId,
-    client: Option<PlacementServiceClient<Channel>>,
+    client: Option<PlacementServiceClient<PeerChannel>>,
     /// Which of the group's replicas to connect to, modulo their number.
     replica_index: usize,
 }
@@ -102,7 +102,7 @@ impl GroupClient {
         &mut self,
         cluster: &Cluster,
         metadata: &Metadata,
-    ) -> Result<PlacementServiceClient<Channel>, String> {
+    ) -> Result<PlacementServiceClient<PeerChannel>, String> {
         if let Some(client) = &self.client {
             return Ok(client.clone());
         }
@@ -222,7 +222,7 @@ impl SlotMover {
                         .wait_applied(
                             metadata,
                             METADATA_GROUP,
-                            cluster.replicas.metadata.status().applied_index,
+                            cluster.replicas.metadata().status().applied_index,
                         )
                         .await;
                 }

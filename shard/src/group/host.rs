@@ -42,8 +42,8 @@ pub struct RaftHost {
     /// Used to reject incoming entries and snapshots when the disk is nearly full.
     pub(super) disk_space: DiskSpace,
     timings: RaftTimings,
-    peers: Arc<Peers>,
-    shared_log: Arc<SharedLog>,
+    pub(super) peers: Arc<Peers>,
+    pub(super) shared_log: Arc<SharedLog>,
     running_replicas: Mutex<HashMap<GroupId, Replica>>,
     /// The log of each group that has been opened, or `None` after shutdown. A log stays here when its replica stops,
     /// because it must be opened only once. The lock also serializes starting and stopping replicas.

@@ -105,7 +105,14 @@ impl RaftService for RaftApi {
             Some(connection) => future::Either::Left(connection.wait_until_draining()),
             None => future::Either::Right(future::pending()),
         };
-        let mut requests = request.into_inner().take_until(connection_draining).boxed();
+        // The sender's generation is only checked when the stream opens, so end the stream when a recovery begins.
+        let peers = self.0.peers.clone();
+        let generation = peers.generation();
+        let mut requests = request
+            .into_inner()
+            .take_while(move |_| future::ready(peers.generation() == generation))
+            .take_until(connection_draining)
+            .boxed();
         let host = self.0.clone();
 
         let responses = async move {

@@ -9,7 +9,7 @@
 //! | writes | `proposals` batches commands for Raft; `state_machine_adapter` applies them once they are committed |
 //! | consistent reads | `barrier` waits until the state is fresh enough; `lease` lets the leader skip the quorum round trip |
 //! | elections | `failover` replaces a silent leader quickly; `vote_blackout` delays voting after a restart |
-//! | membership changes | `members` |
+//! | membership changes | `members`; `force_quorum` bypasses consensus after a majority is lost |
 //! | persistence | `storage` implements openraft's log storage on the write-ahead log in `crate::log` |
 //! | RPCs | `network` sends them over the connections in [`peers`]; `inbound` serves them; `snapshot` receives snapshots |
 //! | encoding | `wire` converts between openraft's types and protobuf, for both the network and the disk |
@@ -17,6 +17,7 @@
 mod barrier;
 pub mod error;
 mod failover;
+mod force_quorum;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 pub mod host;

@@ -4,15 +4,19 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use omma_common::generation::Generation;
 use omma_common::ids::NodeId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::tls::{Dialer, InvalidAddress};
 use omma_proto::internal::v1::raft_service_client::RaftServiceClient;
 use parking_lot::{Mutex, RwLock};
+use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 
 /// A connection is closed if an HTTP/2 keepalive ping gets no response for this long.
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
+
+type RaftClient = RaftServiceClient<InterceptedService<Channel, Generation>>;
 
 /// The current address (`host:port`) of each node. Clones refer to the same map.
 #[derive(Debug, Clone, Default)]
@@ -35,9 +39,9 @@ impl AddressBook {
 pub(super) struct Peer {
     address: String,
     /// Carries log entries and snapshots.
-    pub(super) bulk: RaftServiceClient<Channel>,
+    pub(super) bulk: RaftClient,
     /// Carries heartbeats, votes and leadership transfers, which must not queue behind bulk data.
-    pub(super) control: RaftServiceClient<Channel>,
+    pub(super) control: RaftClient,
 }
 
 /// A pool of connections to the other nodes, which are opened on first use.
@@ -55,6 +59,11 @@ impl Peers {
             dialer,
             connections: Mutex::default(),
         }
+    }
+
+    /// Returns the cluster generation that this node belongs to.
+    pub(super) fn generation(&self) -> u64 {
+        self.dialer.generation().get()
     }
 
     /// Returns the address of `node` from the address book. Falls back to `membership_address`, the address that is
@@ -88,11 +97,13 @@ impl Peers {
     }
 }
 
-fn connect(dialer: &Dialer, address: &str) -> Result<RaftServiceClient<Channel>, InvalidAddress> {
+fn connect(dialer: &Dialer, address: &str) -> Result<RaftClient, InvalidAddress> {
     let channel = dialer.node_channel(address, PING_TIMEOUT)?;
-    Ok(RaftServiceClient::new(channel)
-        .max_decoding_message_size(MAX_MESSAGE_BYTES)
-        .max_encoding_message_size(MAX_MESSAGE_BYTES))
+    Ok(
+        RaftServiceClient::with_interceptor(channel, dialer.generation().clone())
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES),
+    )
 }
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ pub(super) async fn watch(node: &Node) {
             .iter()
             .filter(|job| job.state() == JobState::Running)
             .collect();
-        if running_jobs.is_empty() || !node.replicas.metadata.is_active_leader() {
+        if running_jobs.is_empty() || !node.replicas.metadata().is_active_leader() {
             continue;
         }
 

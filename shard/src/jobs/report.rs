@@ -139,7 +139,7 @@ async fn propose(node: &Node, report: Command) -> Result<(), ApiError> {
     let outcome = loop {
         let leader = node
             .replicas
-            .metadata
+            .metadata()
             .status()
             .leader
             .filter(|leader| *leader != node.cluster.node_id);

@@ -62,7 +62,7 @@ pub(super) fn check_epoch(metadata: &Metadata, epoch: u64) -> Result<(), Metadat
 }
 
 /// Returns the highest ID that a group has ever had, including retired groups.
-fn highest_group_id(metadata: &Metadata) -> GroupId {
+pub(super) fn highest_group_id(metadata: &Metadata) -> GroupId {
     let highest_existing = metadata.groups.iter().map(|group| group.group_id).max().unwrap_or(0);
     highest_existing.max(metadata.last_group_id)
 }

@@ -13,7 +13,8 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::future::join_all;
-use omma_common::ids::GroupId;
+use omma_common::ids::{GroupId, METADATA_GROUP};
+use omma_proto::internal::v1::ForceQuorumRequest;
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 
@@ -53,7 +54,9 @@ pub(crate) struct Storage {
 /// All replicas on this node.
 pub(crate) struct Replicas {
     /// The replica of the metadata group.
-    pub(crate) metadata: Replica,
+    metadata: RwLock<Replica>,
+    /// Must be held while calling [`Self::start`], so that two tasks never open the same replica.
+    pub(crate) start_lock: tokio::sync::Mutex<()>,
     pub(crate) storage: Storage,
     /// Index checkpoints that are being loaded ahead of the start of their replicas.
     checkpoint_preloader: CheckpointPreloader,
@@ -74,7 +77,8 @@ impl Replicas {
         accounts: Arc<TenantAccounts>,
     ) -> Self {
         Self {
-            metadata,
+            metadata: RwLock::new(metadata),
+            start_lock: tokio::sync::Mutex::default(),
             storage,
             checkpoint_preloader,
             config,
@@ -82,6 +86,11 @@ impl Replicas {
             shard_replicas: RwLock::default(),
             stopped_states: Mutex::default(),
         }
+    }
+
+    /// Returns the replica of the metadata group. Do not keep it, because [`Self::force_quorum`] replaces it.
+    pub(crate) fn metadata(&self) -> Replica {
+        self.metadata.read().clone()
     }
 
     /// Returns the replica of a shard group, if it is running on this node.
@@ -106,7 +115,7 @@ impl Replicas {
     /// Returns the Raft instances of all groups, starting with the metadata group.
     pub(crate) fn raft_replicas(&self) -> Vec<Replica> {
         let shard_replicas = self.shard_replicas().into_iter().map(|replica| replica.raft);
-        std::iter::once(self.metadata.clone()).chain(shard_replicas).collect()
+        std::iter::once(self.metadata()).chain(shard_replicas).collect()
     }
 
     /// Transfers the leadership of each group that this node leads to another replica, if there is one.
@@ -144,6 +153,24 @@ impl Replicas {
         };
         self.shard_replicas.write().insert(group, replica.clone());
         Ok(replica)
+    }
+
+    /// Restarts a replica with a membership that its group has not agreed on. Creates the replica if this node has
+    /// none. The future must not be canceled, or the replica may remain stopped.
+    pub(crate) async fn force_quorum(&self, request: &ForceQuorumRequest) -> Result<(), NodeError> {
+        let _guard = self.start_lock.lock().await;
+        let group = request.group_id;
+        if group != METADATA_GROUP {
+            self.start(group).await?;
+        }
+
+        let raft = self.storage.raft_groups.force_quorum(request).await?;
+        if group == METADATA_GROUP {
+            *self.metadata.write() = raft;
+        } else if let Some(replica) = self.shard_replicas.write().get_mut(&group) {
+            replica.raft = raft;
+        }
+        Ok(())
     }
 
     /// Stops a replica and marks its data for removal, so that its next start begins with an empty state.

@@ -123,3 +123,16 @@ async fn without_a_map_the_cluster_is_forming() {
     let cache = ClusterCache::new(vec!["127.0.0.1:1".into()], NodePool::new(Dialer::default(), None));
     assert_eq!(cache.map().await.unwrap_err().reason, Reason::ClusterForming);
 }
+
+#[tokio::test]
+async fn a_later_generation_is_accepted_at_once_and_an_earlier_one_never() {
+    let cache = ClusterCache::new(vec![], NodePool::new(Dialer::default(), None));
+    assert!(cache.apply_metadata(response(50, "a")));
+    assert!(cache.apply_metadata(response(2, "a.7")));
+    assert_eq!(cache.nodes.generation().get(), 7);
+
+    *cache.last_contact.lock() = Instant::now().checked_sub(DISCONNECT_TIMEOUT * 2);
+    assert!(!cache.apply_metadata(response(99, "a")));
+    assert!(!cache.apply_metadata(response(99, "a.6")));
+    assert_eq!(cache.metadata_request().known_cluster_id, "a.7");
+}

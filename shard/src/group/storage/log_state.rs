@@ -25,7 +25,7 @@ pub(in crate::group) struct GroupLogState {
     pub(in crate::group) purged_log_id: Option<LogId>,
     /// If this node has erased the group's log, for example because it was damaged, the highest log ID that the erased
     /// log had reached. The replica votes only if its own log or the candidate's has reached this log ID.
-    pub(super) erased_log_id: Option<LogId>,
+    pub(in crate::group) erased_log_id: Option<LogId>,
     /// Index of the first entry, if there is one.
     pub(in crate::group) first_index: u64,
     /// Log ID of the last entry. If there are no entries, it equals `purged_log_id`.

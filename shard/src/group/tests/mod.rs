@@ -1,5 +1,6 @@
 //! Tests with real replicas that run in one process and communicate over loopback gRPC. This file is the test harness.
 
+mod force_quorum;
 mod hosts;
 mod leaders;
 mod members;

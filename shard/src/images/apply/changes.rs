@@ -195,6 +195,7 @@ impl<'a> PendingChanges<'a> {
             Command::ExpireTombstones(expired) => self.expire_tombstones(uid, expired),
             Command::Drop(_) => Ok(self.drop_collection(uid)),
             Command::AdvanceSlotMove(step) => Ok(self.advance_slot_move(log_index, &step)),
+            Command::ResetSlots(reset) => Ok(self.reset_slots(log_index, &reset)),
             Command::Import(import) => self.import_moved_records(uid, log_index, import),
             Command::Purge(purge) => self.purge_moved_records(uid, purge),
             Command::DeleteEvents(delete) => self.delete_events(uid, delete),

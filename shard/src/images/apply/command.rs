@@ -66,7 +66,11 @@ pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
         }
         Command::Drop(_) => hash_bytes(&mut hasher, DROP_TAG),
         // The remaining commands carry no request ID.
-        Command::AdvanceSlotMove(_) | Command::Import(_) | Command::Purge(_) | Command::ForgetOutcomes(_) => {}
+        Command::AdvanceSlotMove(_)
+        | Command::ResetSlots(_)
+        | Command::Import(_)
+        | Command::Purge(_)
+        | Command::ForgetOutcomes(_) => {}
         Command::DeleteEvents(_) | Command::ImportEvents(_) | Command::SetFields(_) | Command::ExpireTombstones(_) => {}
     }
     Bytes::copy_from_slice(&hasher.finalize().as_bytes()[..FINGERPRINT_BYTES])

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{
-    AdvanceSlotMove, ImageOutcome, ImageRejection, ImportRecords, PurgeRecords, SlotState, StoredOutcome,
+    AdvanceSlotMove, ImageOutcome, ImageRejection, ImportRecords, PurgeRecords, ResetSlots, SlotState, StoredOutcome,
 };
 
 use super::changes::PendingChanges;
@@ -37,6 +37,14 @@ impl PendingChanges<'_> {
     /// Advances a slot move by one step, or rejects the step if it is out of order.
     pub(super) fn advance_slot_move(&mut self, index: u64, step: &AdvanceSlotMove) -> ImageOutcome {
         match self.change_slots(|slots| slots.apply_step(index, step)) {
+            Some(()) => ImageOutcome::default(),
+            None => rejection_outcome(ImageRejection::OutOfOrder),
+        }
+    }
+
+    /// Cancels the current slot move, and sets which slots this group serves.
+    pub(super) fn reset_slots(&mut self, index: u64, reset: &ResetSlots) -> ImageOutcome {
+        match self.change_slots(|slots| slots.reset(index, reset)) {
             Some(()) => ImageOutcome::default(),
             None => rejection_outcome(ImageRejection::OutOfOrder),
         }

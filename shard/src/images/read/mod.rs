@@ -9,6 +9,7 @@ pub(super) mod count;
 mod earlier_attempts;
 mod events;
 mod get;
+mod inspect;
 pub(super) mod list;
 mod nearest;
 pub(super) mod neighbors;

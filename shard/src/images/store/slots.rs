@@ -23,7 +23,8 @@
 
 use omma_common::slot::{SLOT_COUNT, SlotSet};
 use omma_proto::internal::v1::{
-    AdvanceSlotMove, SlotAction, SlotCursor, SlotOwnership, SlotRange, SlotState, StoredSlotMove, StoredSlots,
+    AdvanceSlotMove, ResetSlots, SlotAction, SlotCursor, SlotOwnership, SlotRange, SlotState, StoredSlotMove,
+    StoredSlots,
 };
 
 /// The states of a group's slots, and the slot move in which it takes part.
@@ -181,6 +182,27 @@ impl Slots {
             self.current_move = None;
         }
         self.set(&slots, next_state);
+        Some(())
+    }
+
+    /// Applies the ownership that a recovery from quorum loss has decided on. Released slots enter the last phase of a
+    /// move, in which their records are purged. Returns `None`, and changes nothing, if the command is outdated.
+    pub(in crate::images) fn reset(&mut self, index: u64, reset: &ResetSlots) -> Option<()> {
+        if reset.last_move_id <= self.last_move_id {
+            return None;
+        }
+
+        let released_slots = slot_set(&reset.released_slots);
+        self.last_move_id = reset.last_move_id;
+        self.current_move = (!released_slots.is_empty()).then(|| StoredSlotMove {
+            move_id: reset.move_id,
+            slots: reset.released_slots.clone(),
+            state: SlotState::Gone.into(),
+            step_index: index,
+            ..StoredSlotMove::default()
+        });
+        self.set(&released_slots, SlotState::Gone);
+        self.set(&slot_set(&reset.owned_slots), SlotState::Owned);
         Some(())
     }
 

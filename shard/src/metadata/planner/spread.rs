@@ -282,13 +282,16 @@ fn image_count(view: &ClusterView, group: GroupId) -> u64 {
 }
 
 /// Whether the group has no move, and its committed Raft membership matches its replicas in the cluster metadata.
+/// Replaced nodes may be missing from the voters, because a recovery from quorum loss removes them at once.
 fn is_stable(view: &ClusterView, group: &Group) -> bool {
     let replicas: BTreeSet<NodeId> = group.replicas.iter().copied().collect();
+    let is_replaced = |id: &NodeId| view.eviction_reason(*id) == Some(MoveReason::Replaced);
     let matches_metadata = |group_view: &GroupView| {
         group_view.is_membership_committed
             && !group_view.is_joint_consensus
             && group_view.learners.is_empty()
-            && group_view.voters == replicas
+            && group_view.voters.is_subset(&replicas)
+            && replicas.difference(&group_view.voters).all(is_replaced)
     };
     group.r#move.is_none() && view.groups.get(&group.group_id).is_some_and(matches_metadata)
 }

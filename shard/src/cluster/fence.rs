@@ -1,0 +1,238 @@
+//! Keeps the nodes that a recovery has declared lost apart from the recovered cluster.
+//!
+//! Lost nodes may return and form a quorum of their own. They cannot affect the recovered cluster, because their
+//! requests carry an earlier [generation](omma_common::generation). In addition, each node polls its peers, and stops
+//! permanently once it learns that the cluster has moved on without it.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use omma_common::error::{ApiError, Reason};
+use omma_common::generation::{Generation, generation_of, have_same_origin};
+use omma_common::ids::NodeId;
+use omma_proto::internal::v1::{DiscoverRequest, Fence};
+use parking_lot::Mutex;
+
+use super::{Cluster, peers};
+use crate::error::NodeError;
+use crate::format::{message_with_checksum, read_message};
+use crate::runtime::blocking;
+
+/// The file in the data folder that holds the node's [`Fence`]. It is absent in generation 0.
+const GENERATION_FILE: &str = "generation";
+/// An empty file in the data folder that keeps a lost node from starting, even if it cannot reach any peer.
+const FENCED_MARKER: &str = "fenced";
+/// The time between two polls, for each peer. The rate of requests is thus independent of the cluster's size.
+const POLL_INTERVAL_PER_PEER: Duration = Duration::from_secs(2);
+
+/// The durable record of this node's generation.
+pub(crate) struct FenceStore {
+    data_dir: PathBuf,
+    current: Mutex<Fence>,
+    /// The generation that outgoing requests carry. It always matches `current`.
+    generation: Generation,
+}
+
+impl FenceStore {
+    /// Loads the fence, and sets `generation`. Performs blocking I/O.
+    ///
+    /// # Errors
+    /// Fails if this node has been fenced off, or if the file is unreadable.
+    pub(crate) fn open(data_dir: PathBuf, generation: Generation) -> Result<Self, NodeError> {
+        if data_dir.join(FENCED_MARKER).exists() {
+            return Err(NodeError::Fenced { folder: data_dir });
+        }
+
+        let path = data_dir.join(GENERATION_FILE);
+        let fence = match std::fs::read(&path) {
+            Ok(bytes) => read_message("generation", &bytes).map_err(io::Error::other),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Fence::default()),
+            Err(error) => Err(error),
+        };
+        let fence = fence.map_err(|error| {
+            let path = path.display();
+            NodeError::DataFolder(format!("cannot read {path} ({error}): copy it from another node"))
+        })?;
+
+        generation.set(fence.generation);
+        Ok(Self {
+            data_dir,
+            current: Mutex::new(fence),
+            generation,
+        })
+    }
+
+    pub(crate) fn current(&self) -> Fence {
+        self.current.lock().clone()
+    }
+
+    /// Durably enters the generation of `fence`.
+    ///
+    /// # Errors
+    /// Fails if another recovery has reached this node with the same or a later generation, or if the write fails.
+    pub(crate) async fn raise(self: &Arc<Self>, fence: Fence) -> Result<(), ApiError> {
+        let store = self.clone();
+        blocking(move || {
+            let mut current = store.current.lock();
+            if fence == *current {
+                return Ok(());
+            }
+            if fence.generation <= current.generation {
+                return Err(superseded_error());
+            }
+
+            write_atomically(&store.data_dir, GENERATION_FILE, &message_with_checksum(&fence))
+                .map_err(|error| ApiError::new(Reason::Internal, format!("cannot store the generation: {error}")))?;
+            tracing::warn!(generation = fence.generation, "entered a new cluster generation");
+            store.generation.set(fence.generation);
+            *current = fence;
+            Ok(())
+        })
+        .await
+    }
+}
+
+fn write_atomically(folder: &Path, name: &str, content: &[u8]) -> io::Result<()> {
+    let temp_path = folder.join(format!("{name}.new"));
+    let mut file = File::create(&temp_path)?;
+    file.write_all(content)?;
+    file.sync_all()?;
+    std::fs::rename(temp_path, folder.join(name))?;
+    File::open(folder)?.sync_all()
+}
+
+fn superseded_error() -> ApiError {
+    ApiError::new(Reason::MembersChanged, "another recovery has superseded this one")
+}
+
+/// Returns whether `fence` shuts out the node `node_id`, which is in `generation`.
+pub(super) fn excludes(fence: &Fence, node_id: NodeId, generation: u64) -> bool {
+    fence.generation > generation && !fence.survivor_ids.contains(&node_id)
+}
+
+impl Cluster {
+    /// Returns whether this node has entered a generation that its metadata does not have yet. The metadata may then
+    /// contradict the shard groups.
+    pub(crate) fn is_recovering(&self) -> bool {
+        let cluster_id = &self.metadata.current().cluster_id;
+        !cluster_id.is_empty() && self.dialer.generation().get() > generation_of(cluster_id)
+    }
+
+    /// Rejects normal requests during a recovery.
+    pub(crate) fn check_not_recovering(&self) -> Result<(), ApiError> {
+        if self.is_recovering() {
+            let message = "the cluster is being recovered: if `omma cluster recover` was interrupted, run it again";
+            return Err(ApiError::new(Reason::ClusterForming, message));
+        }
+        Ok(())
+    }
+
+    /// Rejects a step of the recovery with `generation`, unless that recovery is still in progress.
+    pub(crate) fn check_in_recovery(&self, generation: u64) -> Result<(), ApiError> {
+        let is_completed = generation_of(&self.metadata.current().cluster_id) >= generation;
+        if is_completed || generation != self.dialer.generation().get() {
+            return Err(superseded_error());
+        }
+        Ok(())
+    }
+
+    /// Rejects a request whose generation header differs from this node's generation. Encoder nodes and health checks
+    /// send no such header.
+    pub(crate) fn check_generation(&self, header: Option<&[u8]>) -> Result<(), ApiError> {
+        let Some(header) = header else { return Ok(()) };
+        let requested = String::from_utf8_lossy(header);
+        let generation = self.dialer.generation().get();
+        if requested.parse() == Ok(generation) {
+            return Ok(());
+        }
+
+        self.check_not_recovering()?;
+        let message = format!(
+            "the request is from generation {requested} of the cluster, but {} is in generation {generation}",
+            self.config.advertise
+        );
+        Err(ApiError::new(Reason::ClusterForming, message))
+    }
+}
+
+/// Polls the peers until one reports that the cluster was recovered without this node. Then marks the data folder, and
+/// returns the error with which the node stops.
+pub(crate) async fn wait_until_fenced(cluster: &Cluster) -> NodeError {
+    loop {
+        let mut addresses: BTreeSet<String> = cluster.config.peers.iter().cloned().collect();
+        addresses.extend(cluster.metadata.current().nodes.iter().map(|node| node.address.clone()));
+        addresses.remove(&cluster.config.advertise);
+
+        let polls: FuturesUnordered<_> = addresses.iter().map(|address| is_fenced_by(cluster, address)).collect();
+        if polls.any(std::future::ready).await {
+            break;
+        }
+        tokio::time::sleep(POLL_INTERVAL_PER_PEER * addresses.len().max(1) as u32).await;
+    }
+
+    let folder = cluster.config.flags.data_dir.clone();
+    blocking(move || {
+        if let Err(error) = write_atomically(&folder, FENCED_MARKER, &[]) {
+            tracing::error!(%error, "cannot mark the data folder as fenced");
+        }
+        NodeError::Fenced { folder }
+    })
+    .await
+}
+
+async fn is_fenced_by(cluster: &Cluster, address: &str) -> bool {
+    let cluster_id = cluster.metadata.current().cluster_id.clone();
+    if cluster_id.is_empty() {
+        return false;
+    }
+    let Ok(peer) = peers::discover(&cluster.dialer, address, DiscoverRequest {}).await else {
+        return false;
+    };
+
+    let generation = cluster.dialer.generation().get();
+    have_same_origin(&peer.cluster_id, &cluster_id)
+        && excludes(&peer.fence.unwrap_or_default(), cluster.node_id, generation)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fence(generation: u64, survivor_id: NodeId) -> Fence {
+        Fence {
+            generation,
+            survivor_ids: vec![survivor_id],
+        }
+    }
+
+    #[tokio::test]
+    async fn the_generation_is_durable_and_only_increases() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Arc::new(FenceStore::open(dir.path().into(), Generation::default()).unwrap());
+        store.raise(fence(5, 1)).await.unwrap();
+        store.raise(fence(5, 1)).await.unwrap();
+        assert!(store.raise(fence(5, 2)).await.is_err());
+        assert!(store.raise(fence(4, 1)).await.is_err());
+
+        let generation = Generation::default();
+        let reopened = FenceStore::open(dir.path().into(), generation.clone()).unwrap();
+        assert_eq!(reopened.current(), fence(5, 1));
+        assert_eq!(generation.get(), 5);
+    }
+
+    #[test]
+    fn a_fence_excludes_only_lost_nodes() {
+        assert!(excludes(&fence(5, 1), 2, 0));
+        assert!(
+            !excludes(&fence(5, 1), 1, 0),
+            "a survivor that the recovery has not reached yet"
+        );
+        assert!(!excludes(&fence(5, 1), 2, 5), "a node that joined after the recovery");
+    }
+}

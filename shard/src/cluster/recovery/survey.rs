@@ -1,0 +1,266 @@
+//! Decides from the nodes' reports which nodes survive, and how each group regains a quorum. This module does no I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use omma_common::generation::{generation_of, have_same_origin};
+use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
+use omma_proto::internal::v1::{
+    ForceQuorumRequest, Group, InspectNodeResponse, InspectedReplica, Metadata, Node, NodeSet, RaftLogId,
+    RaftMembership, RaftNode,
+};
+use omma_proto::v1::{GroupRecovery, NodeState, RecoveryAction, RecoveryState};
+
+use crate::cluster::fence::excludes;
+use crate::metadata::recovery::INDEX_GAP;
+
+/// What survives of a cluster.
+pub(super) struct Survey {
+    /// The newest surviving copy of the metadata.
+    pub(super) metadata: Metadata,
+    /// The latest generation that any node has entered.
+    pub(super) generation: u64,
+    pub(super) survivors: BTreeMap<NodeId, Node>,
+    /// The surviving replicas of each group, by node.
+    replicas: BTreeMap<GroupId, BTreeMap<NodeId, InspectedReplica>>,
+}
+
+/// Returns the key by which Raft compares how up to date two logs are.
+fn log_order(log_id: Option<RaftLogId>) -> Option<[u64; 3]> {
+    log_id.map(|id| [id.term, id.node_id, id.index])
+}
+
+fn last_index(replica: &InspectedReplica) -> u64 {
+    replica.last_log_id.map_or(0, |id| id.index)
+}
+
+/// Returns the sets of voters in a replica's membership. During joint consensus there are two, and the new one is last.
+fn voter_sets(replica: &InspectedReplica) -> &[NodeSet] {
+    replica
+        .membership
+        .as_ref()
+        .map_or(&[], |membership| &membership.configs)
+}
+
+fn latest_voters(replica: &InspectedReplica) -> &[NodeId] {
+    voter_sets(replica).last().map_or(&[], |voters| &voters.node_ids)
+}
+
+fn cluster_id_of(report: &InspectNodeResponse) -> &str {
+    report.metadata.as_ref().map_or("", |metadata| &metadata.cluster_id)
+}
+
+impl Survey {
+    /// Evaluates the reports of all reachable nodes. Ignores the nodes of other clusters, nodes that have not joined
+    /// yet, and nodes that an earlier recovery has fenced off.
+    pub(super) fn new(cluster_id: &str, mut reports: Vec<InspectNodeResponse>) -> Self {
+        reports
+            .retain(|report| cluster_id_of(report).is_empty() || have_same_origin(cluster_id_of(report), cluster_id));
+        let fences = reports.iter().filter_map(|report| report.fence.clone());
+        let latest_fence = fences.max_by_key(|fence| fence.generation).unwrap_or_default();
+        reports.retain(|report| {
+            let node_id = report.node.as_ref().map_or(0, |node| node.node_id);
+            let generation = report.fence.as_ref().map_or(0, |fence| fence.generation);
+            !excludes(&latest_fence, node_id, generation)
+        });
+
+        let copies = reports.iter().filter_map(|report| report.metadata.as_ref());
+        let mut survey = Self {
+            metadata: copies.max_by_key(|copy| copy.version).cloned().unwrap_or_default(),
+            generation: latest_fence.generation,
+            survivors: BTreeMap::new(),
+            replicas: BTreeMap::new(),
+        };
+        for report in reports {
+            let node = report.node.unwrap_or_default();
+            let entry = survey.metadata.nodes.iter().find(|entry| entry.node_id == node.node_id);
+            if entry.is_none_or(|entry| entry.state() == NodeState::Replaced) {
+                continue;
+            }
+            for replica in report.replicas {
+                survey
+                    .replicas
+                    .entry(replica.group_id)
+                    .or_default()
+                    .insert(node.node_id, replica);
+            }
+            survey.survivors.insert(node.node_id, node);
+        }
+        survey
+    }
+
+    /// Returns the IDs of all groups, beginning with the metadata group.
+    pub(super) fn group_ids(&self) -> impl Iterator<Item = GroupId> {
+        std::iter::once(METADATA_GROUP).chain(self.metadata.groups.iter().map(|group| group.group_id))
+    }
+
+    fn replicas_of(&self, group: GroupId) -> impl Iterator<Item = (NodeId, &InspectedReplica)> {
+        let replicas = self.replicas.get(&group).into_iter().flatten();
+        replicas.map(|(node_id, replica)| (*node_id, replica))
+    }
+
+    /// Returns the replica with the most up-to-date log, which may be a learner.
+    fn best_replica(&self, group: GroupId) -> Option<(NodeId, &InspectedReplica)> {
+        self.replicas_of(group)
+            .filter(|(_, replica)| replica.last_log_id.is_some())
+            .max_by_key(|(_, replica)| (log_order(replica.last_log_id), replica.applied_index))
+    }
+
+    pub(super) fn leader(&self, group: GroupId) -> Option<(&Node, &InspectedReplica)> {
+        let leaders = self.replicas_of(group).filter(|(_, replica)| replica.is_leader);
+        let (node_id, replica) = leaders.max_by_key(|(_, replica)| replica.term)?;
+        Some((self.survivors.get(&node_id)?, replica))
+    }
+
+    /// Returns whether the survivors that could vote for `candidate` are a majority in each of its sets of voters.
+    fn has_quorum(&self, candidate: &InspectedReplica) -> bool {
+        let able_to_vote: BTreeSet<NodeId> = self
+            .replicas_of(candidate.group_id)
+            .filter(|(_, replica)| log_order(replica.erased_log_id) <= log_order(candidate.last_log_id))
+            .map(|(node_id, _)| node_id)
+            .collect();
+        voter_sets(candidate).iter().all(|voters| {
+            let vote_count = voters.node_ids.iter().filter(|id| able_to_vote.contains(id)).count();
+            vote_count * 2 > voters.node_ids.len()
+        })
+    }
+
+    /// Returns the members of the cluster, or of any of its groups, that do not survive.
+    pub(super) fn lost_nodes(&self) -> Vec<Node> {
+        let mut nodes: BTreeMap<NodeId, Node> = BTreeMap::new();
+        for (_, replica) in self.group_ids().filter_map(|group| self.best_replica(group)) {
+            for member in replica.membership.iter().flat_map(|membership| &membership.nodes) {
+                let node = Node {
+                    node_id: member.node_id,
+                    address: member.address.clone(),
+                    ..Node::default()
+                };
+                nodes.insert(node.node_id, node);
+            }
+        }
+        nodes.extend(self.metadata.nodes.iter().map(|node| (node.node_id, node.clone())));
+        nodes.retain(|node_id, _| !self.survivors.contains_key(node_id));
+        nodes.into_values().collect()
+    }
+
+    pub(super) fn state(&self) -> RecoveryState {
+        if self.generation > generation_of(&self.metadata.cluster_id) {
+            RecoveryState::Interrupted
+        } else if self.plan().iter().all(|plan| plan.action() == RecoveryAction::Keep) {
+            RecoveryState::NotNeeded
+        } else {
+            RecoveryState::Needed
+        }
+    }
+
+    /// Returns the action for each group, beginning with the metadata group.
+    pub(super) fn plan(&self) -> Vec<GroupRecovery> {
+        self.group_ids().map(|group| self.plan_group(group)).collect()
+    }
+
+    fn plan_group(&self, group_id: GroupId) -> GroupRecovery {
+        let Some((node_id, replica)) = self.best_replica(group_id) else {
+            let entry = self.metadata.groups.iter().find(|group| group.group_id == group_id);
+            // Spread recreated groups over the survivors.
+            let host = self
+                .survivors
+                .keys()
+                .nth(group_id as usize % self.survivors.len().max(1));
+            return GroupRecovery {
+                group_id,
+                action: RecoveryAction::Recreate.into(),
+                voter_count: entry.map_or(0, |group| group.replicas.len() as u32),
+                node_id: host.copied().unwrap_or_default(),
+                ..GroupRecovery::default()
+            };
+        };
+
+        let action = if self.has_quorum(replica) {
+            RecoveryAction::Keep
+        } else {
+            RecoveryAction::ForceQuorum
+        };
+        let voters = latest_voters(replica);
+        GroupRecovery {
+            group_id,
+            action: action.into(),
+            voter_count: voters.len() as u32,
+            surviving_voter_count: self.replicas_of(group_id).filter(|(id, _)| voters.contains(id)).count() as u32,
+            node_id,
+            image_count: replica.image_count,
+            unapplied_entry_count: last_index(replica).saturating_sub(replica.applied_index),
+        }
+    }
+
+    /// Returns the request that gives a group a new quorum: the chosen replica, and the other surviving voters. In the
+    /// metadata group, all remaining survivors become learners.
+    pub(super) fn force_request(&self, plan: &GroupRecovery, generation: u64) -> ForceQuorumRequest {
+        let group_id = plan.group_id;
+        let former_voters = self
+            .best_replica(group_id)
+            .map_or(&[][..], |(_, best)| latest_voters(best));
+        let mut voters = BTreeSet::from([plan.node_id]);
+        let mut term = 0;
+        // Each recovery also raises the map's epoch by the gap. Starting from the epoch, even a recreated group thus
+        // continues above the indexes that earlier recoveries gave it.
+        let mut index = self.metadata.epoch;
+        for (node_id, replica) in self.replicas_of(group_id) {
+            term = term.max(replica.term);
+            index = index.max(last_index(replica));
+            if former_voters.contains(&node_id) {
+                voters.insert(node_id);
+            }
+        }
+
+        let nodes = self
+            .survivors
+            .values()
+            .filter(|node| group_id == METADATA_GROUP || voters.contains(&node.node_id))
+            .map(|node| RaftNode {
+                node_id: node.node_id,
+                address: node.address.clone(),
+            })
+            .collect();
+        let node_ids = voters.into_iter().collect();
+        ForceQuorumRequest {
+            generation,
+            group_id,
+            log_id: Some(RaftLogId {
+                term: term + 1,
+                node_id: plan.node_id,
+                index: index + INDEX_GAP,
+            }),
+            membership: Some(RaftMembership {
+                configs: vec![NodeSet { node_ids }],
+                nodes,
+            }),
+        }
+    }
+
+    /// Returns the cluster map's groups with their actual voters. Lost nodes fill each list up to the replication
+    /// factor, so that the placement planner replaces them as soon as there are enough nodes.
+    pub(super) fn placement(&self, lost_nodes: &[Node]) -> Vec<Group> {
+        let mut groups = self.metadata.groups.clone();
+        for group in &mut groups {
+            let Some((_, replica)) = self.best_replica(group.group_id) else {
+                continue;
+            };
+            let mut replicas = latest_voters(replica).to_vec();
+            let mut placeholders: Vec<NodeId> = lost_nodes.iter().map(|node| node.node_id).collect();
+            placeholders.retain(|id| !replicas.contains(id));
+            placeholders.sort_by_key(|id| !group.replicas.contains(id));
+            placeholders.truncate(group.replicas.len().saturating_sub(replicas.len()));
+            replicas.extend(placeholders);
+
+            // The first replica is the preferred leader. `false` sorts first.
+            replicas.sort_by_key(|id| (!self.survivors.contains_key(id), group.replicas.first() != Some(id)));
+            group.replicas = replicas;
+            group.r#move = None;
+            // This keeps an empty replica from initializing the group again.
+            group.finished_moves += 1;
+        }
+        groups
+    }
+}
+
+#[cfg(test)]
+mod tests;
