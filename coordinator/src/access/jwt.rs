@@ -1,182 +1,174 @@
-//! Validates JSON Web Tokens (RFC 7519). A token must be signed with a key from the key set, have the configured issuer
-//! and audience, and be within its validity period. Only public-key algorithms are accepted, never `none` or HMAC.
+//! Validates JSON Web Tokens (RFC 7519). A token must be signed with one of the issuer's public keys, have the configured
+//! issuer and audience, and be within its validity period.
+//!
+//! The keys come from a file, or from the issuer itself: `discovery` fetches them, and `key_cache` decides when.
+//! `claim_mapping` derives the caller's permissions from a valid token.
 
-use std::collections::BTreeSet;
+use std::error::Error;
+use std::path::Path;
+use std::sync::Arc;
 
-use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyAlgorithm, PublicKeyUse};
-use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode, decode_header, get_current_timestamp};
+use jsonwebtoken::dangerous::insecure_decode;
+use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::{Validation, decode, decode_header, get_current_timestamp};
+use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::tls::{Reloadable, ReloadedFiles};
 use quick_cache::sync::Cache;
-use serde::Deserialize;
+use serde_json::Value;
 
+use self::claim_mapping::ClaimMapping;
+use self::discovery::Discovery;
+use self::key_cache::KeyCache;
+use self::key_set::KeySet;
 use super::AccessError;
-use super::caller::{AllowedCollections, Caller, parse_tenant};
+use super::caller::Caller;
 use crate::config::JwtConfig;
 
+mod claim_mapping;
+mod discovery;
+mod key_cache;
+mod key_set;
 mod signatures;
 
 /// The tolerated clock skew.
 const LEEWAY_SECONDS: u64 = 30;
-/// The maximum length of the `sub` claim, which is written to logs.
-const MAX_SUBJECT_BYTES: usize = 256;
 /// The maximum number of validated tokens in the cache.
 const MAX_CACHED_TOKENS: usize = 4096;
+/// The maximum length of a reason in the log. Reasons quote parts of the token, which anyone can make long.
+const MAX_REASON_BYTES: usize = 512;
 
-/// A JSON Web Key Set. The keys stay raw JSON, so that one unsupported key does not make the whole set unreadable.
-#[derive(Deserialize)]
-struct KeySet {
-    keys: Vec<serde_json::Value>,
+#[derive(Debug)]
+enum KeySource {
+    File(Reloadable<KeySet>),
+    Issuer(KeyCache),
 }
 
-/// A public key, with the signature algorithms that it may verify.
-struct TokenKey {
-    id: Option<String>,
-    algorithms: Vec<Algorithm>,
-    key: DecodingKey,
-}
-
-/// Validates tokens against one version of the key set.
-pub(crate) struct TokenValidator {
-    config: JwtConfig,
-    keys: Vec<TokenKey>,
+/// Validates the tokens of one issuer. Its errors are meant for [`log_rejection`], and must not be sent to the client.
+#[derive(Debug)]
+pub(super) struct TokenValidator {
+    issuer: String,
+    audience: String,
+    claim_mapping: ClaimMapping,
+    key_source: KeySource,
     /// The tokens that have already been validated, by their digest. Clients send the same token with every request,
     /// and verifying a signature costs about as much as the rest of a small search.
     cache: Cache<blake3::Hash, ValidatedToken>,
 }
 
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 struct ValidatedToken {
-    caller: Caller,
+    caller: Arc<Caller>,
     /// In seconds since 1970, including [`LEEWAY_SECONDS`].
     expires_at: u64,
-}
-
-#[derive(Debug, Deserialize)]
-struct Claims {
-    sub: String,
-    exp: f64,
-    /// The "not before" time, which `jsonwebtoken` checks. The library ignores this claim if it is not a number
-    /// (CVE-2026-25537). Declaring the field makes deserialization reject such tokens.
-    #[serde(default, rename = "nbf")]
-    _nbf: Option<f64>,
-    #[serde(default)]
-    omma_roles: Vec<String>,
-    #[serde(default)]
-    omma_collections: Vec<String>,
-    omma_tenant: Option<String>,
-}
-
-impl JwtConfig {
-    /// Loads the key set, and reloads it whenever its file changes.
-    pub(super) fn watch(&self) -> Result<Reloadable<TokenValidator>, AccessError> {
-        let config = self.clone();
-        Reloadable::watch_files(ReloadedFiles::JwtKeySet, vec![self.jwks.clone()], move || config.load())
-    }
-
-    fn load(&self) -> Result<TokenValidator, AccessError> {
-        signatures::install();
-        let file_error = |problem: String| AccessError {
-            path: self.jwks.clone(),
-            problem,
-        };
-        let text = std::fs::read(&self.jwks).map_err(|error| file_error(error.to_string()))?;
-        let set: KeySet = serde_json::from_slice(&text).map_err(|error| file_error(error.to_string()))?;
-
-        let key_count = set.keys.len();
-        let mut keys = Vec::new();
-        let mut first_problem = None;
-        for key in set.keys {
-            match parse_key(key) {
-                Ok(key) => keys.push(key),
-                // RFC 7517, section 5: keys that are unknown or for another use are ignored.
-                Err(error) => {
-                    first_problem.get_or_insert(error);
-                }
-            }
-        }
-
-        if keys.is_empty() {
-            let detail = first_problem
-                .map(|problem| format!("; the first {problem}"))
-                .unwrap_or_default();
-            return Err(file_error(format!("none of its {key_count} keys is usable{detail}")));
-        }
-        if let Some(problem) = first_problem {
-            let file = self.jwks.display();
-            let ignored = key_count - keys.len();
-            tracing::warn!(%file, ignored, total = key_count, "ignored some keys of the key set; the first {problem}");
-        }
-        Ok(TokenValidator {
-            config: self.clone(),
-            keys,
-            cache: Cache::new(MAX_CACHED_TOKENS),
-        })
-    }
-}
-
-/// Parses a JSON Web Key. The error message completes the sentence "the key …".
-fn parse_key(key: serde_json::Value) -> Result<TokenKey, String> {
-    let jwk: Jwk = serde_json::from_value(key).map_err(|_| "is of an unknown type".to_owned())?;
-    if jwk
-        .common
-        .public_key_use
-        .as_ref()
-        .is_some_and(|usage| *usage != PublicKeyUse::Signature)
-    {
-        return Err("is not for signatures".to_owned());
-    }
-
-    let supported_algorithms = match &jwk.algorithm {
-        AlgorithmParameters::RSA(_) => {
-            use Algorithm::{PS256, PS384, PS512, RS256, RS384, RS512};
-            vec![RS256, RS384, RS512, PS256, PS384, PS512]
-        }
-        AlgorithmParameters::EllipticCurve(params) if params.curve == EllipticCurve::P256 => vec![Algorithm::ES256],
-        AlgorithmParameters::EllipticCurve(params) if params.curve == EllipticCurve::P384 => vec![Algorithm::ES384],
-        AlgorithmParameters::OctetKeyPair(params) if params.curve == EllipticCurve::Ed25519 => vec![Algorithm::EdDSA],
-        AlgorithmParameters::OctetKey(_) => {
-            return Err("is a shared secret; only public keys are accepted".to_owned());
-        }
-        _ => return Err("is of an unsupported type".to_owned()),
-    };
-    let declared_algorithm = jwk.common.key_algorithm.as_ref().map(KeyAlgorithm::to_string);
-    let algorithms: Vec<_> = supported_algorithms
-        .into_iter()
-        .filter(|algorithm| {
-            declared_algorithm
-                .as_ref()
-                .is_none_or(|name| *name == format!("{algorithm:?}"))
-        })
-        .collect();
-    if algorithms.is_empty() {
-        return Err(format!(
-            "is for the algorithm {}, which its type does not support",
-            declared_algorithm.unwrap_or_default()
-        ));
-    }
-
-    let key = DecodingKey::from_jwk(&jwk).map_err(|error| format!("cannot be read: {error}"))?;
-    Ok(TokenKey {
-        id: jwk.common.key_id.clone(),
-        algorithms,
-        key,
-    })
+    /// The version of the key set that verified the token. A later version may lack its key.
+    key_set_digest: blake3::Hash,
 }
 
 impl TokenValidator {
-    /// Validates a token, and returns its caller. The error is meant for the log, and must not be sent to the client.
-    pub(super) fn authenticate(&self, token: &str) -> Result<Caller, String> {
-        let digest = blake3::hash(token.as_bytes());
-        if let Some(cached_token) = self.cache.get(&digest)
-            && get_current_timestamp() < cached_token.expires_at
-        {
-            return Ok(cached_token.caller);
+    /// Creates a validator. Without a key file, it starts a task that fetches the keys, and does not wait for them.
+    ///
+    /// # Errors
+    /// Fails if the claim mapping, the key file, the issuer's URL or the certificate authorities cannot be used.
+    pub(super) fn new(config: JwtConfig) -> Result<Self, Box<dyn Error + Send + Sync>> {
+        signatures::install();
+        let claim_mapping = ClaimMapping::parse(config.claim_mapping.as_deref())
+            .map_err(|problem| format!("--jwt-claim-mapping is invalid: {problem}"))?;
+        let key_source = match config.jwks {
+            Some(path) => {
+                let files = vec![path.clone()];
+                KeySource::File(Reloadable::watch_files(ReloadedFiles::JwtKeySet, files, move || {
+                    read_key_file(&path)
+                })?)
+            }
+            None => {
+                let discovery = Discovery::new(&config.issuer, config.issuer_ca)?;
+                KeySource::Issuer(KeyCache::start(Box::new(move || {
+                    Box::pin(discovery.clone().fetch_key_set())
+                })))
+            }
+        };
+        Ok(Self {
+            issuer: config.issuer,
+            audience: config.audience,
+            claim_mapping,
+            key_source,
+            cache: Cache::new(MAX_CACHED_TOKENS),
+        })
+    }
+
+    /// If the token may be signed with a key that is newer than the cached ones, waits until they have been refreshed.
+    ///
+    /// # Errors
+    /// Fails if the keys cannot be refreshed, which leaves it unknown whether the token is valid.
+    pub(super) async fn wait_for_key(&self, token: &str) -> Result<(), String> {
+        let KeySource::Issuer(key_cache) = &self.key_source else {
+            return Ok(());
+        };
+        if self.cached_caller(token).is_some() {
+            return Ok(());
         }
 
+        match insecure_decode::<Value>(token) {
+            Ok(unverified) if unverified.claims["iss"] == self.issuer => {
+                key_cache.refresh_if_missing(unverified.header.kid.as_deref()).await
+            }
+            // No key could make this token valid.
+            _ => Ok(()),
+        }
+    }
+
+    /// Validates a token with the keys that are known now, and returns its caller.
+    pub(super) fn authenticate(&self, token: &str) -> Result<Arc<Caller>, String> {
+        if let Some(caller) = self.cached_caller(token) {
+            return Ok(caller);
+        }
+
+        // Check the issuer first. For another issuer's token, the reason would otherwise be an unknown key.
+        let unverified = insecure_decode::<Value>(token).map_err(|error| format!("it is not a signed JWT: {error}"))?;
+        if unverified.claims["iss"] != self.issuer {
+            return Err(format!(
+                "its iss is {}, but --jwt-issuer is {:?}",
+                unverified.claims["iss"], self.issuer
+            ));
+        }
+        let keys = self
+            .current_keys()
+            .ok_or("the issuer's keys have not been fetched yet")?;
+        let claims = self.verify(token, &keys, &unverified.claims)?;
+
+        let expiry = claims["exp"].as_f64().ok_or("its exp is not a number")?;
+        let caller = Arc::new(self.claim_mapping.caller_for(&claims)?);
+        let validated_token = ValidatedToken {
+            caller: caller.clone(),
+            expires_at: (expiry as u64).saturating_add(LEEWAY_SECONDS),
+            key_set_digest: keys.digest,
+        };
+        self.cache.insert(blake3::hash(token.as_bytes()), validated_token);
+        Ok(caller)
+    }
+
+    fn current_keys(&self) -> Option<Arc<KeySet>> {
+        match &self.key_source {
+            KeySource::File(file) => Some(file.get()),
+            KeySource::Issuer(key_cache) => key_cache.current(),
+        }
+    }
+
+    fn cached_caller(&self, token: &str) -> Option<Arc<Caller>> {
+        let cached = self.cache.get(&blake3::hash(token.as_bytes()))?;
+        let is_valid =
+            get_current_timestamp() < cached.expires_at && cached.key_set_digest == self.current_keys()?.digest;
+        is_valid.then_some(cached.caller)
+    }
+
+    /// Verifies a token's signature, audience and validity period, and returns its claims. `unverified_claims` are only
+    /// quoted in errors.
+    fn verify(&self, token: &str, keys: &KeySet, unverified_claims: &Value) -> Result<Value, String> {
         let header = decode_header(token).map_err(|error| error.to_string())?;
-        let key = self
-            .find_key(header.kid.as_deref())
-            .ok_or("the key set has no key with its kid")?;
+        let key = keys.find(header.kid.as_deref()).ok_or_else(|| {
+            let key_id = header.kid.as_deref().unwrap_or_default();
+            format!("its kid is {key_id:?}, but the issuer's keys are {:?}", keys.key_ids())
+        })?;
         // An attacker controls the token's header, so only accept an algorithm that the key is meant for.
         if !key.algorithms.contains(&header.alg) {
             return Err(format!("its key is not for {:?}", header.alg));
@@ -185,42 +177,60 @@ impl TokenValidator {
         let mut validation = Validation::new(header.alg);
         validation.leeway = LEEWAY_SECONDS;
         validation.validate_nbf = true;
-        validation.set_issuer(&[&self.config.issuer]);
-        validation.set_audience(&[&self.config.audience]);
+        validation.set_issuer(&[&self.issuer]);
+        validation.set_audience(&[&self.audience]);
         validation.set_required_spec_claims(&["exp", "iss", "aud", "sub"]);
-        let claims = decode::<Claims>(token, &key.key, &validation)
-            .map_err(|error| error.to_string())?
+        let claims = decode::<Value>(token, &key.key, &validation)
+            .map_err(|error| self.describe_error(&error, unverified_claims))?
             .claims;
-        if claims.sub.is_empty() || claims.sub.len() > MAX_SUBJECT_BYTES || claims.sub.chars().any(char::is_control) {
-            return Err("its sub is not a valid name".to_owned());
-        }
 
-        // Unknown roles are ignored, because they may belong to other services.
-        let roles: BTreeSet<_> = claims.omma_roles.iter().filter_map(|role| role.parse().ok()).collect();
-        let collections = AllowedCollections::parse(claims.omma_collections.iter().map(String::as_str))?;
-        let tenant = claims.omma_tenant.as_deref().map(parse_tenant).transpose()?;
-        let caller = Caller {
-            name: Some(format!("jwt:{}", claims.sub)),
-            roles,
-            collections,
-            tenant,
-        };
-        let validated_token = ValidatedToken {
-            caller: caller.clone(),
-            expires_at: (claims.exp as u64).saturating_add(LEEWAY_SECONDS),
-        };
-        self.cache.insert(digest, validated_token);
-        Ok(caller)
+        // Some versions of the library ignore this claim if it is not a number (CVE-2026-25537).
+        if claims.get("nbf").is_some_and(|not_before| !not_before.is_number()) {
+            return Err("its nbf is not a number".to_owned());
+        }
+        Ok(claims)
     }
 
-    fn find_key(&self, id: Option<&str>) -> Option<&TokenKey> {
-        match (id, self.keys.as_slice()) {
-            (Some(id), keys) => keys.iter().find(|key| key.id.as_deref() == Some(id)),
-            // A token without a key ID is only unambiguous if there is a single key.
-            (None, [key]) => Some(key),
-            (None, _) => None,
+    fn describe_error(&self, error: &jsonwebtoken::errors::Error, claims: &Value) -> String {
+        let seconds_since = |claim: &str| get_current_timestamp() as f64 - claims[claim].as_f64().unwrap_or_default();
+        match error.kind() {
+            ErrorKind::InvalidSignature => "its signature is invalid".to_owned(),
+            ErrorKind::InvalidAudience => format!(
+                "its aud is {}, but --jwt-audience is {:?}",
+                claims["aud"], self.audience
+            ),
+            ErrorKind::ExpiredSignature => format!("its exp was {:.0} s ago", seconds_since("exp")),
+            ErrorKind::ImmatureSignature => format!("its nbf is {:.0} s in the future", -seconds_since("nbf")),
+            ErrorKind::MissingRequiredClaim(claim) | ErrorKind::InvalidClaimFormat(claim) => {
+                format!("its {claim} is missing, or has the wrong type")
+            }
+            _ => format!("it is malformed: {error}"),
         }
     }
+}
+
+fn read_key_file(path: &Path) -> Result<KeySet, AccessError> {
+    let file_error = |problem: String| AccessError {
+        path: path.to_owned(),
+        problem,
+    };
+    let json = std::fs::read(path).map_err(|error| file_error(error.to_string()))?;
+    KeySet::parse(&json).map_err(file_error)
+}
+
+/// Logs why a token was rejected, and whose it claims to be. The token itself is never logged.
+pub(super) fn log_rejection(token: &str, reason: &str) {
+    static LIMIT: LogLimit = LogLimit::new();
+    let Some(LogPermit { skipped }) = LIMIT.try_acquire() else {
+        return;
+    };
+
+    let sanitize = |text: &str| text[..text.floor_char_boundary(MAX_REASON_BYTES)].replace(char::is_control, " ");
+    let claims = insecure_decode::<Value>(token)
+        .map(|unverified| unverified.claims)
+        .unwrap_or_default();
+    let unverified_sub = claims["sub"].as_str().map(sanitize);
+    tracing::info!(unverified_sub, skipped, "rejected a token: {}", sanitize(reason));
 }
 
 #[cfg(test)]

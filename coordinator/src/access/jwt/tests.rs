@@ -65,7 +65,9 @@ fn config(keys: &Value, name: &str) -> JwtConfig {
     JwtConfig {
         issuer: "https://id.example".into(),
         audience: "omma".into(),
-        jwks,
+        jwks: Some(jwks),
+        issuer_ca: None,
+        claim_mapping: None,
     }
 }
 
@@ -79,7 +81,7 @@ fn claims() -> Value {
 #[test]
 fn a_valid_token_has_a_name_roles_and_collections() {
     let issuer = Issuer::new("k1");
-    let validator = config(&json!({ "keys": [issuer.jwk()] }), "good").load().unwrap();
+    let validator = TokenValidator::new(config(&json!({ "keys": [issuer.jwk()] }), "good")).unwrap();
     let caller = validator.authenticate(&issuer.sign(&claims())).unwrap();
     assert_eq!(caller.name.as_deref(), Some("jwt:ann"));
     assert!(caller.check_role(Role::Read).is_ok() && caller.check_role(Role::Admin).is_err());
@@ -125,7 +127,7 @@ fn each_algorithm_is_verified() {
         { "kty": "EC", "crv": "P-384", "kid": "ec", "x": b64(&point[1..49]), "y": b64(&point[49..]) },
         { "kty": "OKP", "crv": "Ed25519", "kid": "ed", "x": b64(ed.public_key().as_ref()) },
     ] });
-    let validator = config(&keys, "algorithms").load().unwrap();
+    let validator = TokenValidator::new(config(&keys, "algorithms")).unwrap();
     let rsa_sign = |padding: &'static dyn ring_signature::RsaEncoding, message: &[u8]| {
         let mut signature = vec![0; public.modulus_len()];
         rsa.sign(padding, &random, message, &mut signature).unwrap();
@@ -181,7 +183,7 @@ fn each_algorithm_is_verified() {
 #[test]
 fn tokens_with_invalid_claims_are_rejected() {
     let issuer = Issuer::new("k1");
-    let validator = config(&json!({ "keys": [issuer.jwk()] }), "bad").load().unwrap();
+    let validator = TokenValidator::new(config(&json!({ "keys": [issuer.jwk()] }), "bad")).unwrap();
     for (claim, value) in [
         ("iss", json!("https://evil.example")),
         ("iss", Value::Null),
@@ -196,6 +198,7 @@ fn tokens_with_invalid_claims_are_rejected() {
         ("sub", json!("")),
         ("sub", json!("a\nb")),
         ("sub", Value::Null),
+        ("omma_roles", json!("read")),
         ("omma_collections", json!(["*", "photos"])),
     ] {
         let mut claims = claims();
@@ -203,17 +206,16 @@ fn tokens_with_invalid_claims_are_rejected() {
             Value::Null => drop(claims.as_object_mut().unwrap().remove(claim)),
             value => claims[claim] = value.clone(),
         }
-        assert!(
-            validator.authenticate(&issuer.sign(&claims)).is_err(),
-            "{claim} {value}"
-        );
+        let reason = validator.authenticate(&issuer.sign(&claims)).unwrap_err();
+        let is_explained = reason.starts_with(&format!("its {claim} ")) || reason.starts_with("it is malformed");
+        assert!(is_explained, "{claim} {value}: {reason}");
     }
 }
 
 #[test]
 fn the_maximum_expiry_time_does_not_overflow() {
     let issuer = Issuer::new("k1");
-    let validator = config(&json!({ "keys": [issuer.jwk()] }), "endless").load().unwrap();
+    let validator = TokenValidator::new(config(&json!({ "keys": [issuer.jwk()] }), "endless")).unwrap();
     let mut claims = claims();
     claims["exp"] = json!(u64::MAX);
     let token = issuer.sign(&claims);
@@ -224,9 +226,11 @@ fn the_maximum_expiry_time_does_not_overflow() {
 fn forged_signatures_are_rejected() {
     let issuer = Issuer::new("k1");
     let attacker = Issuer::new("k1");
-    let validator = config(&json!({ "keys": [issuer.jwk(), Issuer::new("k2").jwk()] }), "keys")
-        .load()
-        .unwrap();
+    let validator = TokenValidator::new(config(
+        &json!({ "keys": [issuer.jwk(), Issuer::new("k2").jwk()] }),
+        "keys",
+    ))
+    .unwrap();
     let valid_token = issuer.sign(&claims());
     assert!(validator.authenticate(&valid_token).is_ok());
     assert!(
@@ -261,10 +265,7 @@ fn forged_signatures_are_rejected() {
         format!("{}.{body}.{}", header("RS256"), parts[2]),
         // The public key as a shared secret.
         {
-            let secret = ring::hmac::Key::new(
-                ring::hmac::HMAC_SHA256,
-                validator.keys[0].id.as_deref().unwrap().as_bytes(),
-            );
+            let secret = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, b"k1");
             token("HS256", "k1", &claims(), |message| {
                 ring::hmac::sign(&secret, message).as_ref().to_vec()
             })
@@ -283,12 +284,12 @@ fn the_key_set_is_reloaded_without_a_restart() {
     let old = Issuer::new("k1");
     let new = Issuer::new("k2");
     let config = config(&json!({ "keys": [old.jwk()] }), "rotated");
-    let validator = config.watch().unwrap();
-    let is_accepted = |issuer: &Issuer| validator.get().authenticate(&issuer.sign(&claims())).is_ok();
+    let validator = TokenValidator::new(config.clone()).unwrap();
+    let is_accepted = |issuer: &Issuer| validator.authenticate(&issuer.sign(&claims())).is_ok();
     assert!(is_accepted(&old) && !is_accepted(&new));
     // The new file has a different length, so that the change is detected even with coarse timestamps.
     std::fs::write(
-        &config.jwks,
+        config.jwks.unwrap(),
         json!({ "keys": [new.jwk(), Issuer::new("k3").jwk()] }).to_string(),
     )
     .unwrap();
@@ -319,7 +320,7 @@ fn key_sets_hold_public_keys_for_signatures() {
         ),
         ("no-json", json!("x")),
     ] {
-        assert!(config(&keys, name).load().is_err(), "{name}");
+        assert!(TokenValidator::new(config(&keys, name)).is_err(), "{name}");
     }
 }
 
@@ -343,12 +344,10 @@ fn unusable_keys_are_ignored() {
     ];
     for (i, key) in unusable_keys.iter().enumerate() {
         let set = json!({ "keys": [key, issuer.jwk(), key] });
-        let validator = config(&set, &format!("odd-{i}")).load().unwrap();
-        assert_eq!(validator.keys.len(), 1, "{key}");
+        let validator = TokenValidator::new(config(&set, &format!("odd-{i}"))).unwrap();
+        assert_eq!(validator.current_keys().unwrap().key_ids(), ["k1"], "{key}");
         assert!(validator.authenticate(&issuer.sign(&claims())).is_ok(), "{key}");
-        let result = config(&json!({ "keys": [key, key] }), &format!("odd-alone-{i}"))
-            .load()
-            .map(drop);
+        let result = TokenValidator::new(config(&json!({ "keys": [key, key] }), &format!("odd-alone-{i}"))).map(drop);
         assert!(
             result.is_err_and(|error| error.to_string().contains("none of its 2 keys")),
             "{key}"

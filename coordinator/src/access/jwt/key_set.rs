@@ -1,0 +1,128 @@
+//! JSON Web Key Sets (RFC 7517). Only public keys for signatures are used, never shared secrets.
+
+use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyAlgorithm, PublicKeyUse};
+use jsonwebtoken::{Algorithm, DecodingKey};
+use serde::Deserialize;
+
+/// The keys stay raw JSON, so that one unsupported key does not make the whole set unreadable.
+#[derive(Deserialize)]
+struct RawKeySet {
+    keys: Vec<serde_json::Value>,
+}
+
+/// A public key, with the signature algorithms that it may verify.
+#[derive(Debug)]
+pub(super) struct TokenKey {
+    id: Option<String>,
+    pub(super) algorithms: Vec<Algorithm>,
+    pub(super) key: DecodingKey,
+}
+
+/// The usable keys of an issuer. There is at least one.
+#[derive(Debug)]
+pub(super) struct KeySet {
+    keys: Vec<TokenKey>,
+    /// The hash of the JSON document, which identifies this version of the set.
+    pub(super) digest: blake3::Hash,
+}
+
+impl KeySet {
+    /// Parses a key set. Keys that are unknown or for another use are logged and ignored (RFC 7517, section 5).
+    ///
+    /// # Errors
+    /// Fails if the JSON is invalid, or if no key is usable.
+    pub(super) fn parse(json: &[u8]) -> Result<Self, String> {
+        let raw_set: RawKeySet = serde_json::from_slice(json).map_err(|error| error.to_string())?;
+        let total = raw_set.keys.len();
+        let mut keys = Vec::new();
+        let mut problems = Vec::new();
+        for key in raw_set.keys {
+            match parse_key(key) {
+                Ok(key) => keys.push(key),
+                Err(problem) => problems.push(problem),
+            }
+        }
+
+        let detail = problems
+            .first()
+            .map(|problem| format!("; the first {problem}"))
+            .unwrap_or_default();
+        if keys.is_empty() {
+            return Err(format!("none of its {total} keys is usable{detail}"));
+        }
+        if !problems.is_empty() {
+            tracing::warn!(
+                ignored = problems.len(),
+                total,
+                "ignored some keys of the key set{detail}"
+            );
+        }
+        Ok(Self {
+            keys,
+            digest: blake3::hash(json),
+        })
+    }
+
+    /// Finds the key for a token with the header `kid`.
+    pub(super) fn find(&self, key_id: Option<&str>) -> Option<&TokenKey> {
+        match (key_id, self.keys.as_slice()) {
+            (Some(_), keys) => keys.iter().find(|key| key.id.as_deref() == key_id),
+            // A token without a key ID is only unambiguous if there is a single key.
+            (None, [key]) => Some(key),
+            (None, _) => None,
+        }
+    }
+
+    pub(super) fn key_ids(&self) -> Vec<&str> {
+        self.keys.iter().filter_map(|key| key.id.as_deref()).collect()
+    }
+}
+
+/// Parses a JSON Web Key. The error message completes the sentence "the key …".
+fn parse_key(key: serde_json::Value) -> Result<TokenKey, String> {
+    let jwk: Jwk = serde_json::from_value(key).map_err(|_| "is of an unknown type".to_owned())?;
+    if jwk
+        .common
+        .public_key_use
+        .as_ref()
+        .is_some_and(|usage| *usage != PublicKeyUse::Signature)
+    {
+        return Err("is not for signatures".to_owned());
+    }
+
+    let supported_algorithms = match &jwk.algorithm {
+        AlgorithmParameters::RSA(_) => {
+            use Algorithm::{PS256, PS384, PS512, RS256, RS384, RS512};
+            vec![RS256, RS384, RS512, PS256, PS384, PS512]
+        }
+        AlgorithmParameters::EllipticCurve(params) if params.curve == EllipticCurve::P256 => vec![Algorithm::ES256],
+        AlgorithmParameters::EllipticCurve(params) if params.curve == EllipticCurve::P384 => vec![Algorithm::ES384],
+        AlgorithmParameters::OctetKeyPair(params) if params.curve == EllipticCurve::Ed25519 => vec![Algorithm::EdDSA],
+        AlgorithmParameters::OctetKey(_) => {
+            return Err("is a shared secret; only public keys are accepted".to_owned());
+        }
+        _ => return Err("is of an unsupported type".to_owned()),
+    };
+    let declared_algorithm = jwk.common.key_algorithm.as_ref().map(KeyAlgorithm::to_string);
+    let algorithms: Vec<_> = supported_algorithms
+        .into_iter()
+        .filter(|algorithm| {
+            declared_algorithm
+                .as_ref()
+                .is_none_or(|name| *name == format!("{algorithm:?}"))
+        })
+        .collect();
+    if algorithms.is_empty() {
+        return Err(format!(
+            "is for the algorithm {}, which its type does not support",
+            declared_algorithm.unwrap_or_default()
+        ));
+    }
+
+    let key = DecodingKey::from_jwk(&jwk).map_err(|error| format!("cannot be read: {error}"))?;
+    Ok(TokenKey {
+        id: jwk.common.key_id.clone(),
+        algorithms,
+        key,
+    })
+}
