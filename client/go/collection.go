@@ -75,7 +75,8 @@ func (c *Collection) Info(ctx context.Context) (*ommav1.Collection, error) {
 	return response.GetCollection(), err
 }
 
-// Drop deletes the collection and all its images.
+// Drop deletes the collection. [Collection.Undelete] can recover it until the cluster's retention period ends, by
+// default after 7 days.
 func (c *Collection) Drop(ctx context.Context) error {
 	_, err := c.collections.DeleteCollection(ctx, &ommav1.DeleteCollectionRequest{Collection: c.name})
 	return err

@@ -110,6 +110,19 @@ func TestRepeatedWriteWithARequestIDReturnsTheOriginalResult(t *testing.T) {
 	assertEqual(t, must(c.Delete(ctx, "0")), 0)
 }
 
+func TestDroppedCollectionCanBeUndeletedUntilItIsPurged(t *testing.T) {
+	c := newNumberedCollection(t, 1, "")
+	assertErrorIs(t, c.Drop(ctx), nil)
+	uid := must(c.Undelete(ctx, omma.UndeleteOptions{})).Uid
+	assertEqual(t, must(c.Delete(ctx, "0")), 1)
+
+	assertErrorIs(t, c.Drop(ctx), nil)
+	assertErrorIs(t, c.Purge(ctx, uid), nil)
+	_, err := c.Undelete(ctx, omma.UndeleteOptions{UID: uid})
+	assertErrorIs(t, err, omma.ErrDeletedCollectionNotFound)
+	must(c.Create(ctx, nil))
+}
+
 func TestCollectionsAndAliasesAreListed(t *testing.T) {
 	name := must(newNumberedCollection(t, 1, "").Info(ctx)).Name
 	var names []string

@@ -1,4 +1,4 @@
-//! Creates, reads, updates and deletes collections.
+//! Creates, reads and updates collections.
 //!
 //! A *field* of a collection holds one value for each image, such as an embedding. A *vector space* identifies the
 //! model, preprocessing and dimension of a field's embeddings.
@@ -8,8 +8,8 @@
 use std::time::Duration;
 
 use omma_proto::v1::{
-    AttributeDeclaration, Collection, CreateCollectionRequest, DeleteCollectionRequest, Field, GetCollectionRequest,
-    IndexType, ListCollectionsRequest, Quantization, UpdateCollectionRequest, VectorSpace,
+    AttributeDeclaration, Collection, CreateCollectionRequest, Field, GetCollectionRequest, IndexType,
+    ListCollectionsRequest, Quantization, UpdateCollectionRequest, VectorSpace,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -220,18 +220,5 @@ impl Omma {
         response
             .collection
             .ok_or_else(|| ClientError::missing_in_response("collection"))
-    }
-
-    /// Deletes a collection and all its images.
-    ///
-    /// # Errors
-    /// Fails with `CollectionNotFound` if it does not exist, and with `CollectionInUse` if an alias points to it.
-    pub async fn delete_collection(&self, name: &str) -> Result<(), ClientError> {
-        let request = DeleteCollectionRequest {
-            collection: name.to_owned(),
-            request_id: new_request_id(),
-        };
-        let send = |request| async move { self.collection_service().delete_collection(request).await };
-        self.call("DeleteCollection", request, send).await.map(drop)
     }
 }

@@ -31,6 +31,7 @@ mod call;
 mod cluster;
 mod collections;
 mod connect;
+mod deletion;
 mod duplicates;
 mod error;
 pub mod facet;

@@ -92,19 +92,13 @@ impl HealthSource for Coordinator {
 /// Writes the collection metrics. `reader_counts` maps each collection's UID to the number of requests and streams
 /// that wait for events of its subscriptions. A subscription is a stored query that new images are matched against.
 fn scrape_collections(out: &mut Scrape, map: &ClusterMap, reader_counts: &HashMap<u64, usize>) {
-    let live_collections = || {
-        map.collections
-            .values()
-            .filter(|collection| !collection.is_deleting)
-            .map(|collection| &collection.entry)
-    };
     out.gauge(
         "omma_collections",
         "Number of collections in the cluster.",
         &[],
-        live_collections().count() as f64,
+        map.collections.len() as f64,
     );
-    for collection in live_collections() {
+    for collection in map.collections.values().map(|collection| &collection.entry) {
         let labels = [("collection", &*collection.name)];
         let uid = collection.uid;
         out.gauge(

@@ -55,7 +55,7 @@ def temporary_collection(db: omma.Client, rows: np.ndarray, labels: np.ndarray) 
         ).failed
         yield images
     finally:
-        db.delete_collection(images.name)
+        db.delete_collection(images.name, purge=True)
 
 
 def load_fashion_mnist(folder: str, count: int) -> tuple[np.ndarray, np.ndarray]:

@@ -103,7 +103,7 @@ def main() -> None:
     omma_metadata = {
         image["id"].removesuffix("#t=0.0"): parse_omma_attributes(image["file_attributes"]) for image in images
     }
-    run(omma, "collection", "delete", "--yes", "-c", collection_flag[1])
+    run(omma, "collection", "delete", "--purge", "--yes", "-c", collection_flag[1])
     present = Counter()
     equal = Counter()
     file_count = 0

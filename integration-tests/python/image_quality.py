@@ -86,7 +86,7 @@ def main() -> None:
 
         images.ingest((name, pathlib.Path(folder, name)) for name in defects)
         images_by_id = {image.id: image for image in images.list()}
-        db.delete_collection("image-quality")
+        db.delete_collection("image-quality", purge=True)
 
     print("| images | field | Omma | cleanvision |\n|---|---|---|---|")
     for defect, (field, is_high, name) in DEFECTS.items():

@@ -114,7 +114,7 @@ def main() -> None:
                 f"| {kind} | {phase} | {len(latencies)} | {1e3 * np.median(latencies):.0f} | {1e3 * np.percentile(latencies, 99):.0f} |"
             )
 
-        db.delete_collection(recreate_collection(db, "baseline").name)
+        db.delete_collection(recreate_collection(db, "baseline").name, purge=True)
         baseline = db.collection("baseline", create=True, models=[migrated.info().default_field])
         ingest_all(baseline, paths.items())
         migrated_quality = measure_quality(migrated, classes, captions)

@@ -22,7 +22,7 @@ MAX_DIFFERENCE = 0.01
 def recreate_collection(db: omma.Client, name: str, dimension: int | None = None) -> omma.Collection:
     """Creates an empty collection, and deletes any existing one with the same name."""
     try:
-        db.delete_collection(name)
+        db.delete_collection(name, purge=True)
     except omma.errors.NotFoundError:
         pass
     return db.collection(name, create=True, dimension=dimension)

@@ -35,7 +35,7 @@ def jpeg(image: Image.Image) -> bytes:
 def create_collection(db: omma.Client, name: str, files: dict, *, regions: bool) -> omma.Collection:
     """Creates a collection with these files, and prints the ingestion time."""
     if name in [info.name for info in db.collections()]:
-        db.delete_collection(name)
+        db.delete_collection(name, purge=True)
     images = db.collection(name, create=True, regions=regions)
     started = time.perf_counter()
     ingest_all(images, files.items())

@@ -60,7 +60,7 @@ class Omma(VectorDB):
         with omma.connect(self.endpoint) as client:
             if drop_old:
                 with contextlib.suppress(omma.errors.NotFoundError):
-                    client.delete_collection(collection_name)
+                    client.delete_collection(collection_name, purge=True)
             client.collection(collection_name, create=True, dimension=dim, **db_case_config.index_param())
 
     @contextlib.contextmanager

@@ -129,7 +129,7 @@ class OmmaSimilarityIndex(SimilarityIndex):
 
     def cleanup(self) -> None:
         """Deletes the index."""
-        self._db.delete_collection(self._images.name)
+        self._db.delete_collection(self._images.name, purge=True)
 
     def _get_images(self, ids: list[str], allow_missing: bool) -> list[omma.Image]:
         images = self._images.get_many(ids, embeddings=True)

@@ -31,7 +31,6 @@ FATAL_REASONS = frozenset(
         "UNAUTHENTICATED",
         "PERMISSION_DENIED",
         "COLLECTION_NOT_FOUND",
-        "COLLECTION_DELETING",
         "VECTOR_SPACE_MISMATCH",
         "NO_ENCODER",
     }

@@ -49,7 +49,7 @@ _CONNECTION_CODES = frozenset({"ABORTED", "CANCELLED", "INTERNAL", "RESOURCE_EXH
 _ADVICE = {
     "COLLECTION_NOT_FOUND": "create it with db.collection(name, create=True), or list all with db.collections()",
     "COLLECTION_EXISTS": "use it, or choose another name",
-    "COLLECTION_DELETING": "wait until the old collection is gone, or choose another name",
+    "DELETED_COLLECTION_NOT_FOUND": "list all with db.deleted_collections()",
     "COLLECTION_IN_USE": "switch its alias with db.set_alias(…), or delete it with db.delete_alias(…)",
     "IMAGE_HAS_CONTENT": "in Python, use update_attributes(…) or update_many(…), or pass drop_content=True",
     "ALIAS_NOT_FOUND": "list all with db.aliases()",
@@ -74,8 +74,8 @@ _ADVICE = {
     "PERMISSION_DENIED": "use an API key with the required permission",
     "OVERLOADED": "slow down and try again",
     "INDEX_BEHIND": "slow down and try again",
-    "MEMORY_FULL": "give the server more memory, or delete collections",
-    "DISK_FULL": "free space on the server's disk",
+    "MEMORY_FULL": "give the server more memory, or delete and purge collections",
+    "DISK_FULL": "free space on the server's disk, or purge the collections in db.deleted_collections()",
     "OUTCOME_UNKNOWN": "try again",
     "DEADLINE_EXCEEDED": "allow more time with connect(timeout=…); a write may still take effect",
     "DATA_LOSS": "see the server's log",
@@ -185,6 +185,7 @@ class NotFoundError(OmmaError, LookupError):
     """The requested resource does not exist.
 
     - `IMAGE_NOT_FOUND`, `COLLECTION_NOT_FOUND`, `ALIAS_NOT_FOUND`, `JOB_NOT_FOUND`
+    - `DELETED_COLLECTION_NOT_FOUND`: no deleted collection has this name and UID, or it has been purged.
     - `SUBSCRIPTION_NOT_FOUND`: the subscription does not exist, or the cursor belongs to a different subscription.
     - `FIELD_NOT_FOUND`: the collection has no field with this name.
     - `MODEL_NOT_FOUND`: the model is neither in the cluster nor on this machine.
@@ -240,7 +241,7 @@ class UnavailableError(OmmaError):
       not respond, or data is being moved. This usually resolves within seconds.
     - `PARTIAL_RESULT`: some shard groups did not respond, and the search did not have `allow_partial=True`.
     - `CLUSTER_FORMING`, `SHUTTING_DOWN`: the server is starting or stopping.
-    - `COLLECTION_DELETING`: an old collection with this name is still being deleted.
+    - `ISSUER_UNAVAILABLE`: the server cannot fetch the token's signing key from the identity provider.
     - `SCHEMA_CHANGED`: a field was added during the write.
     - `MODEL_NOT_READY`: no node has loaded the model yet.
     - `WORKER_KILLED`: the process that was decoding the image was killed, for example for lack of memory.

@@ -145,7 +145,28 @@ impl CollectionService for Shared {
         let mut state = self.lock();
         maybe_unavailable(&mut state)?;
         state.store.delete_collection(&request.get_ref().collection)?;
-        Ok(Response::new(DeleteCollectionResponse {}))
+        Ok(Response::new(DeleteCollectionResponse::default()))
+    }
+
+    async fn list_deleted_collections(
+        &self,
+        _: Request<ListDeletedCollectionsRequest>,
+    ) -> Result<Response<ListDeletedCollectionsResponse>, Status> {
+        Err(Status::unimplemented("not supported by the fake server"))
+    }
+
+    async fn undelete_collection(
+        &self,
+        _: Request<UndeleteCollectionRequest>,
+    ) -> Result<Response<UndeleteCollectionResponse>, Status> {
+        Err(Status::unimplemented("not supported by the fake server"))
+    }
+
+    async fn purge_collection(
+        &self,
+        _: Request<PurgeCollectionRequest>,
+    ) -> Result<Response<PurgeCollectionResponse>, Status> {
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 
     async fn update_collection(

@@ -43,10 +43,39 @@ export class Omma {
     return this.collection(collection);
   }
 
-  /** Deletes a collection with all its images. */
-  async deleteCollection(collection: string, options?: WriteOptions): Promise<void> {
+  /** Deletes a collection. Unless `purge` is set, `undeleteCollection` can recover it, by default for 7 days. */
+  async deleteCollection(collection: string, options?: WriteOptions & { purge?: boolean }): Promise<void> {
     await this.api.DELETE("/v1/collections/{collection}", {
+      params: { path: { collection }, query: { purge: options?.purge ?? false } },
+      fetch: this.#transport.fetcher(options),
+    });
+  }
+
+  /** Returns the collections that can be undeleted. */
+  async deletedCollections(options?: CallOptions): Promise<Schemas["DeletedCollection"][]> {
+    const fetch = this.#transport.fetcher(options);
+    const response = await responseBody(this.api.GET("/v1/deleted-collections", { fetch }));
+    return response.collections;
+  }
+
+  /** Recovers a deleted collection. Set `new_name` if its name is taken, and `uid` if several deleted ones have it. */
+  async undeleteCollection(
+    collection: string,
+    body: Body<"UndeleteCollection"> = {},
+    options?: WriteOptions,
+  ): Promise<Collection> {
+    await this.api.POST("/v1/deleted-collections/{collection}/undelete", {
       params: { path: { collection } },
+      body: await toJson(body),
+      fetch: this.#transport.fetcher(options),
+    });
+    return this.collection(body.new_name || collection);
+  }
+
+  /** Permanently removes the data of a deleted collection. Set `uid` if several have this name. */
+  async purgeCollection(collection: string, options?: WriteOptions & { uid?: number }): Promise<void> {
+    await this.api.DELETE("/v1/deleted-collections/{collection}", {
+      params: { path: { collection }, query: { uid: options?.uid ?? 0 } },
       fetch: this.#transport.fetcher(options),
     });
   }

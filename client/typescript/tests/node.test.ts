@@ -65,6 +65,19 @@ test("ingest isolates invalid images, and the last write to an ID wins", async (
   await assert.rejects(shop.ingest(images()), { reason: "COLLECTION_NOT_FOUND" });
 });
 
+test("a deleted collection can be undeleted until it is purged", async () => {
+  await omma.createCollection("mistake");
+  await omma.deleteCollection("mistake");
+  assert.ok((await omma.deletedCollections()).some(({ name }) => name === "mistake"));
+  await omma.undeleteCollection("mistake", { new_name: "recovered" });
+  await omma.deleteCollection("recovered");
+  await omma.purgeCollection("recovered");
+
+  await omma.createCollection("recovered");
+  await omma.deleteCollection("recovered", { purge: true });
+  await assert.rejects(omma.undeleteCollection("recovered"), { reason: "DELETED_COLLECTION_NOT_FOUND" });
+});
+
 test("older writes are stale", async () => {
   const shop = await create("versions");
   const { stored, stale } = await shop.ingest([0, 2, 1].map((external_version) => ({ id: "a", embedding, external_version })));

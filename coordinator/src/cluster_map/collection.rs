@@ -13,7 +13,6 @@ use omma_proto::internal::v1::GroupRequestHeader;
 pub(crate) struct Collection {
     /// The name, UID, fields and settings of the collection.
     pub(crate) entry: omma_proto::v1::Collection,
-    pub(crate) is_deleting: bool,
     /// The highest field ID that has ever been assigned in this collection.
     pub(crate) last_field_id: FieldId,
     /// The cluster that the collection belongs to. Collection UIDs are only unique within a cluster.

@@ -8,9 +8,10 @@ use std::time::SystemTime;
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_common::slot::{SLOT_COUNT, slot_of};
 use omma_proto::internal::v1::{
-    Group, GroupRequestHeader, JobEntry, Metadata, Node, SlotMove, SlotRange, SubscriptionEntry, SubscriptionKey,
+    DeletedCollectionEntry, Group, GroupRequestHeader, JobEntry, Metadata, Node, SlotMove, SlotRange,
+    SubscriptionEntry, SubscriptionKey,
 };
-use omma_proto::v1::{Model, NodeState, VectorSpace};
+use omma_proto::v1::{DeletedCollection, Model, NodeState, VectorSpace};
 
 use super::Collection;
 use crate::node_client::NodeRequest;
@@ -26,6 +27,8 @@ pub(crate) struct ClusterMap {
     pub(crate) nodes: BTreeMap<NodeId, Node>,
     pub(crate) groups: BTreeMap<GroupId, Group>,
     pub(crate) collections: BTreeMap<String, Arc<Collection>>,
+    /// The collections that can be undeleted, ordered by UID.
+    pub(crate) deleted_collections: Vec<DeletedCollection>,
     /// Maps each alias to a collection name. Aliases and collections share one namespace.
     pub(crate) aliases: BTreeMap<String, String>,
     /// The vector space (the ID and dimension of the embeddings) of the model that the shard nodes were started with.
@@ -66,7 +69,10 @@ impl ClusterMap {
                 .collections_by_uid
                 .get(&header.collection_uid)
                 .filter(|collection| collection.cluster_id == header.cluster_id);
-            if let Some(collection) = collection.filter(|collection| !collection.has_same_fields(header)) {
+            // A read within a namespace keeps the schema with which it was masked, so that the replica can check it.
+            let is_masked = !header.statistics_id_prefix.is_empty();
+            if let Some(collection) = collection.filter(|collection| !is_masked && !collection.has_same_fields(header))
+            {
                 let GroupRequestHeader {
                     fields,
                     last_field_id,
@@ -83,6 +89,7 @@ impl ClusterMap {
                 };
             }
 
+            header.live_at_version = if collection.is_some() { self.version } else { 0 };
             // Only collections whose images can expire need the current time.
             header.now = (!header.expiry_attribute.is_empty()).then(|| SystemTime::now().into());
             // A replica may only serve the request once it has applied the log entry that gave the group its slots.
@@ -139,7 +146,6 @@ impl ClusterMap {
             let Some(entry) = record.collection else { continue };
             let collection = Collection {
                 entry,
-                is_deleting: record.deleting,
                 last_field_id: record.last_field_id,
                 cluster_id: metadata.cluster_id.clone(),
             };
@@ -157,6 +163,11 @@ impl ClusterMap {
                 .map(|collection| (collection.entry.uid, Arc::clone(collection)))
                 .collect(),
             collections,
+            deleted_collections: metadata
+                .deleted_collections
+                .into_iter()
+                .filter_map(describe_retained)
+                .collect(),
             models: metadata.models,
             jobs: metadata.jobs,
             aliases: metadata
@@ -257,19 +268,33 @@ impl ClusterMap {
         self.aliases.get(name).map_or(name, String::as_str)
     }
 
-    /// Looks up a collection by name or alias, ignoring collections that are being deleted.
+    /// Looks up a collection by name or alias.
     pub(crate) fn collection(&self, name: &str) -> Option<&Arc<Collection>> {
-        self.collections
-            .get(self.resolve_alias(name))
-            .filter(|collection| !collection.is_deleting)
+        self.collections.get(self.resolve_alias(name))
     }
 
-    /// Looks up a collection by UID, ignoring collections that are being deleted.
+    /// Looks up a collection by UID.
     pub(crate) fn collection_by_uid(&self, uid: u64) -> Option<&Arc<Collection>> {
-        self.collections_by_uid
-            .get(&uid)
-            .filter(|collection| !collection.is_deleting)
+        self.collections_by_uid.get(&uid)
     }
+}
+
+/// Returns the public description of a deleted collection, or `None` if it is being purged.
+fn describe_retained(deleted: DeletedCollectionEntry) -> Option<DeletedCollection> {
+    if deleted.purging {
+        return None;
+    }
+    let collection = deleted.entry?.collection?;
+    let deletion = deleted.deletion?;
+    Some(DeletedCollection {
+        name: collection.name,
+        uid: collection.uid,
+        tenant: collection.tenant,
+        delete_time: deletion.time,
+        purge_time: deletion.purge_time,
+        image_count: deletion.image_count,
+        memory_bytes: deletion.memory_bytes,
+    })
 }
 
 /// Returns the total number of slots in the ranges.
@@ -367,6 +392,30 @@ mod tests {
     }
 
     #[test]
+    fn a_read_within_a_namespace_keeps_its_schema() {
+        let mut metadata = metadata(&[]);
+        metadata.collections.push(node::CollectionEntry {
+            collection: Some(Default::default()),
+            last_field_id: 17,
+            ..Default::default()
+        });
+        let map = ClusterMap::from_metadata(metadata).unwrap();
+
+        for (prefix, expected) in [("", 17), ("seller1/", 16)] {
+            let request = node::CountGroupRequest {
+                header: Some(GroupRequestHeader {
+                    cluster_id: "c".into(),
+                    last_field_id: 16,
+                    statistics_id_prefix: prefix.into(),
+                    ..Default::default()
+                }),
+                ..Default::default()
+            };
+            assert_eq!(map.prepare_request(&request).header.unwrap().last_field_id, expected);
+        }
+    }
+
+    #[test]
     fn the_metadata_group_lives_on_every_node() {
         let map = ClusterMap::from_metadata(metadata(&[])).unwrap();
         assert_eq!(map.replicas(METADATA_GROUP), [1, 2, 3]);
@@ -376,17 +425,21 @@ mod tests {
     }
 
     #[test]
-    fn collections_being_deleted_are_not_shown() {
-        let mut metadata = metadata(&[]);
-        for (name, deleting) in [("a", false), ("b", true)] {
-            let collection = omma_proto::v1::Collection {
+    fn only_live_collections_are_resolved_and_only_retained_ones_are_listed() {
+        let entry = |name: &str| node::CollectionEntry {
+            collection: Some(omma_proto::v1::Collection {
                 name: name.into(),
-                uid: 1,
                 ..Default::default()
-            };
-            metadata.collections.push(node::CollectionEntry {
-                collection: Some(collection),
-                deleting,
+            }),
+            ..Default::default()
+        };
+        let mut metadata = metadata(&[]);
+        metadata.collections.push(entry("a"));
+        for (name, purging) in [("b", false), ("c", true)] {
+            metadata.deleted_collections.push(DeletedCollectionEntry {
+                entry: Some(entry(name)),
+                deletion: Some(Default::default()),
+                purging,
                 ..Default::default()
             });
         }
@@ -401,6 +454,6 @@ mod tests {
             Some("a")
         );
         assert!(map.collection("b").is_none() && map.collection("y").is_none());
-        assert!(map.collections.contains_key("b"));
+        assert!(matches!(&map.deleted_collections[..], [deleted] if deleted.name == "b"));
     }
 }

@@ -151,7 +151,7 @@ async fn every_rpc_is_denied_without_credentials_role_or_collection() {
         // A key for one collection must not grant access to another collection, or to the cluster.
         let other_collection = reason(caller(Some(&scoped_key)).call(rpc, "there").await);
         match rpc.as_str() {
-            "ListCollections" | "ListAliases" => {
+            "ListCollections" | "ListDeletedCollections" | "ListAliases" => {
                 assert_eq!(other_collection, None, "listings are filtered, not denied")
             }
             "ListModels" => assert_eq!(other_collection, None, "models are shared by all collections"),

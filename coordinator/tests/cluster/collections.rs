@@ -66,7 +66,7 @@ async fn collections_can_be_created_listed_and_deleted() {
         ..Default::default()
     };
     clients.collections.delete_collection(delete("c")).await.unwrap();
-    assert_eq!(cluster.state.lock().dropped.len(), 3);
+    assert_eq!(cluster.state.lock().dropped.len(), 0, "the images are retained");
     let error = clients.upsert(vec![embedding_image("a", [1.0; 4])]).await.unwrap_err();
     assert_eq!(reason_of(&error), Some(Reason::CollectionNotFound));
     let error = clients.collections.delete_collection(delete("c")).await.unwrap_err();
@@ -167,33 +167,30 @@ async fn an_alias_resolves_to_its_collection() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn retrying_completes_an_interrupted_deletion() {
+async fn a_purge_succeeds_if_a_group_has_already_dropped_the_collection() {
     let (cluster, mut clients) = start_with_collection().await;
-    {
-        let mut state = cluster.state.lock();
-        state.metadata.collections[0].deleting = true;
-        state.metadata.version += 1;
-        state.dropped.push((1, 1));
-    }
+    cluster.state.lock().dropped.push((1, 1));
     clients
         .collections
         .delete_collection(pb::DeleteCollectionRequest {
             collection: "c".into(),
+            purge: true,
             ..Default::default()
         })
         .await
         .unwrap();
-    assert!(cluster.state.lock().metadata.collections.is_empty());
+    assert!(cluster.state.lock().metadata.deleted_collections.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_added_during_deletion_also_drops_the_collection() {
+async fn a_group_added_during_a_purge_also_drops_the_collection() {
     let (cluster, mut clients) = start_with_collection().await;
     cluster.state.lock().add_group_on_drop = true;
     clients
         .collections
         .delete_collection(pb::DeleteCollectionRequest {
             collection: "c".into(),
+            purge: true,
             ..Default::default()
         })
         .await
@@ -206,7 +203,7 @@ async fn a_group_added_during_deletion_also_drops_the_collection() {
         [1, 2, 3, 4],
         "each group should drop the collection exactly once"
     );
-    assert!(state.metadata.collections.is_empty());
+    assert!(state.metadata.deleted_collections.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -107,17 +107,20 @@ fn position(metadata: &node::Metadata, name: &str) -> Option<usize> {
 fn apply(metadata: &mut node::Metadata, command: Command) -> Outcome {
     match command {
         Command::CreateCollection(command) => create_collection(metadata, command.collection.unwrap()),
-        Command::MarkCollectionDeleting(command)
-            if metadata.aliases.iter().any(|alias| alias.collection == command.name) =>
-        {
+        Command::DeleteCollection(command) if metadata.aliases.iter().any(|alias| alias.collection == command.name) => {
             rejection(node::MetadataRejection::HasAlias)
         }
-        Command::MarkCollectionDeleting(command) => match position(metadata, &command.name) {
+        Command::DeleteCollection(command) => match position(metadata, &command.name) {
             None => rejection(node::MetadataRejection::CollectionNotFound),
-            Some(i) if metadata.collections[i].deleting => rejection(node::MetadataRejection::CollectionDeleting),
             Some(i) => {
-                metadata.collections[i].deleting = true;
-                Outcome::Done(metadata.collections[i].collection.clone().unwrap())
+                let entry = metadata.collections.remove(i);
+                metadata.deleted_collections.push(node::DeletedCollectionEntry {
+                    entry: Some(entry.clone()),
+                    purging: command.purge_time.is_none(),
+                    deletion: Some(command),
+                    ..Default::default()
+                });
+                Outcome::Done(entry.collection.unwrap())
             }
         },
         Command::SetAlias(command) => match position(metadata, &command.collection) {
@@ -151,9 +154,9 @@ fn apply(metadata: &mut node::Metadata, command: Command) -> Outcome {
             rejection(node::MetadataRejection::StaleEpoch)
         }
         Command::RemoveCollection(command) => {
-            metadata
-                .collections
-                .retain(|entry| entry.collection.as_ref().unwrap().uid != command.collection_uid);
+            metadata.deleted_collections.retain(|deleted| {
+                deleted.entry.as_ref().unwrap().collection.as_ref().unwrap().uid != command.collection_uid
+            });
             Outcome::Done(pb::Collection::default())
         }
         Command::RememberRequest(_) => Outcome::Done(pb::Collection::default()),
@@ -163,7 +166,6 @@ fn apply(metadata: &mut node::Metadata, command: Command) -> Outcome {
 
 fn create_collection(metadata: &mut node::Metadata, mut collection: pb::Collection) -> Outcome {
     match position(metadata, &collection.name) {
-        Some(i) if metadata.collections[i].deleting => rejection(node::MetadataRejection::CollectionDeleting),
         Some(_) => rejection(node::MetadataRejection::CollectionExists),
         None => {
             collection.uid = metadata.next_collection_uid;

@@ -58,6 +58,7 @@ async fn collections_are_paginated_and_permanently_deleted() -> Result<()> {
         .collections()
         .delete_collection(DeleteCollectionRequest {
             collection: name.clone(),
+            purge: true,
             ..Default::default()
         })
         .await?;

@@ -118,7 +118,7 @@ async fn learned_projection_improves_search_and_recommendations_interleave_inter
     ensure!(search_classes("--id 3 -k 3 --diverse=1")?.matches('3').count() == 1);
 
     home.expect_success("backup -c photos --to backups", "")?;
-    home.expect_success("collection delete -c photos --yes", "")?;
+    home.expect_success("collection delete -c photos --purge --yes", "")?;
     home.expect_success("restore --from backups", "")?;
     omma.upsert_images("photos", images(210..220)).await?;
     ensure!(search_classes("--id 213")? == "3".repeat(10));

@@ -84,7 +84,7 @@ pub(super) fn limit_error(tenant: &str, violation: &QuotaViolation) -> ApiError 
     let error = |reason: Reason, explanation: &str, flag: &'static str, value: u64| {
         let message = format!(
             "the tenant {tenant:?} takes {used_mib} MiB of a node's {resource}, and {explanation} (--{flag} is {value}): \
-             delete images, fields or subscriptions, or add nodes"
+             delete images, fields or subscriptions, purge deleted collections, or add nodes"
         );
         ApiError::new(reason, message).with_limit(flag, value)
     };

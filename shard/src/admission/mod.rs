@@ -129,7 +129,7 @@ impl Admission {
             .get(node_id)
             .unwrap_or_else(|| format!("{node_id:x}"));
         let message = format!(
-            "the memory of the node {node} is nearly full{details}: add memory or nodes, or delete collections"
+            "the memory of the node {node} is nearly full{details}: add memory or nodes, or delete and purge collections"
         );
         Err(ApiError::new(Reason::MemoryFull, message))
     }

@@ -18,6 +18,8 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<DeleteImagesResponse> {
         let (replica, header) = self.local_replica(request.header)?;
+        self.check_collection_not_replaced(&replica.state, &header, &request.request_id)
+            .await?;
         self.node
             .config
             .disk_space

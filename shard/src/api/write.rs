@@ -146,7 +146,7 @@ impl ShardApi {
         request: DropCollectionRequest,
         deadline: Deadline,
     ) -> ApiResult<DropCollectionResponse> {
-        let (replica, header) = self.local_replica(request.header)?;
+        let (replica, header) = self.local_replica_for_any_collection(request.header)?;
         replica
             .propose_without_request_id(header.collection_uid, Command::Drop(DropRecords {}), deadline)
             .await?;

@@ -1,52 +1,63 @@
-//! Completes collection deletions that were interrupted by a coordinator failure. Only the metadata leader acts.
+//! Purges deleted collections. Only the leader of the metadata's Raft group acts.
 //!
-//! A coordinator deletes a collection in three steps: it marks the collection as `deleting` in the cluster metadata,
-//! drops its data in every shard group, and removes it from the metadata. If the mark stays for too long, the leader of
-//! the metadata's Raft group repeats the last two steps.
+//! A purge has three steps: mark the collection as `purging` in the cluster metadata, drop its data in every shard
+//! group, and remove it from the metadata. This task takes the first step when the retention period ends, and the other
+//! two for every marked collection. That also completes the purges of coordinators that have failed. All steps are
+//! idempotent, so it is harmless if a coordinator is still at work.
 
-use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::time::{Duration, SystemTime};
 
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{DropCollectionRequest, GroupRequestHeader, Metadata, RemoveCollection};
+use omma_proto::internal::v1::{
+    DropCollectionRequest, GroupRequestHeader, Metadata, PurgeExpiredCollections, RemoveCollection,
+};
 use tonic::Status;
 
 use crate::cluster::{Cluster, peers};
 use crate::group::Role;
+use crate::metadata::deletion::{has_expired, uid_of};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// A deletion that takes longer than this is considered interrupted.
-const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Periodically completes interrupted deletions. Never returns.
+/// Periodically begins and completes purges. Never returns.
 pub(crate) async fn run(cluster: &Cluster) {
-    let mut first_seen: HashMap<u64, Instant> = HashMap::new();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let metadata = cluster.metadata.current();
-        let deleting_uids: Vec<u64> = metadata
-            .collections
-            .iter()
-            .filter(|entry| entry.deleting)
-            .filter_map(|entry| Some(entry.collection.as_ref()?.uid))
-            .collect();
-        first_seen.retain(|uid, _| deleting_uids.contains(uid));
+        if cluster.replicas.metadata().status().role != Role::Leader {
+            continue;
+        }
+        if let Err(reason) = mark_expired(cluster).await {
+            tracing::warn!(%reason, "cannot purge the expired collections yet");
+        }
 
-        for uid in deleting_uids {
-            let first_seen_at = *first_seen.entry(uid).or_insert_with(Instant::now);
-            if first_seen_at.elapsed() > COORDINATOR_TIMEOUT && cluster.replicas.metadata.status().role == Role::Leader
-            {
-                match finish_deletion(cluster, &metadata, uid).await {
-                    Ok(()) => tracing::info!(collection_uid = uid, "finished an interrupted deletion"),
-                    Err(reason) => tracing::warn!(collection_uid = uid, %reason, "cannot finish a deletion yet"),
-                }
+        let metadata = cluster.metadata.current();
+        for deleted in metadata.deleted_collections.iter().filter(|deleted| deleted.purging) {
+            let collection_uid = uid_of(deleted);
+            let collection = deleted.deletion.as_ref().map(|deletion| deletion.name.as_str());
+            match finish_purge(cluster, &metadata, collection_uid).await {
+                Ok(()) => tracing::info!(collection, collection_uid, "purged a deleted collection"),
+                Err(reason) => tracing::warn!(collection, collection_uid, %reason, "cannot finish a purge yet"),
             }
         }
     }
 }
 
-async fn finish_deletion(cluster: &Cluster, metadata: &Metadata, uid: u64) -> Result<(), String> {
+async fn mark_expired(cluster: &Cluster) -> Result<(), String> {
+    let now = SystemTime::now().into();
+    let metadata = cluster.metadata.current();
+    if !metadata
+        .deleted_collections
+        .iter()
+        .any(|deleted| has_expired(deleted, now))
+    {
+        return Ok(());
+    }
+    let purge = PurgeExpiredCollections { time: Some(now) };
+    cluster.propose_command(Command::PurgeExpiredCollections(purge)).await
+}
+
+async fn finish_purge(cluster: &Cluster, metadata: &Metadata, uid: u64) -> Result<(), String> {
     for group in &metadata.groups {
         let request = DropCollectionRequest {
             header: Some(header(metadata, group.group_id, uid)),

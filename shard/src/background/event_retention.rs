@@ -36,7 +36,7 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, su
         let collection_uids: Vec<u64> = metadata
             .collections
             .iter()
-            .filter(|entry| entry.last_subscription_id > 0 && !entry.deleting)
+            .filter(|entry| entry.last_subscription_id > 0)
             .filter_map(|entry| Some(entry.collection.as_ref()?.uid))
             .collect();
         for uid in collection_uids {

@@ -90,7 +90,6 @@ fn expiring_collections(metadata: &Metadata) -> Vec<(u64, String)> {
     metadata
         .collections
         .iter()
-        .filter(|entry| !entry.deleting)
         .filter_map(|entry| entry.collection.as_ref())
         .filter(|collection| !collection.expiry_attribute.is_empty())
         .map(|collection| (collection.uid, collection.expiry_attribute.clone()))
@@ -137,16 +136,15 @@ mod tests {
 
     #[test]
     fn only_collections_with_an_expiry_attribute_expire() {
-        let entry = |uid, attribute: &str, deleting| CollectionEntry {
+        let entry = |uid, attribute: &str| CollectionEntry {
             collection: Some(Collection {
                 uid,
                 expiry_attribute: attribute.into(),
                 ..Collection::default()
             }),
-            deleting,
             ..CollectionEntry::default()
         };
-        let collections = vec![entry(1, "", false), entry(2, "until", false), entry(3, "until", true)];
+        let collections = vec![entry(1, ""), entry(2, "until")];
         let metadata = Metadata {
             collections,
             ..Metadata::default()

@@ -11,6 +11,7 @@ use crate::accounts::TenantAccounts;
 use crate::accounts::storage::ResourceUsage;
 use crate::cluster::Cluster;
 use crate::images::ImageState;
+use crate::metadata::deletion::stored_collections;
 use crate::replicas::LocalReplica;
 use crate::runtime::blocking;
 
@@ -29,7 +30,7 @@ pub(crate) fn bytes_by_tenant<'a>(
     collection_bytes: fn(&ImageState, u64) -> u64,
 ) -> BTreeMap<&'a str, u64> {
     let mut sums = BTreeMap::new();
-    for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
+    for collection in stored_collections(metadata) {
         *sums.entry(&*collection.tenant).or_default() += replicas
             .iter()
             .map(|replica| collection_bytes(&replica.state, collection.uid))
@@ -51,7 +52,7 @@ fn abort_oversized_backups(disk: ResourceUsage, metadata: &Metadata, replicas: &
         ..disk
     }
     .violations(|| bytes_by_tenant(metadata, replicas, ImageState::backup_disk_bytes));
-    for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
+    for collection in stored_collections(metadata) {
         if violations.contains_key(&collection.tenant) {
             for replica in replicas {
                 replica.state.abort_backups(collection.uid);
@@ -64,13 +65,8 @@ fn abort_oversized_backups(disk: ResourceUsage, metadata: &Metadata, replicas: &
 pub(crate) async fn run(cluster: &Cluster, accounts: &TenantAccounts) {
     let limits = cluster.config.flags.tenants;
     let mut changes = cluster.metadata.watch();
-    let has_tenants = |metadata: &Arc<Metadata>| {
-        metadata
-            .collections
-            .iter()
-            .flat_map(|entry| &entry.collection)
-            .any(|collection| !collection.tenant.is_empty())
-    };
+    let has_tenants =
+        |metadata: &Arc<Metadata>| stored_collections(metadata).any(|collection| !collection.tenant.is_empty());
 
     while changes.wait_for(has_tenants).await.is_ok() {
         let metadata = cluster.metadata.current();
@@ -80,7 +76,7 @@ pub(crate) async fn run(cluster: &Cluster, accounts: &TenantAccounts) {
         let measurement = blocking(move || {
             let started_at = Instant::now();
             let reserve_percent = limits.tenant_reserve_percent;
-            for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
+            for collection in stored_collections(&metadata) {
                 for replica in &replicas {
                     // Also tell the indexes which tenant owns them, so that indexing time is shared fairly.
                     replica.state.set_tenant(collection.uid, tenant::id(&collection.tenant));

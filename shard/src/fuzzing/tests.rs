@@ -268,9 +268,9 @@ fn sample_metadata_commands() -> Vec<internal::MetadataCommand> {
         Command::SetNodeState(internal::SetNodeState { node_id: 1, state: 2 }),
         Command::RemoveNode(internal::RemoveNode { node_id: 1 }),
         Command::SetMovesPaused(internal::SetMovesPaused { paused: true }),
-        Command::MarkCollectionDeleting(internal::MarkCollectionDeleting {
+        Command::DeleteCollection(internal::DeleteCollection {
             name: "photos".into(),
-            time: None,
+            ..Default::default()
         }),
         Command::RaiseFeatureLevel(internal::RaiseFeatureLevel {
             feature_level: crate::metadata::feature_level::MAX_FEATURE_LEVEL,

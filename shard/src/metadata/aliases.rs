@@ -77,7 +77,7 @@ pub(super) fn delete(metadata: &mut Metadata, delete: &DeleteAlias) -> CommandRe
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::MarkCollectionDeleting;
+    use omma_proto::internal::v1::DeleteCollection;
     use omma_proto::internal::v1::metadata_command::Command;
     use omma_proto::internal::v1::metadata_outcome::Outcome;
 
@@ -112,9 +112,9 @@ mod tests {
     }
 
     fn delete_collection(name: &str) -> Command {
-        Command::MarkCollectionDeleting(MarkCollectionDeleting {
+        Command::DeleteCollection(DeleteCollection {
             name: name.into(),
-            time: None,
+            ..Default::default()
         })
     }
 
@@ -148,7 +148,7 @@ mod tests {
         run(&mut metadata, delete_collection("v1")).unwrap();
         assert_eq!(
             run(&mut metadata, set("live", "v1", "v2")),
-            Err(MetadataRejection::CollectionDeleting)
+            Err(MetadataRejection::CollectionNotFound)
         );
 
         run(&mut metadata, delete("live", "v2")).unwrap();

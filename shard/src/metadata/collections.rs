@@ -1,7 +1,4 @@
-//! Commands that create, restore, update and delete collections.
-//!
-//! A deletion has two phases: [`mark_deleting`] begins it, and [`remove`] ends it once every shard group has dropped
-//! the collection's images.
+//! Commands that create, restore and update collections.
 //!
 //! A *field* holds one value for each image, such as an embedding. The *default field* is the vector field that a
 //! search uses if it names none. A *subscription* is a stored query that is matched against new writes.
@@ -9,10 +6,9 @@
 use omma_common::ids::{FieldId, check_collection_name};
 use omma_common::schema::{self, Schema};
 use omma_proto::internal::v1::{
-    CollectionEntry, MarkCollectionDeleting, Metadata, MetadataRejection, RemoveCollection, RestoreCollection,
-    SubscriptionEntry, UpdateCollection,
+    CollectionEntry, Metadata, MetadataRejection, RestoreCollection, SubscriptionEntry, UpdateCollection,
 };
-use omma_proto::v1::{Collection, JobState};
+use omma_proto::v1::Collection;
 
 use super::effect::{CommandResult, Effect, collection_position, live_collection, live_entry};
 use super::{aliases, fields, jobs, subscriptions};
@@ -27,16 +23,10 @@ use super::{aliases, fields, jobs, subscriptions};
 /// Fails if the name is invalid or taken, or if the fields are invalid or exceed a limit.
 pub(super) fn create(metadata: &mut Metadata, requested: Option<Collection>) -> CommandResult {
     let requested = requested.ok_or(MetadataRejection::Invalid)?;
-    if check_collection_name(&requested.name).is_err() || requested.fields.is_empty() {
+    if requested.fields.is_empty() {
         return Err(MetadataRejection::Invalid);
     }
-    // As in a binary search, `Err` means that the name is unused, and holds the position at which to insert it.
-    let position = match collection_position(metadata, &requested.name) {
-        Err(position) => position,
-        Ok(position) if metadata.collections[position].deleting => return Err(MetadataRejection::CollectionDeleting),
-        Ok(_) => return Err(MetadataRejection::CollectionExists),
-    };
-    aliases::check_not_alias(metadata, &requested.name)?;
+    let position = position_for_new_name(metadata, &requested.name)?;
 
     let mut entry = entry_without_fields(&requested, metadata.next_collection_uid);
     for field in requested.fields {
@@ -54,6 +44,19 @@ pub(super) fn create(metadata: &mut Metadata, requested: Option<Collection>) -> 
     metadata.next_collection_uid += 1;
     metadata.collections.insert(position, entry);
     Ok(Effect::changed(collection))
+}
+
+/// Returns the position at which to insert a collection called `name`.
+///
+/// # Errors
+/// Fails if the name is invalid, or belongs to a collection or an alias.
+pub(super) fn position_for_new_name(metadata: &Metadata, name: &str) -> Result<usize, MetadataRejection> {
+    check_collection_name(name).map_err(|_| MetadataRejection::Invalid)?;
+    aliases::check_not_alias(metadata, name)?;
+    match collection_position(metadata, name) {
+        Ok(_) => Err(MetadataRejection::CollectionExists),
+        Err(position) => Ok(position),
+    }
 }
 
 /// Returns a new entry with the settings of `requested`. Statistics are not stored: the coordinator adds them to
@@ -123,7 +126,7 @@ fn subscribed_field_id(collection: &Collection, entry: &SubscriptionEntry) -> Re
 /// Changes the settings that are present in `update`. `keep_gps` (store GPS coordinates) can only be turned on.
 ///
 /// # Errors
-/// Fails if the collection does not exist or is being deleted, or if the new default field is not one of its vector
+/// Fails if the collection does not exist, or if the new default field is not one of its vector
 /// fields.
 pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> CommandResult {
     let entry = live_entry(metadata, &update.name)?;
@@ -161,61 +164,4 @@ pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Comma
     let updated_collection = collection.clone();
     let has_changed = *entry != old_entry;
     Ok(Effect::without_job(updated_collection, has_changed))
-}
-
-/// Begins to delete a collection: marks it, cancels its jobs and removes its subscriptions.
-///
-/// # Errors
-/// Fails if the collection does not exist or has an alias, or if the name is an alias.
-pub(super) fn mark_deleting(metadata: &mut Metadata, mark: &MarkCollectionDeleting) -> CommandResult {
-    let name = mark.name.as_str();
-    aliases::check_not_alias(metadata, name)?;
-    if metadata.aliases.iter().any(|alias| alias.collection == name) {
-        return Err(MetadataRejection::HasAlias);
-    }
-    let position = collection_position(metadata, name).map_err(|_| MetadataRejection::CollectionNotFound)?;
-
-    let entry = &mut metadata.collections[position];
-    let changed = !entry.deleting;
-    entry.deleting = true;
-
-    let collection = entry.collection.clone().unwrap_or_default();
-    let uid = collection.uid;
-    jobs::end_matching_jobs(
-        metadata,
-        |job| job.collection_uid == uid,
-        JobState::Cancelled,
-        mark.time,
-    );
-    metadata.subscriptions.retain(|entry| entry.collection_uid != uid);
-    Ok(Effect::without_job(collection, changed))
-}
-
-/// Completes the deletion of a collection, after all shard groups up to `last_group_id` have dropped its images. A
-/// group that is added after this command cannot have any of these images, because it gets its data from those groups.
-///
-/// # Errors
-/// `StaleEpoch` (the command is outdated) if a newer group exists, which may still have images of the collection.
-pub(super) fn remove(metadata: &mut Metadata, remove: &RemoveCollection) -> CommandResult {
-    let uid = remove.collection_uid;
-    let position = metadata
-        .collections
-        .iter()
-        .position(|entry| entry.deleting && subscriptions::has_uid(entry, uid));
-    let Some(position) = position else {
-        // A concurrent deletion has already removed it.
-        return Ok(Effect::unchanged(Collection::default()));
-    };
-    if metadata
-        .groups
-        .iter()
-        .any(|group| group.group_id > remove.last_group_id)
-    {
-        return Err(MetadataRejection::StaleEpoch);
-    }
-
-    let collection = metadata.collections.remove(position).collection.unwrap_or_default();
-    // Remove the job history too. The users of a new collection with the same name must not see it.
-    metadata.jobs.retain(|job| job.collection_uid != uid);
-    Ok(Effect::changed(collection))
 }

@@ -61,23 +61,19 @@ fn collection_name(entry: &CollectionEntry) -> &str {
 /// Returns the entry of the collection `name`.
 ///
 /// # Errors
-/// Fails if the collection does not exist or is being deleted.
+/// Fails if the collection does not exist.
 pub(super) fn live_entry<'a>(
     metadata: &'a mut Metadata,
     name: &str,
 ) -> Result<&'a mut CollectionEntry, MetadataRejection> {
     let position = collection_position(metadata, name).map_err(|_| MetadataRejection::CollectionNotFound)?;
-    let entry = &mut metadata.collections[position];
-    if entry.deleting {
-        return Err(MetadataRejection::CollectionDeleting);
-    }
-    Ok(entry)
+    Ok(&mut metadata.collections[position])
 }
 
 /// Returns the collection `name`.
 ///
 /// # Errors
-/// Fails if the collection does not exist or is being deleted.
+/// Fails if the collection does not exist.
 pub(super) fn live_collection<'a>(
     metadata: &'a mut Metadata,
     name: &str,

@@ -57,7 +57,6 @@ fn live_collection(metadata: &Metadata, uid: u64) -> Result<&Collection, Metadat
     metadata
         .collections
         .iter()
-        .filter(|entry| !entry.deleting)
         .flat_map(|entry| &entry.collection)
         .find(|collection| collection.uid == uid)
         .ok_or(MetadataRejection::CollectionNotFound)
@@ -74,7 +73,7 @@ fn job_mut(metadata: &mut Metadata, id: u64) -> Result<&mut JobEntry, MetadataRe
 /// Queues a job that deletes the images matching a filter.
 ///
 /// # Errors
-/// Fails if the filter has no condition, or if the collection does not exist or is being deleted.
+/// Fails if the filter has no condition, or if the collection does not exist.
 pub(super) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> CommandResult {
     // A filter without a condition would match all images.
     let filter = start
@@ -88,7 +87,7 @@ pub(super) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> C
 /// Queues a job that updates the images matching a filter.
 ///
 /// # Errors
-/// Fails if the collection does not exist or is being deleted.
+/// Fails if the collection does not exist.
 pub(super) fn start_update(metadata: &mut Metadata, start: StartUpdate) -> CommandResult {
     let work = Work::UpdateMatching(start.update);
     start_by_filter(metadata, start.collection_uid, work, start.time)
@@ -120,7 +119,7 @@ fn start_by_filter(metadata: &mut Metadata, uid: u64, work: Work, time: Option<T
 /// were written after its start.
 ///
 /// # Errors
-/// Fails if the collection does not exist or is being deleted.
+/// Fails if the collection does not exist.
 pub(super) fn start_duplicates(metadata: &mut Metadata, start: StartDuplicates) -> CommandResult {
     let collection = live_collection(metadata, start.collection_uid)?.clone();
     let queue = Queue::Duplicates(collection.uid);
@@ -218,6 +217,28 @@ pub(super) fn end_matching_jobs(
 
     queue::advance(metadata);
     history::trim(metadata);
+}
+
+/// Stops the jobs of a deleted collection. Removes and returns its unfinished backfills, and cancels its other jobs, so
+/// that undeleting a collection never resumes a job that updates or deletes its images.
+pub(super) fn suspend(metadata: &mut Metadata, uid: u64, time: Option<Timestamp>) -> Vec<JobEntry> {
+    let is_unfinished_backfill = |job: &mut JobEntry| {
+        job.collection_uid == uid && !has_ended(job) && matches!(job.work, Some(Work::Backfill(_)))
+    };
+    let backfills = metadata.jobs.extract_if(.., is_unfinished_backfill).collect();
+    end_matching_jobs(metadata, |job| job.collection_uid == uid, JobState::Cancelled, time);
+    backfills
+}
+
+/// Puts back the jobs that [`suspend`] returned, and gives all jobs of `collection` its current name.
+pub(super) fn reinstate(metadata: &mut Metadata, collection: &Collection, suspended_jobs: Vec<JobEntry>) {
+    metadata.jobs.extend(suspended_jobs);
+    metadata.jobs.sort_by_key(|job| job.id);
+    for job in &mut metadata.jobs {
+        if job.collection_uid == collection.uid {
+            job.collection.clone_from(&collection.name);
+        }
+    }
 }
 
 /// Pauses, resumes or cancels a job. A paused job keeps its place in its queue.

@@ -10,6 +10,7 @@ use omma_common::limits::{MAX_DIMENSION, MAX_MODELS};
 use omma_proto::internal::v1::{Metadata, MetadataRejection};
 use omma_proto::v1::{Model, VectorSpace};
 
+use super::deletion::stored_collections;
 use super::effect::ChangeResult;
 
 /// Registers a model, unless it is already registered. Models are sorted by name.
@@ -45,7 +46,8 @@ pub(super) fn upsert(metadata: &mut Metadata, model: Model) -> ChangeResult {
 /// Deletes a model.
 ///
 /// # Errors
-/// Fails if the model does not exist, is the cluster's default model, or is used by a field.
+/// Fails if the model does not exist, is the cluster's default model, or is used by a field, even in a deleted
+/// collection.
 pub(super) fn delete(metadata: &mut Metadata, name: &str) -> ChangeResult {
     let position = metadata
         .models
@@ -55,10 +57,7 @@ pub(super) fn delete(metadata: &mut Metadata, name: &str) -> ChangeResult {
 
     // `encoder_space` is the vector space of the cluster's default model.
     let is_default = metadata.models[position].vector_space == metadata.encoder_space;
-    let is_used = metadata
-        .collections
-        .iter()
-        .flat_map(|entry| &entry.collection)
+    let is_used = stored_collections(metadata)
         .flat_map(|collection| &collection.fields)
         .any(|field| field.model == name);
     if is_default || is_used {

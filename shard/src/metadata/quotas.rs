@@ -1,7 +1,7 @@
 //! Enforces the quotas on resources in the metadata, such as collections, jobs and subscriptions.
 //!
 //! Each quota applies to the whole cluster. A tenant can use up to half of the capacity that other tenants are not
-//! using.
+//! using. Deleted collections count until they are purged, which bounds their number.
 //!
 //! The leader applies a client's command to a copy of the metadata, and compares the usage before and after. Commands
 //! therefore need no quota checks of their own.
@@ -14,6 +14,7 @@ use omma_proto::internal::v1::{JobEntry, Metadata, MetadataCommand, MetadataOutc
 use omma_proto::v1::{Collection, Field};
 use prost::encoding::{message, string};
 
+use super::deletion::stored_collections;
 use super::{jobs, state, subscriptions};
 
 /// A field that classifies images has a weight matrix, and a name for each class, such as a tag. Each class counts as
@@ -89,7 +90,7 @@ pub(crate) const RESOURCES: [Resource; 9] = [
         unit: 1,
         quota: |quotas| quotas.collections,
         amount: |_| 1,
-        advice: "delete a collection",
+        advice: "delete a collection with --purge, or purge a deleted one (`omma collection list --deleted`)",
     },
     Resource {
         name: "aliases",
@@ -127,7 +128,7 @@ pub(crate) const RESOURCES: [Resource; 9] = [
         unit: 1,
         quota: |quotas| quotas.background_fields,
         amount: |resources| resources.background_fields().count(),
-        advice: "drop such a field",
+        advice: "drop such a field, or purge a deleted collection that has one",
     },
     // The quota on weights. It covers the matrices of learned projections, zero-shot tagging and 2D embedding maps, and
     // also query samples (the embeddings of typical queries, for which a vector index is optimized).
@@ -138,7 +139,7 @@ pub(crate) const RESOURCES: [Resource; 9] = [
         quota: |quotas| quotas.projection_mib,
         amount: |resources| resources.weight_bytes(),
         advice: "drop a field that stores weights (a learned projection, zero-shot tagging or an embedding map), \
-                 or use a smaller query sample",
+                 use a smaller query sample, or purge a deleted collection",
     },
     Resource {
         name: "subscriptions",
@@ -146,7 +147,7 @@ pub(crate) const RESOURCES: [Resource; 9] = [
         unit: 1,
         quota: |quotas| quotas.subscriptions,
         amount: |resources| resources.subscriptions.len(),
-        advice: "delete a subscription",
+        advice: "delete a subscription, or purge a deleted collection that has some",
     },
     Resource {
         name: "subscription_bytes",
@@ -154,7 +155,7 @@ pub(crate) const RESOURCES: [Resource; 9] = [
         unit: 1 << 20,
         quota: |quotas| quotas.subscription_mib,
         amount: |resources| resources.subscriptions.iter().map(subscriptions::quota_bytes).sum(),
-        advice: "delete a subscription",
+        advice: "delete a subscription, or purge a deleted collection that has some",
     },
     Resource {
         name: "settings_bytes",
@@ -162,7 +163,7 @@ pub(crate) const RESOURCES: [Resource; 9] = [
         unit: 1 << 10,
         quota: |quotas| quotas.settings_kib,
         amount: |resources| resources.settings_bytes(),
-        advice: "remove synonyms or declared attribute types",
+        advice: "remove synonyms or declared attribute types, or purge a deleted collection that has some",
     },
 ];
 
@@ -196,10 +197,11 @@ fn usage_by_collection(metadata: &Metadata) -> Vec<(&Collection, Usage)> {
     }
 
     let mut usages = Vec::new();
-    for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
+    for collection in stored_collections(metadata) {
         let resources = CollectionResources {
             collection,
-            alias_count: alias_counts.get(collection.name.as_str()).copied().unwrap_or(0),
+            // A live collection comes first, and takes the aliases of its name. Deleted collections have none.
+            alias_count: alias_counts.remove(collection.name.as_str()).unwrap_or(0),
             unfinished_jobs: unfinished_jobs.remove(&collection.uid).unwrap_or_default(),
             subscriptions: subscriptions::collection_subscriptions(metadata, collection.uid),
         };

@@ -15,12 +15,7 @@ pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, replicas: &[LocalRep
         .iter()
         .filter(|replica| replica.raft.is_active_leader())
         .collect();
-    for collection in metadata
-        .collections
-        .iter()
-        .filter(|entry| !entry.deleting)
-        .flat_map(|entry| &entry.collection)
-    {
+    for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
         let mut gauge =
             |name, help, value: u64| out.gauge(name, help, &[("collection", &collection.name)], value as f64);
 

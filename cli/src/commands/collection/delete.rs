@@ -5,6 +5,7 @@ use omma_client::Omma;
 use omma_sync::Observer;
 use serde_json::json;
 
+use super::deleted::format_time;
 use crate::args::RequiredCollectionArg;
 use crate::commands::Context;
 use crate::exit::CliError;
@@ -14,6 +15,9 @@ use crate::text::format_count;
 pub(crate) struct DeleteArgs {
     #[command(flatten)]
     collection_arg: RequiredCollectionArg,
+    /// Remove the data at once. The collection cannot be undeleted.
+    #[arg(long)]
+    purge: bool,
     /// Do not ask for confirmation. Required if there is no terminal.
     #[arg(long, short)]
     yes: bool,
@@ -22,18 +26,31 @@ pub(crate) struct DeleteArgs {
 pub(super) async fn run(context: &Context, omma: &Omma, args: DeleteArgs) -> Result<(), CliError> {
     let name = &args.collection_arg.collection;
     if !args.yes {
-        confirm(context, omma, name).await?;
+        confirm(context, omma, &args).await?;
     }
 
-    omma.delete_collection(name).await?;
+    let purge_time = if args.purge {
+        omma.delete_collection_permanently(name).await?;
+        None
+    } else {
+        omma.delete_collection(name).await?.purge_time.map(format_time)
+    };
+    let text = match &purge_time {
+        Some(time) => format!(
+            "Deleted the collection {name}. Until {time}, `omma collection undelete -c {name}` can recover it.\n\
+             To free its memory and disk space now, run `omma collection purge -c {name}`."
+        ),
+        None => format!("Deleted the collection {name} and every image in it permanently."),
+    };
     context.output.print_result(
-        || json!({ "name": name, "deleted": true }),
-        || format!("Deleted the collection {name} and every image in it."),
+        || json!({ "name": name, "deleted": true, "purge_time": purge_time }),
+        || text,
     )
 }
 
 /// Asks whether to delete the collection. Fails if the user declines, or if there is no terminal.
-async fn confirm(context: &Context, omma: &Omma, name: &str) -> Result<(), CliError> {
+async fn confirm(context: &Context, omma: &Omma, args: &DeleteArgs) -> Result<(), CliError> {
+    let name = args.collection_arg.collection.as_str();
     let collection = omma.get_collection(name).await?;
     if collection.name != name {
         return Err(CliError::Failed(format!(
@@ -46,7 +63,8 @@ async fn confirm(context: &Context, omma: &Omma, name: &str) -> Result<(), CliEr
         Some(count) => format_count(count, "image", "images"),
         None => "images".to_owned(),
     };
-    let question = format!("Permanently delete the collection {name} and its {images}?");
+    let action = if args.purge { "Permanently delete" } else { "Delete" };
+    let question = format!("{action} the collection {name} and its {images}?");
     if context.output.confirm(&question) {
         return Ok(());
     }

@@ -149,7 +149,7 @@ pub(super) struct SecurityArgs {
 
 impl SecurityArgs {
     pub(super) fn requires_credentials(&self) -> bool {
-        self.access.api_keys.is_some() || self.access.jwt_jwks.is_some()
+        self.access.api_keys.is_some() || self.access.jwt_issuer.is_some()
     }
 
     fn shard_flags(&self) -> Vec<OsString> {
@@ -175,10 +175,12 @@ impl SecurityArgs {
             ("--tls-key", &public.tls_key),
             ("--api-keys", &access.api_keys),
             ("--jwt-jwks", &access.jwt_jwks),
+            ("--jwt-issuer-ca", &access.jwt_issuer_ca),
         ]));
         flags.extend(optional_flags(&[
             ("--jwt-issuer", &access.jwt_issuer),
             ("--jwt-audience", &access.jwt_audience),
+            ("--jwt-claim-mapping", &access.jwt_claim_mapping),
         ]));
         flags
     }

@@ -131,7 +131,10 @@ pub(crate) async fn delete(
         Err(MetadataRejection::ModelNotFound) => (Reason::ModelNotFound, format!("the cluster has no model {name:?}")),
         Err(MetadataRejection::ModelInUse) => (
             Reason::ModelInUse,
-            format!("a collection uses the model {name:?}, or the shard nodes were started with it"),
+            format!(
+                "a collection uses the model {name:?}, or the shard nodes were started with it; \
+                     deleted collections count until they are purged"
+            ),
         ),
         Err(rejection) => return Err(generic_rejection_error(rejection)),
     };

@@ -119,7 +119,6 @@ fn sample_collection() -> Arc<Collection> {
     };
     Arc::new(Collection {
         entry,
-        is_deleting: false,
         last_field_id: client_field_id,
         cluster_id: "x".into(),
     })

@@ -43,7 +43,7 @@ macro_rules! impl_idempotent_request {
 impl_idempotent_request! {
     CreateCollectionRequest UpdateCollectionRequest DeleteCollectionRequest RestoreCollectionRequest SetAliasRequest
     DeleteAliasRequest AddFieldRequest DropFieldRequest LearnProjectionRequest DeleteModelRequest
-    UpdateMatchingImagesRequest
+    UndeleteCollectionRequest PurgeCollectionRequest UpdateMatchingImagesRequest
     DeleteMatchingImagesRequest FindDuplicatesRequest DecideDuplicatesRequest PauseJobRequest ResumeJobRequest
     CancelJobRequest CreateSubscriptionRequest DeleteSubscriptionRequest PauseMovesRequest ResumeMovesRequest
     SetGroupCountRequest DrainNodeRequest UndrainNodeRequest RemoveNodeRequest

@@ -12,10 +12,6 @@ pub(crate) fn collection_error(rejection: MetadataRejection, collection: &str) -
     let (reason, message) = match rejection {
         MetadataRejection::CollectionExists => (Reason::CollectionExists, format!("collection {collection:?} exists")),
         MetadataRejection::CollectionNotFound => return unknown_collection(collection),
-        MetadataRejection::CollectionDeleting => (
-            Reason::CollectionDeleting,
-            format!("collection {collection:?} is still being deleted"),
-        ),
         MetadataRejection::IsAlias => {
             let problem = "is an alias; this request needs the collection's own name";
             return ApiError::invalid_field("collection", problem).with_metadata("collection", collection);
@@ -94,5 +90,23 @@ pub(crate) fn creation_error(rejection: MetadataRejection, name: &str) -> ApiErr
         )
         .with_metadata("collection", name),
         other => collection_error(other, name),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn metadata_rejections_map_to_api_error_reasons() {
+        for (rejection, reason) in [
+            (MetadataRejection::CollectionExists, Reason::CollectionExists),
+            (MetadataRejection::CollectionNotFound, Reason::CollectionNotFound),
+            (MetadataRejection::TooManyProjections, Reason::QuotaExceeded),
+            (MetadataRejection::NoCluster, Reason::ClusterForming),
+            (MetadataRejection::Unspecified, Reason::Internal),
+        ] {
+            assert_eq!(collection_error(rejection, "c").reason, reason);
+        }
     }
 }

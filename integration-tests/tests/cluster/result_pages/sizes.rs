@@ -135,7 +135,7 @@ async fn large_responses_are_split() -> Result<()> {
             .iter()
             .all(|entry| entry.truncated && entry.values.len() > 50)
     );
-    Ok(omma.delete_collection(COLLECTION).await?)
+    Ok(omma.delete_collection_permanently(COLLECTION).await?)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -164,6 +164,7 @@ async fn embeddings_count_toward_the_limit_with_their_encoded_size() -> Result<(
         .collections()
         .delete_collection(DeleteCollectionRequest {
             collection,
+            purge: true,
             ..Default::default()
         })
         .await?;

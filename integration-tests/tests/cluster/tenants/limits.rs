@@ -226,6 +226,7 @@ async fn reset(cluster: &Cluster, tenants: &[Tenant], (call, times): (Call, usiz
         admin
             .delete_collection(DeleteCollectionRequest {
                 collection: old.name,
+                purge: true,
                 ..Default::default()
             })
             .await?;

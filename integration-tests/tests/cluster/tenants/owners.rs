@@ -9,6 +9,7 @@ use omma_proto::v1::*;
 
 use super::calls::{Call, projection};
 use super::{TIMEOUT, Tenant};
+use crate::undelete::{delete, undelete};
 
 const MODEL: &str = "efficientnet-lite0-512";
 
@@ -87,6 +88,7 @@ async fn a_tenant_cannot_charge_or_release_resources_of_others() -> Result<()> {
         .collections()
         .delete_collection(DeleteCollectionRequest {
             collection: name,
+            purge: true,
             ..Default::default()
         })
         .await?;
@@ -151,4 +153,33 @@ async fn an_exceeded_quota_on_one_replica_blocks_only_that_tenant() -> Result<()
             one.call(Call::Overwrite, 0).await.map(drop)
         })
         .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tenant_can_only_undelete_its_own_collections() -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions::single("tenant_undelete").secured()).await?;
+    let [one, two] = Tenant::two(&cluster).await?;
+    let client = one.client(0);
+    let own_name = one.collection(0);
+    // The tenant has access to this name, but another tenant has used it before.
+    let reused_name = one.collection(1);
+    for (owner, name) in [(client, &own_name), (&cluster.client()?, &reused_name)] {
+        owner.create(name, Some(2)).await?;
+        delete(owner, name).await?;
+    }
+
+    let response = client
+        .collections()
+        .list_deleted_collections(ListDeletedCollectionsRequest {})
+        .await?;
+    ensure!(
+        matches!(&response.get_ref().collections[..], [deleted] if deleted.name == own_name),
+        "{response:?}"
+    );
+    Rejection::from_result(undelete(client, &reused_name, "").await)?.check(Reason::DeletedCollectionNotFound, "")?;
+    for caller in [client, two.client(0)] {
+        Rejection::from_result(undelete(caller, &own_name, &two.collection(0)).await)?
+            .check(Reason::PermissionDenied, "")?;
+    }
+    Ok(undelete(client, &own_name, "").await?)
 }

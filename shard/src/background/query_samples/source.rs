@@ -10,6 +10,8 @@ use omma_common::schema::{FieldView, Schema};
 use omma_proto::internal::v1::Metadata;
 use omma_proto::v1::Weights;
 
+use crate::metadata::deletion::stored_collections;
+
 /// Identifies a query sample. Equal sources yield equal samples.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum SampleSource {
@@ -62,7 +64,7 @@ impl fmt::Display for SampleSource {
 
 /// Looks up a field of the collection with the given UID.
 pub(super) fn find_field(metadata: &Metadata, uid: u64, field: FieldId) -> Option<FieldView<'_>> {
-    let mut collections = metadata.collections.iter().flat_map(|entry| &entry.collection);
+    let mut collections = stored_collections(metadata);
     let collection = collections.find(|collection| collection.uid == uid)?;
     Schema::from(collection).get(field)
 }

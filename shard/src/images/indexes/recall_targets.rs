@@ -16,7 +16,12 @@ pub struct RecallTargets(Arc<RwLock<HashMap<u64, f64>>>);
 impl RecallTargets {
     /// Replaces the targets with those in `metadata`.
     pub(crate) fn update_from_metadata(&self, metadata: &Metadata) {
-        let collections = metadata.collections.iter().flat_map(|entry| &entry.collection);
+        let deleted_entries = metadata.deleted_collections.iter().flat_map(|deleted| &deleted.entry);
+        let collections = metadata
+            .collections
+            .iter()
+            .chain(deleted_entries)
+            .flat_map(|entry| &entry.collection);
         let targets = collections.filter_map(|collection| Some((collection.uid, collection.target_recall?)));
         *self.0.write() = targets.collect();
     }

@@ -37,6 +37,23 @@ impl ImageState {
         Ok(!request_id.is_empty() && self.data().table.get(key)?.is_some())
     }
 
+    /// Returns the UIDs of the other collections to which earlier attempts of a request went. Does blocking I/O.
+    pub(crate) fn find_earlier_collections(
+        &self,
+        request_scope: u64,
+        uid: u64,
+        request_id: &str,
+    ) -> Result<Vec<u64>, StateError> {
+        let data = self.data();
+        let scope = outcomes::scope(request_scope, uid);
+        let table = data.table.snapshot_view();
+        let last_expired_log_index = data.last_expired_log_index.load(Ordering::Relaxed);
+        let earlier_outcomes = outcomes::find_by_request(&table, last_expired_log_index, scope, request_id)?;
+
+        let earlier_uids = earlier_outcomes.into_iter().map(|outcome| outcome.collection_uid);
+        Ok(earlier_uids.filter(|earlier_uid| *earlier_uid != uid).collect())
+    }
+
     /// Looks up the effects of earlier attempts on `records`, each of which must have its `request_fingerprint` set.
     /// Does blocking I/O.
     pub(crate) fn find_earlier_attempts(

@@ -7,7 +7,8 @@ use omma_common::tenant;
 use omma_proto::internal::v1::{JobEntry, Metadata};
 
 use super::queue::job_with_duplicate_cursors;
-use super::{finds_duplicates, has_ended, live_collection};
+use super::{finds_duplicates, has_ended};
+use crate::metadata::deletion::stored_entries;
 
 /// The number of jobs that are kept after they have ended.
 pub(super) const MAX_ENDED_JOBS: usize = 100;
@@ -15,9 +16,7 @@ pub(super) const MAX_ENDED_JOBS: usize = 100;
 /// Limits the history to [`MAX_ENDED_JOBS`] ended jobs. The tenants with the most ended jobs lose their oldest jobs
 /// first.
 pub(super) fn trim(metadata: &mut Metadata) {
-    let tenants: HashMap<u64, &str> = metadata
-        .collections
-        .iter()
+    let tenants: HashMap<u64, &str> = stored_entries(metadata)
         .filter_map(|entry| Some((entry.collection.as_ref()?.uid, tenant::for_collection(entry))))
         .collect();
     let mut newest_first: Vec<&JobEntry> = metadata
@@ -52,7 +51,5 @@ pub(super) fn trim(metadata: &mut Metadata) {
 /// duplicate detection is incremental: the next job continues from this job's scan positions (cursors).
 fn has_needed_cursors(metadata: &Metadata, job: &JobEntry) -> bool {
     let uid = job.collection_uid;
-    finds_duplicates(job)
-        && job_with_duplicate_cursors(metadata, uid).is_some_and(|latest| latest.id == job.id)
-        && live_collection(metadata, uid).is_ok()
+    finds_duplicates(job) && job_with_duplicate_cursors(metadata, uid).is_some_and(|latest| latest.id == job.id)
 }

@@ -4,7 +4,7 @@ use omma_common::schema::source;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
 use omma_proto::internal::v1::{
-    AddField, DeleteModel, DropField, MarkCollectionDeleting, RemoveCollection, UpdateCollection,
+    AddField, DeleteCollection, DeleteModel, DropField, RemoveCollection, UpdateCollection,
 };
 use omma_proto::v1::{Field, FieldKind, FieldState, Model};
 
@@ -315,9 +315,9 @@ fn the_job_history_is_bounded_and_removed_with_its_collection() {
     cluster.start_deletion().unwrap();
     cluster.add_field(model_field("new")).unwrap();
     cluster
-        .run(Command::MarkCollectionDeleting(MarkCollectionDeleting {
+        .run(Command::DeleteCollection(DeleteCollection {
             name: "c".into(),
-            time: None,
+            ..Default::default()
         }))
         .unwrap();
     assert!(cluster.0.jobs.iter().all(has_ended) && cluster.start_deletion().is_err());

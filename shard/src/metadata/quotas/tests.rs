@@ -2,7 +2,7 @@ use omma_common::filter;
 use omma_common::limits::{MAX_CLASS_NAME_BYTES, MAX_CLASS_NAMES, MAX_PROJECTION_BYTES};
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{MarkCollectionDeleting, RestoreCollection, SetAlias};
+use omma_proto::internal::v1::{DeleteCollection, RestoreCollection, SetAlias};
 use omma_proto::v1::Subscription;
 use prost::Message;
 use rand::rngs::StdRng;
@@ -87,9 +87,9 @@ fn collections_without_a_tenant_can_fill_the_cluster_and_be_deleted_under_a_lowe
     let mut metadata = empty_cluster();
     assert_eq!(fill(&mut metadata, &small_quotas(), ""), 16);
 
-    let delete = Command::MarkCollectionDeleting(MarkCollectionDeleting {
+    let delete = Command::DeleteCollection(DeleteCollection {
         name: "0".into(),
-        time: None,
+        ..Default::default()
     });
     run(&mut metadata, &Quotas::default(), delete).unwrap();
 }

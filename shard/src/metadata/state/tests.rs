@@ -1,5 +1,5 @@
 use omma_proto::internal::v1::{
-    Group, IdempotencyKey, MarkCollectionDeleting, Node, PutNode, RaiseFeatureLevel, RemoveCollection, UpdateCollection,
+    DeleteCollection, Group, IdempotencyKey, Node, PutNode, RaiseFeatureLevel, RemoveCollection, UpdateCollection,
 };
 
 use super::*;
@@ -60,10 +60,10 @@ fn create_with_id(metadata: &mut Metadata, index: u64, name: &str, request_id: &
     apply(metadata, index, command).outcome.unwrap()
 }
 
-fn mark_deleting(name: &str) -> Command {
-    Command::MarkCollectionDeleting(MarkCollectionDeleting {
+fn delete_and_purge(name: &str) -> Command {
+    Command::DeleteCollection(DeleteCollection {
         name: name.into(),
-        time: None,
+        ..Default::default()
     })
 }
 
@@ -103,11 +103,10 @@ fn names_are_unique_and_uids_are_never_reused() {
         .collect();
     assert_eq!(names, ["a", "b"]);
 
-    assert_eq!(uid(run(&mut metadata, 6, mark_deleting("b"))), 1);
-    assert_eq!(uid(run(&mut metadata, 7, mark_deleting("b"))), 1);
+    assert_eq!(uid(run(&mut metadata, 6, delete_and_purge("b"))), 1);
     assert_eq!(
-        create_with_id(&mut metadata, 8, "b", "r2"),
-        rejection(MetadataRejection::CollectionDeleting)
+        run(&mut metadata, 7, delete_and_purge("b")),
+        rejection(MetadataRejection::CollectionNotFound)
     );
 
     let remove = |collection_uid| RemoveCollection {
@@ -116,7 +115,7 @@ fn names_are_unique_and_uids_are_never_reused() {
     };
     run(&mut metadata, 9, Command::RemoveCollection(remove(1)));
     run(&mut metadata, 9, Command::RemoveCollection(remove(2)));
-    assert_eq!(metadata.collections.len(), 1, "only what is marked is removed");
+    assert_eq!(metadata.collections.len(), 1, "only what is purged is removed");
     assert_eq!(uid(create_with_id(&mut metadata, 10, "b", "r3")), 3);
 }
 
@@ -124,7 +123,7 @@ fn names_are_unique_and_uids_are_never_reused() {
 fn a_deletion_ends_once_every_group_has_dropped_the_collection() {
     let mut metadata = formed_cluster();
     run(&mut metadata, 2, create("a"));
-    run(&mut metadata, 3, mark_deleting("a"));
+    run(&mut metadata, 3, delete_and_purge("a"));
 
     // This group was added after the other groups dropped the collection.
     metadata.groups.push(Group {
@@ -141,10 +140,10 @@ fn a_deletion_ends_once_every_group_has_dropped_the_collection() {
         run(&mut metadata, 5, remove(1)),
         rejection(MetadataRejection::StaleEpoch)
     );
-    assert_eq!(metadata.collections.len(), 1);
+    assert_eq!(metadata.deleted_collections.len(), 1);
 
     assert_eq!(uid(run(&mut metadata, 7, remove(2))), 1);
-    assert!(metadata.collections.is_empty());
+    assert!(metadata.deleted_collections.is_empty());
     assert_eq!(uid(run(&mut metadata, 8, remove(1))), 0, "a delayed duplicate");
 }
 
