@@ -35,13 +35,20 @@ impl Omma {
         backup_token: &str,
         page_token: &str,
     ) -> Result<ReadBackupResponse, ClientError> {
-        let collection = collection.to_owned();
-        let backup_token = backup_token.to_owned();
         let request = ReadBackupRequest {
-            collection,
-            backup_token,
+            collection: collection.to_owned(),
+            backup_token: backup_token.to_owned(),
             page_token: page_token.to_owned(),
+            ..ReadBackupRequest::default()
         };
+        self.read_backup_with(request).await
+    }
+
+    /// Reads from a snapshot with all options. Incremental backups use it to read digests, and then images by key.
+    ///
+    /// # Errors
+    /// Fails with `BackupExpired` if the snapshot is no longer available.
+    pub async fn read_backup_with(&self, request: ReadBackupRequest) -> Result<ReadBackupResponse, ClientError> {
         let send = |request| async move { self.backup_service().read_backup(request).await };
         self.call("ReadBackup", request, send).await
     }

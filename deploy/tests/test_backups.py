@@ -8,7 +8,7 @@ def backup_and_toolbox(values: dict) -> list[dict]:
 
 
 def test_backups_use_the_configured_destination():
-    for values, flags in ((CONNECTED, "--to s3://backups/omma --keep 7"), (OFFLINE, "--to /backups --keep 3")):
+    for values, flags in ((CONNECTED, "--to s3://backups/omma --keep 30"), (OFFLINE, "--to /backups --keep 3")):
         [container] = pod_template(find_object(render(values), "CronJob", "omma-backup"))["spec"]["containers"]
         assert " ".join(container["command"]).endswith(f"omma backup --all {flags}")
 
@@ -32,3 +32,20 @@ def test_a_backup_runs_where_the_toolbox_has_mounted_its_volume():
     assert term["labelSelector"]["matchLabels"] == toolbox["metadata"]["labels"]
     without_toolbox = find_object(render({"backup": OFFLINE["backup"]}), "CronJob", "omma-backup")
     assert "affinity" not in pod_template(without_toolbox)["spec"]
+
+
+def test_scheduled_backups_do_not_get_the_admin_key():
+    for obj, key in zip(backup_and_toolbox(CONNECTED), ("backup", "admin"), strict=True):
+        [container] = pod_template(obj)["spec"]["containers"]
+        [variable] = [variable for variable in container["env"] if variable["name"] == "OMMA_API_KEY"]
+        assert variable["valueFrom"]["secretKeyRef"]["key"] == key
+
+
+def test_the_endpoint_is_set_for_the_provider_of_the_bucket():
+    for scheme, endpoint, allow_http in (
+        ("gs", "GOOGLE_BASE_URL", "GOOGLE_ALLOW_HTTP"),
+        ("az", "AZURE_STORAGE_ENDPOINT", "AZURE_ALLOW_HTTP"),
+    ):
+        values = {"backup": {"schedule": "@daily", "bucket": f"{scheme}://backups", "endpoint": "http://store"}}
+        env = container_env(find_object(render(values), "CronJob", "omma-backup"))
+        assert (env[endpoint], env[allow_http]) == ("http://store", "true")

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use omma_common::tls::issue::CertificateAuthority;
 
 use crate::folders::{build_flags, profile_folder, repository};
@@ -76,6 +76,11 @@ impl ObjectStore {
         })
     }
 
+    /// Returns the server's host and port.
+    pub fn address(&self) -> &str {
+        self.endpoint.rsplit('/').next().unwrap_or_default()
+    }
+
     /// Returns the folder that holds the objects under `prefix`.
     pub fn folder(&self, prefix: &str) -> PathBuf {
         self.folder.join(Self::BUCKET).join(prefix)
@@ -96,26 +101,5 @@ impl ObjectStore {
             .into_iter()
             .map(|(name, value)| (name.to_owned(), value))
             .collect()
-    }
-
-    fn read_counter(&self, name: &str) -> Option<usize> {
-        std::fs::read_to_string(self.folder.join(name)).ok()?.parse().ok()
-    }
-
-    /// Serves `requests` more requests. Later ones hang, until [`Self::resume`] is called.
-    pub fn stall_after(&self, requests: usize) -> Result<()> {
-        let limit = self.read_counter("requests").unwrap_or(0) + requests;
-        std::fs::write(self.folder.join("request-limit"), limit.to_string()).context("cannot change the request limit")
-    }
-
-    /// Returns whether a request is hanging because of [`Self::stall_after`].
-    pub fn is_stalled(&self) -> bool {
-        self.read_counter("request-limit")
-            .is_some_and(|limit| self.read_counter("requests").unwrap_or(0) > limit)
-    }
-
-    /// Serves all new requests again.
-    pub fn resume(&self) -> Result<()> {
-        std::fs::remove_file(self.folder.join("request-limit")).context("cannot change the request limit")
     }
 }

@@ -1,38 +1,42 @@
 //! Takes a backup of one collection, or of all collections and aliases.
 //!
-//! Each shard group is read from a snapshot. Its images are written to data files called parts, which a manifest lists.
+//! Each shard group is read from a snapshot. Images that the repository lacks are written to new packs.
 //! A backup cannot start while slots (hash partitions of the image IDs) are moving between shard groups.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::try_join_all;
 use omma_client::proto::{BeginBackupResponse, Collection};
 use omma_client::{ClientError, Omma};
 use omma_common::error::Reason;
+use omma_common::ids::check_collection_name;
 use tokio::time::{Instant, sleep};
 
-use super::manifest::{
-    self, ClusterManifest, FORMAT_VERSION, GroupManifest, Manifest, RootManifest, collection_or_empty,
-};
-use super::part::{self, ImageSetDigest};
-use super::read::{GroupCopier, check_same_collection};
+use super::index::PackIndex;
+use super::layout::{BackupId, collection_folder};
+use super::locks::{self, Lock};
+use super::manifest::{self, BackupManifest, CollectionManifest, FORMAT_VERSION, Origin, collection_or_empty};
+use super::pack::ImageSetDigest;
+use super::packer::Packer;
+use super::read::{self, GroupCopier, check_same_collection};
 use crate::exit::CliError;
 use crate::output::print_note;
 use crate::progress;
-use crate::store::layout::{self, MANIFEST};
-use crate::store::{AccessMode, Store};
-use crate::text::format_count;
+use crate::store::Store;
 
 /// The maximum time that a backup waits for slot moves to finish.
 const SLOT_MOVE_TIMEOUT: Duration = Duration::from_secs(3600);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Nodes drop a snapshot that is not read for two minutes.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(45);
 
 /// Takes a snapshot of each shard group of the collection `name`.
 ///
 /// The response includes the definitions of the collection's fields (its per-image values, such as embeddings). Some
 /// fields are computed with a weight matrix, such as a learned projection, which must be downloaded separately. The
 /// weights are downloaded here instead of at the end, because a field could be dropped while the backup runs.
-pub(super) async fn take_snapshots(omma: &Omma, name: &str) -> Result<BeginBackupResponse, CliError> {
+async fn take_snapshots(omma: &Omma, name: &str) -> Result<BeginBackupResponse, CliError> {
     // The empty list of group IDs selects all shard groups.
     let mut snapshots = retry_while_slots_move(SLOT_MOVE_TIMEOUT, async || omma.begin_backup(name, &[]).await).await?;
     if let Some(metadata) = &mut snapshots.metadata
@@ -76,189 +80,179 @@ async fn retry_while_slots_move<T>(
     }
 }
 
-/// Backs up a collection from its `snapshots`. Reuses the shard groups that an interrupted run has completed.
-pub(super) async fn back_up_collection(
-    omma: &Omma,
-    store: &Store,
-    snapshots: BeginBackupResponse,
-) -> Result<Manifest, CliError> {
-    let BeginBackupResponse {
-        metadata,
-        map_epoch,
-        group_backups,
-        cluster_id,
-    } = snapshots;
-    let collection = collection_or_empty(metadata.as_ref()).clone();
-    let bar = progress::bar(group_backups.iter().map(|group| group.image_count).sum(), "backup");
-    bar.set_message(collection.name.clone());
-
-    let copier = &GroupCopier {
-        omma,
-        store,
-        cluster_id: &cluster_id,
-        collection: &collection,
-        map_epoch,
-        bar: &bar,
-    };
-    let mut tasks = Vec::new();
-    for snapshot in group_backups {
-        let prior_manifest = copier.find_completed_group(snapshot.group_id).await?;
-        if let Some(prior_manifest) = &prior_manifest {
-            print_note(format!(
-                "group {}: {} already backed up",
-                prior_manifest.group_id,
-                format_count(prior_manifest.images, "image", "images")
-            ));
-            bar.inc(snapshot.image_count);
-        }
-        tasks.push(async move {
-            match prior_manifest {
-                Some(prior_manifest) => Ok(prior_manifest),
-                None => copier.back_up_group(snapshot).await,
-            }
-        });
-    }
-    let groups: Vec<GroupManifest> = try_join_all(tasks).await?;
-    bar.finish_and_clear();
-
-    let mut digest = ImageSetDigest::default();
-    for group in &groups {
-        digest.merge(&group.digest);
-    }
-
-    let root_manifest = Manifest {
-        format: FORMAT_VERSION,
-        metadata: metadata.unwrap_or_default(),
-        images: groups.iter().map(|group| group.images).sum(),
-        digest: digest.to_hex(),
-        groups,
-    };
-
-    // When --keep deletes old backups, it assumes that every backup with a manifest is complete. Before writing the
-    // manifest, check that no part was deleted or overwritten while the backup ran.
-    for part in root_manifest.parts() {
-        part::check_size(store, part).await?;
-    }
-    manifest::finish_backup(store, &root_manifest).await?;
-    Ok(root_manifest)
+/// A backup that is being written.
+pub(super) struct NewBackup<'a> {
+    pub(super) omma: &'a Omma,
+    pub(super) store: &'a Store,
+    pub(super) lock: &'a Lock<'a>,
+    pub(super) id: &'a BackupId,
+    /// Whether to store all images again, instead of reusing existing packs.
+    pub(super) is_full: bool,
 }
 
-/// Backs up all collections, one at a time, and all aliases. Reuses the collections that an interrupted run has
-/// completed.
-pub(super) async fn back_up_all(
-    omma: &Omma,
-    store: &Store,
-    cluster_id: &str,
-) -> Result<(ClusterManifest, Vec<Manifest>), CliError> {
-    let aliases = omma
-        .list_aliases()
-        .await?
-        .into_iter()
-        .map(|alias| (alias.name, alias.collection))
-        .collect();
-    let mut manifests = Vec::new();
-    for collection in omma.list_collections().await? {
-        match back_up_into_subfolder(omma, store, cluster_id, &collection).await {
-            Ok(manifest) => manifests.push(manifest),
-            Err(_) if is_deleted(omma, &collection).await => {
-                print_note(format!(
+/// The manifests that a backup has written.
+pub(super) struct FinishedBackup {
+    pub(super) manifest: BackupManifest,
+    pub(super) collections: Vec<CollectionManifest>,
+}
+
+impl NewBackup<'_> {
+    /// Backs up the collection with this name or alias.
+    pub(super) async fn back_up_one(&self, name: &str) -> Result<FinishedBackup, CliError> {
+        let snapshots = take_snapshots(self.omma, name).await?;
+        let manifest = self.copy_collection(snapshots).await?;
+        let origin = Origin {
+            cluster_id: manifest.cluster_id.clone(),
+            collection_uid: Some(manifest.collection().uid),
+        };
+        self.finish(origin, vec![manifest], BTreeMap::new()).await
+    }
+
+    /// Backs up all collections, one at a time, and all aliases.
+    pub(super) async fn back_up_all(&self) -> Result<FinishedBackup, CliError> {
+        // Reading the cluster status fails if the API key is limited to some collections. This is intended: a backup
+        // with such a key would silently omit the other collections.
+        let cluster_id = self.omma.status().await?.cluster_id;
+        let aliases = self.omma.list_aliases().await?;
+
+        let mut manifests = Vec::new();
+        for collection in self.omma.list_collections().await? {
+            let copy = async {
+                let snapshots = take_snapshots(self.omma, &collection.name).await?;
+                check_same_collection(&snapshots, &cluster_id, &collection)?;
+                self.copy_collection(snapshots).await
+            };
+            match copy.await {
+                Ok(manifest) => manifests.push(manifest),
+                Err(_) if is_deleted(self.omma, &collection).await => print_note(format!(
                     "The collection {:?} is skipped, because it was deleted during the backup.",
                     collection.name
-                ));
+                )),
+                Err(error) => return Err(error),
             }
-            Err(error) => return Err(error),
         }
-    }
 
-    let collections = manifests
-        .iter()
-        .map(|manifest| (manifest.collection().name.clone(), manifest.digest.clone()))
-        .collect();
-    let root_manifest = ClusterManifest {
-        format: FORMAT_VERSION,
-        collections,
-        aliases,
-    };
-
-    // Fail if an alias points to a collection that was skipped because it had been deleted. The user may have switched
-    // that alias to a newly created collection, and the backup would then contain neither the old nor the new data.
-    if let Some((alias, name)) = root_manifest
-        .aliases
-        .iter()
-        .find(|(_, name)| !root_manifest.collections.contains_key(*name))
-    {
-        let text = format!("{name:?}, which had the alias {alias:?}, was deleted meanwhile: run the backup again");
-        return Err(CliError::Failed(text));
-    }
-    manifest::finish_backup(store, &root_manifest).await?;
-    Ok((root_manifest, manifests))
-}
-
-/// Backs up one collection into its folder within a cluster backup.
-async fn back_up_into_subfolder(
-    omma: &Omma,
-    root: &Store,
-    cluster_id: &str,
-    collection: &Collection,
-) -> Result<Manifest, CliError> {
-    let store = open_collection_folder(root, &collection.name, AccessMode::Writing).await?;
-    let prior_manifest = match manifest::read_root(&store).await? {
-        None => None,
-        Some(RootManifest::Collection(prior_manifest))
-            if prior_manifest
-                .groups
-                .iter()
-                .all(|group| group.belongs_to(cluster_id, collection.uid)) =>
-        {
-            Some(*prior_manifest)
-        }
-        // Never overwrite another collection's backup: it may be the last copy of data that was deleted by mistake.
-        Some(_) => {
+        // Fail if an alias points to a collection that was skipped. The user may have switched that alias to a newly
+        // created collection, and the backup would then contain neither the old nor the new data.
+        let is_saved = |name: &str| manifests.iter().any(|manifest| manifest.collection().name == name);
+        if let Some(alias) = aliases.iter().find(|alias| !is_saved(&alias.collection)) {
             return Err(CliError::Failed(format!(
-                "{} has a backup of another collection, which may have had this name before: move that backup away, \
-                 or choose another destination",
-                store.location
+                "{:?}, which had the alias {:?}, was deleted meanwhile: run the backup again",
+                alias.collection, alias.name
             )));
         }
-    };
-    if let Some(prior_manifest) = &prior_manifest
-        && is_intact(&store, prior_manifest).await?
-    {
-        print_note(format!(
-            "{}: {} already backed up",
-            collection.name,
-            format_count(prior_manifest.images, "image", "images")
-        ));
-        return Ok(prior_manifest.clone());
+        let aliases = aliases
+            .into_iter()
+            .map(|alias| (alias.name, alias.collection))
+            .collect();
+        self.finish(
+            Origin {
+                cluster_id,
+                collection_uid: None,
+            },
+            manifests,
+            aliases,
+        )
+        .await
     }
 
-    let snapshots = take_snapshots(omma, &collection.name).await?;
-    check_same_collection(&snapshots, cluster_id, collection)?;
-    // If an earlier backup exists here, it is damaged. Delete its manifest, because `finish_backup` never replaces one.
-    if prior_manifest.is_some() {
-        store.delete(MANIFEST).await?;
+    async fn load_index(&self, snapshots: &BeginBackupResponse, name: &str) -> Result<PackIndex, CliError> {
+        if self.is_full {
+            return Ok(PackIndex::default());
+        }
+        let load = PackIndex::load(self.store, self.id, &snapshots.cluster_id, name);
+        locks::with_heartbeat(load, KEEP_ALIVE_INTERVAL, async || {
+            read::keep_alive(self.omma, snapshots).await
+        })
+        .await
     }
-    back_up_collection(omma, &store, snapshots).await
+
+    /// Writes the packs and the manifest of one collection.
+    async fn copy_collection(&self, snapshots: BeginBackupResponse) -> Result<CollectionManifest, CliError> {
+        let collection = collection_or_empty(snapshots.metadata.as_ref()).clone();
+        let name = &collection.name;
+        check_collection_name(name).map_err(|problem| CliError::Failed(format!("the name {name:?} {problem}")))?;
+        let image_count = snapshots.group_backups.iter().map(|group| group.image_count).sum();
+        let bar = progress::bar(image_count, "backup").with_message(name.clone());
+
+        let index = self.load_index(&snapshots, name).await?;
+        let packer = Packer::new(self.store, self.id, name, index.packs.clone());
+        let copier = GroupCopier {
+            omma: self.omma,
+            index: &index,
+            packer: &packer,
+            cluster_id: &snapshots.cluster_id,
+            collection: &collection,
+            map_epoch: snapshots.map_epoch,
+            bar: &bar,
+        };
+        let groups = try_join_all(
+            snapshots
+                .group_backups
+                .into_iter()
+                .map(|group| copier.back_up_group(group)),
+        )
+        .await?;
+        let packs = packer
+            .finish(groups.iter().flat_map(|group| &group.addresses).copied())
+            .await?;
+        bar.finish_and_clear();
+
+        let mut digest = ImageSetDigest::default();
+        for group in &groups {
+            digest.merge(group.digest);
+        }
+        let manifest = CollectionManifest {
+            format: FORMAT_VERSION,
+            cluster_id: snapshots.cluster_id,
+            metadata: snapshots.metadata.unwrap_or_default(),
+            images: groups.iter().map(|group| group.image_count).sum(),
+            digest: digest.to_hex(),
+            groups: groups.iter().map(|group| group.snapshot).collect(),
+            packs,
+        };
+        manifest::write(self.store, &self.id.collection_manifest_path(name), &manifest).await?;
+        Ok(manifest)
+    }
+
+    /// Completes the backup by writing its manifest.
+    async fn finish(
+        &self,
+        origin: Origin,
+        collections: Vec<CollectionManifest>,
+        aliases: BTreeMap<String, String>,
+    ) -> Result<FinishedBackup, CliError> {
+        // If this process was suspended, its lock may have expired, and a prune may have taken some of its files.
+        self.lock.renew().await?;
+        for collection in &collections {
+            check_files(self.store, self.id, collection).await?;
+        }
+
+        let contents = |manifest: &CollectionManifest| (manifest.collection().name.clone(), manifest.contents());
+        let manifest = BackupManifest {
+            format: FORMAT_VERSION,
+            origin,
+            collections: collections.iter().map(contents).collect(),
+            aliases,
+        };
+        manifest::write(self.store, &self.id.manifest_path(), &manifest).await?;
+        Ok(FinishedBackup { manifest, collections })
+    }
 }
 
-/// Opens one collection's folder within a cluster backup.
-pub(super) async fn open_collection_folder(root: &Store, name: &str, mode: AccessMode) -> Result<Store, CliError> {
-    let invalid_name_error = || CliError::Failed(format!("{name:?} is not the name of a collection"));
-    let folder = layout::collection_folder(name).ok_or_else(invalid_name_error)?;
-    Ok(Store::open(root.location.join(&folder), mode).await?)
-}
-
-/// Returns whether all parts in `manifest` exist and have the right checksum.
-async fn is_intact(store: &Store, manifest: &Manifest) -> Result<bool, CliError> {
-    for part in manifest.parts() {
-        match part::load_and_verify(store, part).await {
-            Ok(_) => {}
-            // The part is missing, damaged or unreadable.
-            Err(CliError::Failed(_)) => return Ok(false),
-            Err(error) => return Err(error),
+/// Checks that all files of a collection's backup exist, and that no prune is about to delete them.
+pub(super) async fn check_files(store: &Store, id: &BackupId, manifest: &CollectionManifest) -> Result<(), CliError> {
+    let name = &manifest.collection().name;
+    let files = locks::list_usable_files(store, &collection_folder(name)).await?;
+    for path in manifest.pack_paths().chain([id.collection_manifest_path(name)]) {
+        if !files.contains_key(&path) {
+            let path = store.location.display_path(&path);
+            return Err(CliError::Failed(format!(
+                "{path} was pruned or deleted meanwhile: run the backup again"
+            )));
         }
     }
-    Ok(true)
+    Ok(())
 }
 
 /// Returns whether the cluster confirms that the collection no longer exists.

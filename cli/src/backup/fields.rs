@@ -9,8 +9,8 @@
 use omma_client::Omma;
 use omma_client::proto::{BackupMetadata, Collection, Field, FieldState, Model};
 use omma_common::error::Reason;
-use omma_common::models::{is_ocr_model, recommended, strip_uncropped_suffix, supports_vector_space};
-use omma_common::schema::{Schema, source};
+use omma_common::models::{is_detector, is_ocr_model, recommended, strip_uncropped_suffix, supports_vector_space};
+use omma_common::schema::{FieldView, Schema, source};
 
 use super::manifest::collection_or_empty;
 use crate::exit::CliError;
@@ -35,8 +35,13 @@ pub(super) async fn resolve_models(
             .iter_mut()
             .flat_map(|collection| &mut collection.fields),
     ) {
-        if saved_field.is_ocr_text() {
-            field.model = resolve_ocr_model(omma, &saved_field.model, &mut cluster_models, without_models).await?;
+        if saved_field.uses_recognition_model() {
+            field.model = resolve_recognition_model(omma, saved_field, &mut cluster_models, without_models).await?;
+            if field.model.is_empty() {
+                // No job can compute the field.
+                field.background = false;
+                field.set_state(FieldState::Ready);
+            }
             continue;
         }
         if !saved_field.has_model() {
@@ -77,33 +82,42 @@ pub(super) async fn resolve_models(
     Ok(metadata)
 }
 
-/// Returns the name of the OCR model to use in this cluster. Prefers `name`, but any OCR model works, because the
-/// restored text does not depend on it. Returns an empty string if the field is restored without a model.
-async fn resolve_ocr_model(
+/// Returns the name of the OCR model or detector to use for `field` in this cluster. Prefers the model of the same name,
+/// but any model of that type works, because the restored text or objects do not depend on it. Returns an empty string
+/// if the field is restored without a model.
+async fn resolve_recognition_model(
     omma: &Omma,
-    name: &str,
+    field: FieldView<'_>,
     cluster_models: &mut Vec<Model>,
     without_models: bool,
 ) -> Result<String, CliError> {
+    let name = field.model.as_str();
+    let is_suitable = if field.is_objects() { is_detector } else { is_ocr_model };
+    let (model_type, example) = if field.is_objects() {
+        ("a detector", "owlvit")
+    } else {
+        ("an OCR model", "ocr")
+    };
+
     // An empty name means that the field already had no model when it was backed up.
     if name.is_empty() {
         return Ok(String::new());
     }
 
     if !without_models
-        && !cluster_models.iter().any(is_ocr_model)
+        && !cluster_models.iter().any(is_suitable)
         && let Some(uploaded_model) = model_upload::upload_if_cached(omma, name, name).await?
     {
         cluster_models.push(uploaded_model);
     }
 
-    let mut ocr_models = cluster_models.iter().filter(|model| is_ocr_model(model));
-    let model_with_same_name = ocr_models.clone().find(|model| model.name == name);
-    match model_with_same_name.or_else(|| ocr_models.next_back()) {
+    let mut candidates = cluster_models.iter().filter(|model| is_suitable(model));
+    let model_with_same_name = candidates.clone().find(|model| model.name == name);
+    match model_with_same_name.or_else(|| candidates.next_back()) {
         Some(model) => Ok(model.name.clone()),
         None if !without_models => Err(CliError::Failed(format!(
-            "the backup needs an OCR model, such as {name}. Nothing was restored. Run `omma model add ocr` first, or \
-             restore with --without-models"
+            "the backup needs {model_type}, such as {name}. Nothing was restored. Run `omma model add {example}` \
+             first, or restore with --without-models"
         ))),
         None => Ok(String::new()),
     }
@@ -141,9 +155,14 @@ pub(super) fn warn_about_missing_models(saved: &Collection, restored: &Collectio
         .user_fields()
         .zip(Schema::from(restored).user_fields())
     {
-        if saved_field.is_ocr_text() && saved_field.is_computed() && !restored_field.is_computed() {
+        if saved_field.uses_recognition_model() && saved_field.is_computed() && !restored_field.is_computed() {
+            let task = if saved_field.is_objects() {
+                "object detection"
+            } else {
+                "OCR"
+            };
             print_note(format!(
-                "omma: the cluster has no model for the field {}, so OCR will not run on new images",
+                "omma: the cluster has no model for the field {}, so {task} will not run on new images",
                 restored_field.name
             ));
         } else if saved_field.is_vector() && saved_field.has_model() && !restored_field.has_model() {

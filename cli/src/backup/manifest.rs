@@ -1,7 +1,7 @@
-//! Backup manifests, which list a backup's data files ("parts").
+//! Manifests, which say what belongs to a backup.
 //!
-//! A shard group's manifest is written after all its parts, and the top-level manifest is written last. If a manifest
-//! exists, everything that it lists is therefore complete.
+//! A collection's manifest is written after its packs, and the backup's manifest is written last. If a backup's
+//! manifest exists, everything that it lists is therefore complete. No manifest refers to another backup's manifest.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -10,91 +10,96 @@ use omma_client::proto::{BackupMetadata, Collection};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::part::Part;
+use super::layout::PackName;
+use super::selection::Selection;
 use crate::exit::CliError;
 use crate::store::Store;
-use crate::store::layout::MANIFEST;
 
 /// The version of the backup format. Manifests with any other version are rejected.
-pub(crate) const FORMAT_VERSION: u32 = 4;
+pub(super) const FORMAT_VERSION: u32 = 5;
 
-/// The maximum size of a manifest. The limit is generous: even a backup of a billion images lists only about 4,000
-/// parts.
-const MAX_MANIFEST_BYTES: u64 = 64 << 20;
+/// The maximum size of a manifest, which is enough for several million packs.
+const MAX_MANIFEST_BYTES: u64 = 1 << 30;
 
-/// The backup of one collection's images in one shard group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct GroupManifest {
-    pub(crate) format: u32,
-    pub(crate) cluster_id: String,
-    /// The collection's unique ID, which its cluster never reuses.
-    pub(crate) collection_uid: u64,
-    /// The IDs of the collection's fields (its per-image values, such as embeddings). A resumed backup compares them to
-    /// detect schema changes.
-    pub(crate) field_ids: Vec<u32>,
-    /// The version of the cluster map, which decides which images belong to which shard group.
-    pub(crate) map_epoch: u64,
-    pub(crate) group_id: u32,
-    /// The Raft log index of the snapshot from which the images were read.
-    pub(crate) applied_index: u64,
-    /// The number of images.
-    pub(crate) images: u64,
-    /// A hex-encoded, order-independent checksum of the group's images (see `ImageSetDigest`).
-    pub(crate) digest: String,
-    pub(crate) parts: Vec<Part>,
+/// What was backed up. Retention counts the backups of each origin separately.
+///
+/// A cluster or collection that is recreated after data loss has a new origin. Backups of the new, empty collection
+/// therefore never displace the old backups, which are needed for recovery.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Origin {
+    pub(super) cluster_id: String,
+    /// `None` for a backup of all collections.
+    pub(super) collection_uid: Option<u64>,
 }
 
-impl GroupManifest {
-    /// Returns whether this is a backup of the given collection in the given cluster.
-    pub(crate) fn belongs_to(&self, cluster_id: &str, collection_uid: u64) -> bool {
-        self.cluster_id == cluster_id && self.collection_uid == collection_uid
+/// A finished backup.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct BackupManifest {
+    pub(super) format: u32,
+    pub(super) origin: Origin,
+    /// The collections, by name.
+    pub(super) collections: BTreeMap<String, Contents>,
+    /// Maps each alias to its collection's name.
+    pub(super) aliases: BTreeMap<String, String>,
+}
+
+impl BackupManifest {
+    pub(super) fn image_count(&self) -> u64 {
+        self.collections.values().map(|contents| contents.images).sum()
     }
 }
 
-/// A backup of one collection.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Manifest {
-    pub(crate) format: u32,
-    /// The collection's settings and subscriptions (saved queries), including any learned projection matrices.
-    pub(crate) metadata: BackupMetadata,
-    /// The number of images.
-    pub(crate) images: u64,
-    /// The digest of all images, which does not depend on how they are divided into groups.
-    pub(crate) digest: String,
-    pub(crate) groups: Vec<GroupManifest>,
+/// The number of a collection's images, and their hex-encoded `ImageSetDigest`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Contents {
+    pub(super) images: u64,
+    pub(super) digest: String,
 }
 
-impl Manifest {
-    pub(crate) fn collection(&self) -> &Collection {
+/// One collection of a backup.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct CollectionManifest {
+    pub(super) format: u32,
+    pub(super) cluster_id: String,
+    /// The collection's settings and subscriptions (saved queries), including any learned projection matrices.
+    pub(super) metadata: BackupMetadata,
+    /// The number of images, excluding tombstones.
+    pub(super) images: u64,
+    /// The digest of all images, which does not depend on how they are divided into groups or packs.
+    pub(super) digest: String,
+    pub(super) groups: Vec<GroupSnapshot>,
+    pub(super) packs: Vec<PackUse>,
+}
+
+impl CollectionManifest {
+    pub(super) fn collection(&self) -> &Collection {
         collection_or_empty(Some(&self.metadata))
     }
 
-    pub(crate) fn parts(&self) -> impl Iterator<Item = &Part> {
-        self.groups.iter().flat_map(|group| &group.parts)
+    pub(super) fn contents(&self) -> Contents {
+        Contents {
+            images: self.images,
+            digest: self.digest.clone(),
+        }
+    }
+
+    pub(super) fn pack_paths(&self) -> impl Iterator<Item = String> {
+        self.packs.iter().map(|pack| pack.name.path(&self.collection().name))
     }
 }
 
-/// A backup of all collections and aliases.
+/// The Raft log index at which a shard group was read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct GroupSnapshot {
+    pub(super) group_id: u32,
+    pub(super) applied_index: u64,
+}
+
+/// A pack, and which of its images belong to a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ClusterManifest {
-    pub(crate) format: u32,
-    /// Maps each collection name to the digest of its images.
-    pub(crate) collections: BTreeMap<String, String>,
-    /// Maps each alias to its collection's name.
-    pub(crate) aliases: BTreeMap<String, String>,
-}
-
-/// The manifest of a finished backup.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(untagged, expecting = "it is not the manifest of a backup")]
-pub(crate) enum RootManifest {
-    Collection(Box<Manifest>),
-    Cluster(ClusterManifest),
-}
-
-/// Reads the top-level manifest. Returns `None` if `store` holds no finished backup.
-pub(crate) async fn read_root(store: &Store) -> Result<Option<RootManifest>, CliError> {
-    read(store, MANIFEST).await
+pub(super) struct PackUse {
+    pub(super) name: PackName,
+    pub(super) selection: Selection,
 }
 
 /// Reads the manifest `name`. Returns `None` if it does not exist.
@@ -112,23 +117,9 @@ pub(crate) async fn write(store: &Store, name: &str, manifest: &impl Serialize) 
     Ok(store.write(name, encode(manifest).map_err(CliError::Failed)?).await?)
 }
 
-/// Completes a backup by creating its top-level manifest. If two runs share a destination, only the first succeeds.
-pub(crate) async fn finish_backup(store: &Store, manifest: &impl Serialize) -> Result<(), CliError> {
-    if store
-        .create_if_absent(MANIFEST, encode(manifest).map_err(CliError::Failed)?)
-        .await?
-    {
-        return Ok(());
-    }
-    let location = &store.location;
-    Err(CliError::Failed(format!(
-        "another backup has finished in {location} in the meantime: choose another destination"
-    )))
-}
-
 /// Encodes a manifest as JSON, after a line with its checksum.
 fn encode(manifest: &impl Serialize) -> Result<Vec<u8>, String> {
-    let json = serde_json::to_string_pretty(manifest).map_err(|error| error.to_string())?;
+    let json = serde_json::to_string(manifest).map_err(|error| error.to_string())?;
     Ok(format!("blake3 {}\n{json}", blake3::hash(json.as_bytes()).to_hex()).into_bytes())
 }
 
@@ -168,71 +159,33 @@ pub(super) fn collection_or_empty(metadata: Option<&BackupMetadata>) -> &Collect
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
-    use crate::store::{AccessMode, StoreLocation};
-
-    fn example() -> Value {
-        let part = json!({ "file": "group-1-00000.part", "images": 7, "bytes": 99, "blake3": "00" });
-        let group = json!({
-            "format": 4, "cluster_id": "c", "field_ids": [16], "collection_uid": 1, "map_epoch": 2, "group_id": 1,
-            "applied_index": 9, "images": 7, "digest": "00", "parts": [part],
-        });
-        json!({
-            "format": 4, "metadata": { "collection": { "name": "a" } }, "images": 7, "digest": "00",
-            "groups": [group],
-        })
-    }
 
     #[test]
     fn corrupt_and_truncated_manifests_are_rejected() {
-        let manifest: Manifest = serde_json::from_value(example()).unwrap();
+        let manifest = BackupManifest {
+            format: FORMAT_VERSION,
+            ..BackupManifest::default()
+        };
         let encoded = encode(&manifest).unwrap();
-        assert_eq!(decode(&encoded), Ok(RootManifest::Collection(manifest.into())));
+        assert_eq!(decode(&encoded), Ok(manifest));
         for offset in "blake3 ".len()..encoded.len() {
             let mut flipped = encoded.clone();
             flipped[offset] ^= 1;
-            assert!(decode::<RootManifest>(&flipped).is_err(), "byte {offset}");
+            assert!(decode::<BackupManifest>(&flipped).is_err(), "byte {offset}");
         }
         for length in 0..encoded.len() {
-            assert!(decode::<RootManifest>(&encoded[..length]).is_err(), "{length} bytes");
+            assert!(decode::<BackupManifest>(&encoded[..length]).is_err(), "{length} bytes");
         }
-    }
-
-    #[tokio::test]
-    async fn only_the_first_of_two_runs_finishes() {
-        let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(StoreLocation::Folder(dir.path().to_owned()), AccessMode::Writing)
-            .await
-            .unwrap();
-        let template: Manifest = serde_json::from_value(example()).unwrap();
-        let runs = [1, 2].map(|images| Manifest {
-            images,
-            ..template.clone()
-        });
-        let results = tokio::join!(finish_backup(&store, &runs[0]), finish_backup(&store, &runs[1]));
-        let (winner, loser_error) = match results {
-            (Ok(()), Err(error)) => (&runs[0], error),
-            (Err(error), Ok(())) => (&runs[1], error),
-            results => panic!("exactly one run must succeed: {results:?}"),
-        };
-        assert!(loser_error.to_string().contains("another backup"));
-        assert_eq!(
-            read_root(&store).await.unwrap(),
-            Some(RootManifest::Collection(winner.clone().into()))
-        );
-
-        finish_backup(&store, winner)
-            .await
-            .expect("retrying after a lost response must succeed");
     }
 
     #[test]
     fn other_formats_are_rejected() {
         for format in [FORMAT_VERSION - 1, FORMAT_VERSION + 1] {
-            let problem =
-                decode::<RootManifest>(&encode(&json!({ "format": format, "collection": "a" })).unwrap()).unwrap_err();
+            let problem = decode::<BackupManifest>(&encode(&json!({ "format": format, "collection": "a" })).unwrap())
+                .unwrap_err();
             assert!(problem.contains(&format!("has format {format}")), "{problem}");
         }
     }

@@ -1,159 +1,105 @@
 //! `omma backup` and `omma restore`: save collections to a folder or an object store, and load them into any cluster.
 //!
-//! With `--keep`, the destination holds a series of backups in timestamped folders, and the oldest ones are deleted.
+//! The destination is a content-addressed *repository*, as in restic. Images are stored in immutable files (`pack`), and
+//! each backup lists all the images that belong to it (`manifest`). Backups share packs, but do not form a chain.
 
 mod create;
 mod fields;
+mod index;
+mod layout;
+mod locks;
+mod manage;
 mod manifest;
-mod part;
+mod pack;
+mod packer;
+mod prune;
 mod read;
+mod repack;
+mod repository;
 mod restore;
+mod selection;
 mod send;
-mod series;
 mod summary;
+mod verify;
 
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 use clap::Args;
-use manifest::Manifest;
-use omma_client::Omma;
+use create::NewBackup;
+use layout::BackupId;
+use locks::Lock;
+use manage::{RepositoryCommand, parse_keep};
+use prune::Retention;
 pub(crate) use restore::{RestoreArgs, run as run_restore};
-use serde_json::json;
-use series::BackupOrigin;
 use summary::Summary;
 
 use crate::args::CollectionArg;
 use crate::commands::Context;
 use crate::exit::CliError;
-use crate::store::{AccessMode, Store, StoreLocation};
-use crate::text::format_count;
+use crate::store::AccessMode;
 
 #[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(crate) struct BackupArgs {
+    #[command(subcommand)]
+    command: Option<RepositoryCommand>,
     #[command(flatten)]
     collection_arg: CollectionArg,
     /// Back up all collections and aliases. Overrides --collection.
     #[arg(long)]
     all: bool,
-    /// Destination: a folder, or s3://BUCKET/PREFIX. Use the AWS_* environment variables to set the S3 credentials,
-    /// region and endpoint.
+    /// The repository to add the backup to: a folder, s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX.
     ///
-    /// If the destination contains an interrupted backup of the same collections, it is resumed.
-    #[arg(long = "to", value_name = "LOCATION")]
-    to: PathBuf,
-    /// Write the backup to a new folder LOCATION/TIMESTAMP, and then delete all but the newest N backups in LOCATION.
-    ///
-    /// Only backups that were made with --keep, of the same cluster and of the same collection (or --all), are
-    /// deleted. Unfinished backups are deleted after a day without writes.
+    /// Only images that the repository lacks are transferred. Use the AWS_*, GOOGLE_* or AZURE_* environment variables
+    /// to set the credentials and the endpoint.
+    #[arg(long = "to", value_name = "LOCATION", required = true)]
+    to: Option<PathBuf>,
+    /// Afterwards, delete all but the newest N backups of the same cluster and the same collection (or --all).
     #[arg(long, value_name = "N", value_parser = parse_keep)]
     keep: Option<NonZeroUsize>,
-}
-
-fn parse_keep(text: &str) -> Result<NonZeroUsize, &'static str> {
-    text.parse().map_err(|_| "expected an integer of at least 1")
+    /// Transfer all images, and share no files with earlier backups.
+    #[arg(long)]
+    full: bool,
 }
 
 pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliError> {
-    let destination = Store::open(
-        StoreLocation::parse(&args.to).map_err(CliError::Usage)?,
-        AccessMode::Writing,
-    )
-    .await?;
-
-    // With --keep, each run writes to a new folder, so no lock is needed.
-    let _lock = if args.keep.is_none() { destination.lock()? } else { None };
-    if manifest::read_root(&destination).await?.is_some() {
-        let text = format!(
-            "{} already has a finished backup: choose another destination",
-            destination.location
-        );
-        return Err(CliError::Failed(text));
+    if let Some(command) = args.command {
+        return manage::run(context.output, command).await;
     }
+    let location = args.to.ok_or_else(|| CliError::Usage("--to is required".into()))?;
+    let store = &repository::open(&location, AccessMode::Writing).await?;
+    let omma = &context.connect().await?;
 
-    // Reject a run without --keep if the destination already holds a series. The run would write its manifest into
-    // the destination's root folder, and the check above would then reject all later runs with --keep.
-    if args.keep.is_none()
-        && series::newest_finished_backup(&destination)
-            .await
-            .is_ok_and(|newest| newest.is_some())
-    {
-        let text = format!(
-            "{} has a series of backups: add --keep, or choose another destination",
-            destination.location
-        );
-        return Err(CliError::Failed(text));
-    }
-
-    let omma = context.connect().await?;
-    // With --all, no snapshots are taken yet: `back_up_all` takes them for one collection at a time.
-    let snapshots = if args.all {
-        None
-    } else {
-        Some(create::take_snapshots(&omma, &args.collection_arg.collection).await?)
+    let id = &BackupId::now();
+    let lock = &Lock::acquire(store).await?;
+    let backup = NewBackup {
+        omma,
+        store,
+        lock,
+        id,
+        is_full: args.full,
     };
-    // The origin identifies the cluster and collection being backed up. --keep only deletes backups of the same origin.
-    let origin = match &snapshots {
-        Some(snapshots) => BackupOrigin::for_collection(snapshots),
-        // Reading the cluster status fails if the API key is limited to some collections. This is intended: a backup
-        // with such a key would silently omit the other collections.
-        None => BackupOrigin::for_cluster(omma.status().await?.cluster_id),
+    let work = async {
+        if args.all {
+            backup.back_up_all().await
+        } else {
+            backup.back_up_one(&args.collection_arg.collection).await
+        }
     };
-    series::check_origin(&destination, &origin).await?;
-
-    let series_backup = match args.keep {
-        Some(keep) => Some(series::NewBackup::begin(&destination, &origin, keep).await?),
-        None => None,
-    };
-    let store = series_backup
-        .as_ref()
-        .map_or(&destination, |series_backup| &series_backup.store);
-    let Summary { mut json, text } = match snapshots {
-        Some(snapshots) => summary(store, &create::back_up_collection(&omma, store, snapshots).await?),
-        None => back_up_all(&omma, store, &origin.cluster_id).await?,
-    };
-    json["location"] = store.location.to_string().into();
+    let finished = lock.hold_during(Box::pin(work)).await?;
 
     // The backup is reported even if older ones cannot be deleted.
-    let cleanup_result = match &series_backup {
-        Some(series_backup) => series_backup.delete_older(&destination).await,
-        None => Ok(()),
-    };
+    let Summary { json, text } = Summary::from_backup(&store.location, id, &finished);
     let print_result = context.output.print_result(|| json, || text);
-    cleanup_result.and(print_result)
-}
-
-fn summary(store: &Store, manifest: &Manifest) -> Summary {
-    let Manifest {
-        images, digest, groups, ..
-    } = manifest;
-    let collection = &manifest.collection().name;
-    let groups: Vec<_> = groups
-        .iter()
-        .map(|group| json!({ "group_id": group.group_id, "applied_index": group.applied_index }))
-        .collect();
-    Summary {
-        json: json!({ "collection": collection, "images": images, "digest": digest, "groups": groups }),
-        text: format!(
-            "{} of {collection:?} in {}, digest {digest}.",
-            format_count(*images, "image", "images"),
-            store.location
-        ),
+    if let Some(keep) = args.keep {
+        let retention = Retention {
+            keep,
+            origin: Some(&finished.manifest.origin),
+            until: id,
+        };
+        retention.apply(store).await?;
+        prune::sweep(store).await?;
     }
-}
-
-async fn back_up_all(omma: &Omma, store: &Store, cluster_id: &str) -> Result<Summary, CliError> {
-    let (cluster_manifest, manifests) = create::back_up_all(omma, store, cluster_id).await?;
-    let images = manifests.iter().map(|manifest| manifest.images).sum();
-    let collections: Vec<_> = manifests.iter().map(|manifest| summary(store, manifest).json).collect();
-    Ok(Summary {
-        json: json!({ "images": images, "collections": collections, "aliases": cluster_manifest.aliases }),
-        text: format!(
-            "{} with {}, and {} in {}.",
-            format_count(manifests.len() as u64, "collection", "collections"),
-            format_count(images, "image", "images"),
-            format_count(cluster_manifest.aliases.len() as u64, "alias", "aliases"),
-            store.location
-        ),
-    })
+    print_result
 }

@@ -1,4 +1,4 @@
-//! Reads the images of one shard group from the cluster, and writes them to the backup's data files ("parts").
+//! Reads one shard group from the cluster: the digests of all images, and the images that the repository lacks.
 //!
 //! A shard group is a Raft group that holds one partition of a collection. It is read page by page from a snapshot on
 //! the server, which can expire. The collection's fields (its per-image values, such as embeddings) must not change
@@ -6,25 +6,45 @@
 
 use indicatif::ProgressBar;
 use omma_client::Omma;
-use omma_client::proto::{BeginBackupResponse, Collection, GroupBackup};
+use omma_client::proto::{
+    BackupImage, BeginBackupResponse, Collection, GroupBackup, ReadBackupRequest, ReadBackupResponse,
+};
+use omma_common::backup::{ImageDigest, MAX_KEYS_PER_READ};
 use omma_common::error::Reason;
 use prost::Message;
 
-use super::manifest::{self, FORMAT_VERSION, GroupManifest, collection_or_empty};
-use super::part::{self, ImageSetDigest, PartWriter};
+use super::index::{Address, PackIndex};
+use super::manifest::{GroupSnapshot, collection_or_empty};
+use super::pack::{ImageSetDigest, Record};
+use super::packer::Packer;
 use crate::exit::CliError;
 use crate::output::print_note;
-use crate::store::{Store, layout};
 
 /// The maximum number of attempts to back up one shard group, each with a new snapshot.
 const MAX_ATTEMPTS: usize = 5;
-/// A part is closed as soon as it has this many bytes.
-const TARGET_PART_BYTES: u64 = 64 << 20;
 
-/// Copies the shard groups of one collection into `store`.
+/// The backup of one shard group.
+pub(super) struct CopiedGroup {
+    pub(super) snapshot: GroupSnapshot,
+    /// The number of images, excluding tombstones.
+    pub(super) image_count: u64,
+    pub(super) digest: ImageSetDigest,
+    /// Where each image and tombstone is stored.
+    pub(super) addresses: Vec<Address>,
+}
+
+impl CopiedGroup {
+    fn add(&mut self, digest: ImageDigest, address: Address) {
+        self.digest.add(digest);
+        self.addresses.push(address);
+    }
+}
+
+/// Copies the shard groups of one collection into a repository.
 pub(super) struct GroupCopier<'a> {
     pub(super) omma: &'a Omma,
-    pub(super) store: &'a Store,
+    pub(super) index: &'a PackIndex,
+    pub(super) packer: &'a Packer<'a>,
     pub(super) cluster_id: &'a str,
     pub(super) collection: &'a Collection,
     /// The version of the cluster map when the backup began. The map decides which images belong to which group.
@@ -33,46 +53,11 @@ pub(super) struct GroupCopier<'a> {
 }
 
 impl GroupCopier<'_> {
-    /// Returns the group's manifest if an earlier run has backed up the group, and that backup can be reused.
-    ///
-    /// It can be reused if all its parts are intact, and the collection, its fields and the cluster map are unchanged.
-    pub(super) async fn find_completed_group(&self, group: u32) -> Result<Option<GroupManifest>, CliError> {
-        let is_reusable = |manifest: &GroupManifest| {
-            manifest.belongs_to(self.cluster_id, self.collection.uid)
-                && (manifest.map_epoch, manifest.group_id) == (self.map_epoch, group)
-                && manifest.field_ids == field_ids(self.collection)
-        };
-        let verification = async {
-            let prior_manifest = manifest::read::<GroupManifest>(self.store, &layout::group_manifest(group)).await?;
-            let Some(prior_manifest) = prior_manifest.filter(is_reusable) else {
-                return Ok(None);
-            };
-            for part in &prior_manifest.parts {
-                part::load_and_verify(self.store, part).await?;
-            }
-            Ok::<_, CliError>(Some(prior_manifest))
-        };
-        match verification.await {
-            // The earlier run's manifest or one of its parts is damaged or unreadable, so back up the group again.
-            Err(CliError::Failed(error)) => {
-                print_note(format!("{error}; the group is read again"));
-                Ok(None)
-            }
-            result => result,
-        }
-    }
-
-    /// Backs up a group and writes its manifest. Starts again with a new snapshot if the old one has expired.
-    pub(super) async fn back_up_group(&self, mut snapshot: GroupBackup) -> Result<GroupManifest, CliError> {
+    /// Backs up a group. Starts again with a new snapshot if the old one has expired.
+    pub(super) async fn back_up_group(&self, mut snapshot: GroupBackup) -> Result<CopiedGroup, CliError> {
         for _ in 0..MAX_ATTEMPTS {
             let start_position = self.bar.position();
-            let mut writer = None;
-            let result = self.copy_snapshot(&snapshot, &mut writer).await;
-            // If `copy_snapshot` failed in the middle of a part, abort that part's upload.
-            if let Some(part) = writer {
-                part.abort().await;
-            }
-            match result {
+            match self.copy_snapshot(&snapshot).await {
                 Err(CliError::Client(error)) if error.reason() == Some(Reason::BackupExpired) => {
                     print_note(format!("group {} is read again: {error}", snapshot.group_id));
                     self.bar.set_position(start_position);
@@ -112,77 +97,119 @@ impl GroupCopier<'_> {
         }
     }
 
-    /// Writes a snapshot's parts and manifest. `writer` holds the open part, so that the caller can abort it on
-    /// failure.
-    async fn copy_snapshot(
-        &self,
-        snapshot: &GroupBackup,
-        writer: &mut Option<PartWriter>,
-    ) -> Result<GroupManifest, CliError> {
+    async fn copy_snapshot(&self, snapshot: &GroupBackup) -> Result<CopiedGroup, CliError> {
         let GroupBackup {
             group_id,
             applied_index,
             image_count,
             ..
         } = *snapshot;
-        let mut copied_count = 0;
-        let mut digest = ImageSetDigest::default();
-        let mut parts = Vec::new();
-        let mut page_token = String::new();
+        let mut group = CopiedGroup {
+            snapshot: GroupSnapshot {
+                group_id,
+                applied_index,
+            },
+            image_count: 0,
+            digest: ImageSetDigest::default(),
+            addresses: Vec::new(),
+        };
+        // Without packs to reuse, all images are needed, so there is no point in reading their digests first.
+        let mut request = ReadBackupRequest {
+            digests_only: !self.index.packs.is_empty(),
+            ..read_request(self.collection, snapshot)
+        };
         loop {
-            let page = self
-                .omma
-                .read_backup(&self.collection.name, &snapshot.backup_token, &page_token)
-                .await?;
-            for image in &page.images {
-                let encoded = image.encode_to_vec();
-                digest.add(&encoded);
-                let name = || layout::new_part_name(&self.store.location, group_id, parts.len());
-                let part = match writer {
-                    Some(part) => part,
-                    None => writer.insert(PartWriter::create(self.store, name()).await?),
-                };
-                part.add(&encoded).await?;
-            }
-            let page_image_count = page.images.iter().filter(|image| !image.is_tombstone).count() as u64;
-            copied_count += page_image_count;
+            let page = self.omma.read_backup_with(request.clone()).await?;
+            let previous_count = group.addresses.len();
+            self.store_images(&page.images, &mut group).await?;
+            let missing_keys = self.reuse_images(&page, &mut group);
+            self.fetch_images(snapshot, &missing_keys, &mut group).await?;
+
+            let entry_count = (group.addresses.len() - previous_count) as u64;
+            let page_image_count = entry_count.saturating_sub(page.tombstone_count.into());
+            group.image_count += page_image_count;
             self.bar.inc(page_image_count);
-            page_token = page.next_page_token;
-            let is_full = writer
-                .as_ref()
-                .is_some_and(|writer| writer.part.bytes >= TARGET_PART_BYTES);
-            let is_last_page = page_token.is_empty();
-            if (is_full || is_last_page)
-                && let Some(part) = writer.take()
-            {
-                parts.push(part.finish().await?);
-            }
-            if is_last_page {
+            request.page_token = page.next_page_token;
+            if request.page_token.is_empty() {
                 break;
             }
         }
 
-        if copied_count != image_count {
+        if group.image_count != image_count {
             return Err(CliError::Failed(format!(
-                "group {group_id} has {image_count} images at index {applied_index}, but {copied_count} were read: \
-                 this is a bug"
+                "group {group_id} has {image_count} images at index {applied_index}, but {} were read: this is a bug",
+                group.image_count
             )));
         }
-
-        let group = GroupManifest {
-            format: FORMAT_VERSION,
-            cluster_id: self.cluster_id.to_owned(),
-            collection_uid: self.collection.uid,
-            field_ids: field_ids(self.collection),
-            map_epoch: self.map_epoch,
-            group_id,
-            applied_index,
-            images: copied_count,
-            digest: digest.to_hex(),
-            parts,
-        };
-        manifest::write(self.store, &layout::group_manifest(group_id), &group).await?;
         Ok(group)
+    }
+
+    /// Adds the images of a page of digests that the repository already has. Returns the keys of the other images.
+    fn reuse_images(&self, page: &ReadBackupResponse, group: &mut CopiedGroup) -> Vec<u64> {
+        let (digests, _) = page.digests.as_chunks();
+        let mut missing_keys = Vec::new();
+        let mut key: u64 = 0;
+        for (digest, delta) in digests.iter().zip(&page.key_deltas) {
+            key = key.wrapping_add(*delta);
+            match self.index.find(*digest) {
+                Some(address) => group.add(*digest, address),
+                None => missing_keys.push(key),
+            }
+        }
+        missing_keys
+    }
+
+    async fn fetch_images(
+        &self,
+        snapshot: &GroupBackup,
+        mut keys: &[u64],
+        group: &mut CopiedGroup,
+    ) -> Result<(), CliError> {
+        while !keys.is_empty() {
+            let request = ReadBackupRequest {
+                keys: keys.iter().copied().take(MAX_KEYS_PER_READ).collect(),
+                ..read_request(self.collection, snapshot)
+            };
+            let images = self.omma.read_backup_with(request).await?.images;
+            if !(1..=keys.len()).contains(&images.len()) {
+                return Err(CliError::Failed(
+                    "the cluster did not return the requested images: this is a bug".into(),
+                ));
+            }
+            self.store_images(&images, group).await?;
+            keys = &keys[images.len()..];
+        }
+        Ok(())
+    }
+
+    async fn store_images(&self, images: &[BackupImage], group: &mut CopiedGroup) -> Result<(), CliError> {
+        for image in images {
+            let record = Record::new(image.encode_to_vec().into());
+            let address = self.packer.add(&record).await?;
+            group.add(record.digest, address);
+        }
+        Ok(())
+    }
+}
+
+fn read_request(collection: &Collection, snapshot: &GroupBackup) -> ReadBackupRequest {
+    ReadBackupRequest {
+        collection: collection.name.clone(),
+        backup_token: snapshot.backup_token.clone(),
+        ..ReadBackupRequest::default()
+    }
+}
+
+/// Reads from each snapshot, so that its node does not drop it as idle.
+pub(super) async fn keep_alive(omma: &Omma, snapshots: &BeginBackupResponse) {
+    let collection = collection_or_empty(snapshots.metadata.as_ref());
+    for snapshot in &snapshots.group_backups {
+        let request = ReadBackupRequest {
+            digests_only: true,
+            ..read_request(collection, snapshot)
+        };
+        // A lasting error is handled when the group is copied.
+        let _ = omma.read_backup_with(request).await;
     }
 }
 

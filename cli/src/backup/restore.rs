@@ -13,25 +13,29 @@ use omma_common::error::Reason;
 use omma_common::schema;
 use serde_json::json;
 
-use super::create::open_collection_folder;
-use super::manifest::{self, ClusterManifest, Manifest, RootManifest};
+use super::layout::BackupId;
+use super::manifest::{BackupManifest, CollectionManifest};
+use super::repository::{self, Catalog};
 use super::summary::Summary;
-use super::{fields, send, series};
+use super::{fields, locks, send};
 use crate::commands::Context;
 use crate::exit::CliError;
-use crate::store::layout::{self, MANIFEST};
-use crate::store::{AccessMode, Store, StoreLocation};
+use crate::output::print_note;
+use crate::store::{AccessMode, Store};
 use crate::text::{format_count, format_thousands};
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
-    /// Backup to restore: a folder, or s3://BUCKET/PREFIX. Use the AWS_* environment variables to set the S3
-    /// credentials, region and endpoint.
-    ///
-    /// A backup that was made with --all restores all collections and aliases. To restore just one of its collections,
-    /// use LOCATION/collections/NAME.
+    /// The repository: a folder, s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX. Use the AWS_*,
+    /// GOOGLE_* or AZURE_* environment variables to set the credentials and the endpoint.
     #[arg(long = "from", value_name = "LOCATION")]
     from: PathBuf,
+    /// The backup to restore, as shown by `omma backup list`. Defaults to the newest one.
+    #[arg(long, value_name = "ID")]
+    backup: Option<BackupId>,
+    /// Restore only this collection, instead of all collections and aliases of the backup.
+    #[arg(long, value_name = "COLLECTION")]
+    only: Option<String>,
     /// Name of the restored collection. Defaults to its original name. If the collection exists, it must be empty and
     /// have the same settings as the backup.
     #[arg(long = "as", value_name = "NAME")]
@@ -53,55 +57,77 @@ struct RestoreFlags {
 }
 
 pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliError> {
-    let store = Store::open(
-        StoreLocation::parse(&args.from).map_err(CliError::Usage)?,
-        AccessMode::Reading,
-    )
-    .await?;
-    let Some(root_manifest) = manifest::read_root(&store).await? else {
-        return Err(missing_backup_error(&store).await);
-    };
-    let Summary { json, text } = match (root_manifest, args.name) {
-        (RootManifest::Collection(manifest), name) => {
-            let name = name.as_ref().unwrap_or(&manifest.collection().name);
-            restore_collection(&context.connect().await?, &store, &manifest, name, args.flags).await?
-        }
-        (RootManifest::Cluster(cluster_manifest), None) => {
-            restore_all(&context.connect().await?, &store, &cluster_manifest, args.flags).await?
-        }
-        (RootManifest::Cluster(_), Some(_)) => {
-            let location = &store.location;
-            let collection_location = store.location.display_path(&format!("{}NAME", layout::COLLECTIONS));
-            let text = format!(
-                "{location} is a backup of all collections, and --as names one: use --from {collection_location}"
-            );
-            return Err(CliError::Usage(text));
+    let store = repository::open(&args.from, AccessMode::Reading).await?;
+    let ids = repository::select_ids(&store, args.backup.as_ref()).await?;
+    let id = match &args.backup {
+        Some(id) => id.clone(),
+        None => {
+            let catalog = repository::read_catalog(&store, ids).await?;
+            default_backup(&catalog, args.flags).map_err(|problem| {
+                let location = &store.location;
+                CliError::Failed(format!(
+                    "{problem}. Choose a backup with --backup: see `omma backup list {location}`"
+                ))
+            })?
         }
     };
+
+    let omma = context.connect().await?;
+    let work = Box::pin(restore_backup(&omma, &store, &id, &args));
+    let Summary { mut json, text } = locks::lock_for_reading(&store, work).await?;
+    json["backup"] = id.to_string().into();
     context.output.print_result(|| json, || text)
 }
 
-/// Returns the error for a location that has no manifest.
-async fn missing_backup_error(store: &Store) -> CliError {
-    CliError::Failed(match series::newest_finished_backup(store).await {
-        Ok(Some(newest)) => {
-            format!(
-                "{} has a series of backups: choose one, such as the newest with --from {newest}",
+/// Returns the newest backup, or the reason why the user may mean another one.
+fn default_backup(catalog: &Catalog, flags: RestoreFlags) -> Result<BackupId, String> {
+    if let Some(error) = catalog.damaged.values().next_back() {
+        return Err(error.clone());
+    }
+    let (id, newest) = catalog
+        .backups
+        .last_key_value()
+        .ok_or("the backup has just been deleted")?;
+    // After data loss, the newest backup may be a scheduled backup of the new, empty cluster.
+    if catalog.backups.values().any(|backup| backup.origin != newest.origin) {
+        return Err("the repository has backups of different clusters or collections".into());
+    }
+    if flags.resume && catalog.backups.len() > 1 {
+        return Err("--resume needs the backup that the interrupted restore used".into());
+    }
+    Ok(id.clone())
+}
+
+async fn restore_backup(omma: &Omma, store: &Store, id: &BackupId, args: &RestoreArgs) -> Result<Summary, CliError> {
+    let backup = repository::read_backup(store, id).await?;
+    print_note(format!("Restoring the backup {id}."));
+    let saved_name = match (&args.only, backup.collections.keys().next()) {
+        (Some(name), _) if backup.collections.contains_key(name) => name,
+        (Some(name), _) => {
+            return Err(CliError::Failed(format!(
+                "the backup {id} has no collection {name:?}. Choose another with --backup: see `omma backup list {}`",
                 store.location
-            )
+            )));
         }
-        _ => format!(
-            "there is no {}: the location is wrong, or the backup was not finished",
-            store.location.display_path(MANIFEST)
-        ),
-    })
+        (None, Some(name)) if backup.origin.collection_uid.is_some() => name,
+        (None, _) if args.name.is_some() => {
+            return Err(CliError::Usage(format!(
+                "{id} is a backup of all collections, and --as names one: add --only COLLECTION"
+            )));
+        }
+        (None, _) => return restore_all(omma, store, id, &backup, args.flags).await,
+    };
+
+    let manifest = repository::read_collection(store, id, &backup, saved_name).await?;
+    let name = args.name.as_ref().unwrap_or(saved_name);
+    restore_collection(omma, store, &manifest, name, args.flags).await
 }
 
 /// Restores the backup of one collection under `name`.
 async fn restore_collection(
     omma: &Omma,
     store: &Store,
-    manifest: &Manifest,
+    manifest: &CollectionManifest,
     name: &str,
     flags: RestoreFlags,
 ) -> Result<Summary, CliError> {
@@ -141,60 +167,47 @@ async fn restore_collection(
 async fn restore_all(
     omma: &Omma,
     store: &Store,
-    cluster_manifest: &ClusterManifest,
+    id: &BackupId,
+    backup: &BackupManifest,
     flags: RestoreFlags,
 ) -> Result<Summary, CliError> {
-    for (name, digest) in &cluster_manifest.collections {
-        let (_, manifest) = open_collection_backup(store, name, digest).await?;
+    for name in backup.collections.keys() {
+        let manifest = repository::read_collection(store, id, backup, name).await?;
         check_target(omma, name, &manifest, flags.resume).await?;
     }
 
-    check_aliases(omma, &cluster_manifest.aliases).await?;
+    check_aliases(omma, &backup.aliases).await?;
 
     // Resolve the models of all collections up front, so that a missing model fails before any image is restored.
-    for (name, digest) in &cluster_manifest.collections {
-        let (_, manifest) = open_collection_backup(store, name, digest).await?;
+    for name in backup.collections.keys() {
+        let manifest = repository::read_collection(store, id, backup, name).await?;
         fields::resolve_models(omma, &manifest.metadata, flags.without_models).await?;
     }
 
     let mut collections = Vec::new();
     let mut lines = Vec::new();
-    for (name, digest) in &cluster_manifest.collections {
-        let (store, manifest) = open_collection_backup(store, name, digest).await?;
-        let Summary { json, text } = restore_collection(omma, &store, &manifest, name, flags).await?;
+    for name in backup.collections.keys() {
+        let manifest = repository::read_collection(store, id, backup, name).await?;
+        let Summary { json, text } = restore_collection(omma, store, &manifest, name, flags).await?;
         collections.push(json);
         lines.push(text);
     }
 
     // Check the aliases again: restoring can take hours, and another client may have taken one of their names.
-    check_aliases(omma, &cluster_manifest.aliases).await?;
-    for (alias, collection) in &cluster_manifest.aliases {
+    check_aliases(omma, &backup.aliases).await?;
+    for (alias, collection) in &backup.aliases {
         omma.set_alias(alias, collection).await?;
     }
 
     lines.push(format!(
         "{} and {} restored.",
         format_count(collections.len() as u64, "collection", "collections"),
-        format_count(cluster_manifest.aliases.len() as u64, "alias", "aliases")
+        format_count(backup.aliases.len() as u64, "alias", "aliases")
     ));
     Ok(Summary {
-        json: json!({ "collections": collections, "aliases": cluster_manifest.aliases }),
+        json: json!({ "collections": collections, "aliases": backup.aliases }),
         text: lines.join("\n"),
     })
-}
-
-/// Opens one collection's backup within a cluster backup, and checks that it has the expected digest.
-async fn open_collection_backup(root: &Store, name: &str, digest: &str) -> Result<(Store, Manifest), CliError> {
-    let store = open_collection_folder(root, name, AccessMode::Reading).await?;
-    match manifest::read_root(&store).await? {
-        Some(RootManifest::Collection(manifest)) if manifest.collection().name == name && manifest.digest == digest => {
-            Ok((store, *manifest))
-        }
-        _ => Err(CliError::Failed(format!(
-            "{} is missing, or belongs to another backup",
-            store.location.display_path(MANIFEST)
-        ))),
-    }
 }
 
 /// Checks that the backup's aliases can be created. An alias conflicts with a collection of the same name, and with an
@@ -226,7 +239,7 @@ async fn check_aliases(omma: &Omma, backup_aliases: &BTreeMap<String, String>) -
 }
 
 /// Fails if the collection `name` exists and the backup cannot safely be restored into it.
-async fn check_target(omma: &Omma, name: &str, manifest: &Manifest, resume: bool) -> Result<(), CliError> {
+async fn check_target(omma: &Omma, name: &str, manifest: &CollectionManifest, resume: bool) -> Result<(), CliError> {
     match omma.get_collection(name).await {
         Ok(existing) => check_existing_collection(name, &existing, manifest, resume).map_err(|problem| {
             CliError::Failed(format!(
@@ -245,7 +258,7 @@ async fn check_target(omma: &Omma, name: &str, manifest: &Manifest, resume: bool
 fn check_existing_collection(
     name: &str,
     existing: &Collection,
-    manifest: &Manifest,
+    manifest: &CollectionManifest,
     resume: bool,
 ) -> Result<(), String> {
     if existing.name != name {
@@ -294,12 +307,10 @@ mod tests {
             collection: Some(empty.clone()),
             subscriptions: Vec::new(),
         };
-        let manifest = Manifest {
-            format: 1,
+        let manifest = CollectionManifest {
             metadata,
             images: 1_000,
-            digest: String::new(),
-            groups: Vec::new(),
+            ..CollectionManifest::default()
         };
 
         let check = |image_count, resume| {
@@ -366,12 +377,10 @@ mod tests {
             collection: Some(with_field("own", "s", 2)),
             subscriptions: Vec::new(),
         };
-        let manifest = Manifest {
-            format: manifest::FORMAT_VERSION,
+        let manifest = CollectionManifest {
             metadata,
             images: 1,
-            digest: String::new(),
-            groups: Vec::new(),
+            ..CollectionManifest::default()
         };
         assert_eq!(
             check_existing_collection("photos", &with_field("own", "s", 2), &manifest, true),

@@ -1,8 +1,7 @@
 //! Uploads the images of a backup into a collection, and verifies the result.
 //!
-//! The backup's data files ("parts") are read one at a time, and their images are sent in batches.
+//! The backup's packs are read one at a time, and their images are sent in batches.
 
-use bytes::Bytes;
 use futures::{TryStreamExt, stream};
 use indicatif::ProgressBar;
 use omma_client::Omma;
@@ -12,12 +11,11 @@ use omma_common::error::Reason;
 use omma_common::schema::built_in;
 use prost::Message;
 
-use super::manifest::Manifest;
-use super::part::{self, ImageSetDigest, Part};
+use super::manifest::CollectionManifest;
+use super::pack::{self, ImageSetDigest, Record};
 use crate::exit::CliError;
 use crate::progress;
 use crate::store::Store;
-use crate::store::layout::MANIFEST;
 
 const MAX_BATCH_IMAGES: usize = 256;
 const INITIAL_BATCH_BYTES: usize = 4 << 20;
@@ -36,7 +34,6 @@ struct Totals {
 
 struct ImageUploader<'a> {
     omma: &'a Omma,
-    store: &'a Store,
     target: &'a Collection,
     bar: ProgressBar,
     /// A request is sent as soon as it has this many bytes.
@@ -47,27 +44,29 @@ struct ImageUploader<'a> {
 pub(super) async fn restore_images(
     omma: &Omma,
     store: &Store,
-    manifest: &Manifest,
+    manifest: &CollectionManifest,
     target: &Collection,
 ) -> Result<u64, CliError> {
     let bar = progress::bar(manifest.images, "restore").with_message(target.name.clone());
     let mut uploader = ImageUploader {
         omma,
-        store,
         target,
         bar,
         batch_bytes: INITIAL_BATCH_BYTES,
     };
     let mut totals = Totals::default();
-    for part in manifest.parts() {
-        totals = uploader.restore_part(part, totals).await?;
+    let saved_name = &manifest.collection().name;
+    for pack in &manifest.packs {
+        // The whole pack is checked before any of its images is stored.
+        let records = pack::read_records(store, saved_name, &pack.name).await?;
+        let selected: Vec<_> = pack.selection.pick(&records).collect();
+        totals = uploader.restore_records(&selected, totals).await?;
     }
 
     uploader.bar.finish_and_clear();
     if totals.digest.to_hex() != manifest.digest {
-        let path = store.location.display_path(MANIFEST);
         return Err(CliError::Failed(format!(
-            "the images of the backup do not match the digest in {path}"
+            "the images of {saved_name:?} do not match the digest in its manifest"
         )));
     }
 
@@ -90,13 +89,11 @@ pub(super) async fn restore_images(
 }
 
 impl ImageUploader<'_> {
-    /// Sends a part, and returns the updated totals. Retries with smaller batches if the server rejects their size.
-    async fn restore_part(&mut self, part: &Part, totals: Totals) -> Result<Totals, CliError> {
-        // The whole part is checked before any of its images is stored.
-        let content = part::load_and_verify(self.store, part).await?;
+    /// Sends images, and returns the updated totals. Retries with smaller batches if the server rejects their size.
+    async fn restore_records(&mut self, records: &[&Record], totals: Totals) -> Result<Totals, CliError> {
         let position = self.bar.position();
         loop {
-            match self.send(part, content.clone(), totals).await {
+            match self.send(records, totals).await {
                 Err(CliError::Client(error))
                     if error.reason() == Some(Reason::MessageTooLarge) && self.batch_bytes > 1 =>
                 {
@@ -108,25 +105,25 @@ impl ImageUploader<'_> {
         }
     }
 
-    async fn send(&self, part: &Part, content: Bytes, mut totals: Totals) -> Result<Totals, CliError> {
-        let mut images = part::decode_images(self.store.location.display_path(&part.file), part, content)?.fuse();
+    async fn send(&self, records: &[&Record], mut totals: Totals) -> Result<Totals, CliError> {
+        let mut records = records.iter();
         let batches = std::iter::from_fn(|| {
             let mut batch = Vec::new();
             let mut bytes = 0;
-            while batch.len() < MAX_BATCH_IMAGES && bytes < self.batch_bytes {
-                match images.next() {
-                    Some(Ok(image)) => {
-                        let encoded = image.encode_to_vec();
-                        totals.digest.add(&encoded);
-                        if has_timestamp_attribute(&image, &self.target.expiry_attribute) {
-                            totals.expiring_count += 1;
-                        }
-                        bytes += encoded.len();
-                        batch.push(image);
-                    }
-                    Some(Err(error)) => return Some(Err(error)),
-                    None => break,
+            while batch.len() < MAX_BATCH_IMAGES
+                && bytes < self.batch_bytes
+                && let Some(record) = records.next()
+            {
+                let image = match BackupImage::decode(record.encoded.clone()) {
+                    Ok(image) => image,
+                    Err(error) => return Some(Err(CliError::Failed(format!("the backup is invalid: {error}")))),
+                };
+                totals.digest.add(record.digest);
+                if has_timestamp_attribute(&image, &self.target.expiry_attribute) {
+                    totals.expiring_count += 1;
                 }
+                bytes += record.encoded.len();
+                batch.push(image);
             }
             (!batch.is_empty()).then_some(Ok(batch))
         });

@@ -1,7 +1,72 @@
 //! The result of `omma backup` and `omma restore`.
 
+use serde_json::json;
+
+use super::create::FinishedBackup;
+use super::layout::BackupId;
+use super::manifest::CollectionManifest;
+use crate::store::StoreLocation;
+use crate::text::{format_count, format_size};
+
 /// The result of a backup or restore, in both output formats.
 pub(super) struct Summary {
     pub(super) json: serde_json::Value,
     pub(super) text: String,
+}
+
+impl Summary {
+    pub(super) fn from_backup(location: &StoreLocation, id: &BackupId, backup: &FinishedBackup) -> Self {
+        let Self { mut json, text } = match &backup.collections[..] {
+            [collection] if backup.manifest.origin.collection_uid.is_some() => Self::from_collection(collection),
+            _ => Self::from_all_collections(backup),
+        };
+
+        let packs = backup.collections.iter().flat_map(|collection| &collection.packs);
+        let new_packs = packs.filter(|pack| pack.name.backup == *id);
+        let added_images: u64 = new_packs.clone().map(|pack| pack.selection.count()).sum();
+        let added_bytes: u64 = new_packs.map(|pack| u64::from(pack.name.bytes)).sum();
+        json["backup"] = id.to_string().into();
+        json["location"] = location.to_string().into();
+        json["added_images"] = added_images.into();
+        json["added_bytes"] = added_bytes.into();
+        let text = format!(
+            "Backup {id} has {text}.\n{} ({}) added to {location}.",
+            format_count(added_images, "image", "images"),
+            format_size(added_bytes)
+        );
+        Self { json, text }
+    }
+
+    fn from_collection(manifest: &CollectionManifest) -> Self {
+        let CollectionManifest {
+            images, digest, groups, ..
+        } = manifest;
+        let name = &manifest.collection().name;
+        Self {
+            json: json!({ "collection": name, "images": images, "digest": digest, "groups": groups }),
+            text: format!(
+                "{} of {name:?}, digest {digest}",
+                format_count(*images, "image", "images")
+            ),
+        }
+    }
+
+    fn from_all_collections(backup: &FinishedBackup) -> Self {
+        let images = backup.manifest.image_count();
+        let aliases = &backup.manifest.aliases;
+        let collections: Vec<_> = backup
+            .collections
+            .iter()
+            .map(|manifest| Self::from_collection(manifest).json)
+            .collect();
+        Self {
+            json: json!({ "images": images, "collections": collections, "aliases": aliases }),
+            text: format!(
+                "{} with {}, and {}",
+                format_count(collections.len() as u64, "collection", "collections"),
+                format_count(images, "image", "images"),
+                format_count(aliases.len() as u64, "alias", "aliases")
+            ),
+        }
+    }
 }

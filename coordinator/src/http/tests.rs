@@ -103,7 +103,7 @@ async fn status_and_reason(response: Response<Body>) -> (StatusCode, Value) {
 
 #[tokio::test]
 async fn each_route_requires_the_roles_of_its_rpc() {
-    let roles = [Role::Read, Role::Write, Role::Admin];
+    let roles = [Role::Read, Role::Write, Role::Admin, Role::Backup];
     let all_collections = ["*".to_owned()];
     for route in &RPC_TABLE.routes {
         let required_roles = RPC_TABLE.roles(route.rpc).unwrap();

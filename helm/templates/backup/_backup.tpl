@@ -19,11 +19,12 @@ containers:
     {{- include "omma.cliContainer" .root | nindent 4 }}
     command: {{ concat (list "tini" "--") .command | toJson }}
     env:
-      {{- include "omma.cliEnv" .root | nindent 6 }}
+      {{- include "omma.cliEnvWithKey" (dict "root" .root "key" (ternary "backup" "admin" (eq .component "backup"))) | nindent 6 }}
       {{- with $backup.endpoint }}
-      - {name: AWS_ENDPOINT_URL_S3, value: {{ . | quote }}}
+      {{- $scheme := $backup.bucket | default "s3" | trunc 2 }}
+      - {name: {{ get (dict "s3" "AWS_ENDPOINT_URL_S3" "gs" "GOOGLE_BASE_URL" "az" "AZURE_STORAGE_ENDPOINT") $scheme }}, value: {{ . | quote }}}
       {{- if hasPrefix "http://" . }}
-      - {name: AWS_ALLOW_HTTP, value: "true"}
+      - {name: {{ get (dict "s3" "AWS" "gs" "GOOGLE" "az" "AZURE") $scheme }}_ALLOW_HTTP, value: "true"}
       {{- end }}
       {{- end }}
     {{- with $backup.existingSecret }}

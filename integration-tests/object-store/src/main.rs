@@ -3,18 +3,14 @@
 //!
 //! - `server.pem` and `server.key`: if they exist, the server uses HTTPS.
 //! - `address`: the loopback address on which the server listens.
-//! - `requests`: the number of requests received so far.
-//! - `request-limit`: if it exists, the total number of requests to serve. Later requests hang forever.
 //!
 //! The server exits when its standard input is closed.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context, Result, anyhow};
-use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -23,13 +19,6 @@ use s3s::service::{S3Service, S3ServiceBuilder};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
-
-#[derive(Clone)]
-struct Server {
-    service: S3Service,
-    folder: PathBuf,
-    requests: Arc<AtomicUsize>,
-}
 
 #[tokio::main]
 async fn main() -> Result<()> {
@@ -46,11 +35,7 @@ async fn main() -> Result<()> {
     let store = s3s_fs::FileSystem::new(&folder).map_err(|e| anyhow!("{e:?}"))?;
     let mut builder = S3ServiceBuilder::new(store);
     builder.set_auth(SimpleAuth::from_single("test-access", "test-secret"));
-    let server = Server {
-        service: builder.build(),
-        folder: folder.clone(),
-        requests: Arc::default(),
-    };
+    let service = builder.build();
     let tls = if folder.join("server.pem").exists() {
         Some(acceptor(&folder)?)
     } else {
@@ -63,14 +48,14 @@ async fn main() -> Result<()> {
     std::fs::rename(folder.join("address.new"), folder.join("address"))?;
     loop {
         let (stream, _) = listener.accept().await?;
-        let server = server.clone();
+        let service = service.clone();
         let tls = tls.clone();
         tokio::spawn(async move {
             match tls {
-                None => server.serve(stream).await,
+                None => serve(service, stream).await,
                 Some(tls) => {
                     if let Ok(stream) = tls.accept(stream).await {
-                        server.serve(stream).await;
+                        serve(service, stream).await;
                     }
                 }
             }
@@ -93,30 +78,9 @@ fn acceptor(folder: &Path) -> Result<TlsAcceptor> {
     Ok(TlsAcceptor::from(Arc::new(config)))
 }
 
-impl Server {
-    async fn serve(self, stream: impl AsyncRead + AsyncWrite + Unpin) {
-        let handler = service_fn(move |request| {
-            let server = self.clone();
-            async move {
-                if !server.admit_request() {
-                    std::future::pending::<()>().await;
-                }
-                Service::call(&server.service, request).await
-            }
-        });
-        // Clients may disconnect at any time.
-        let _ = hyper::server::conn::http1::Builder::new()
-            .serve_connection(TokioIo::new(stream), handler)
-            .await;
-    }
-
-    /// Counts a new request, and returns whether it is within the request limit.
-    fn admit_request(&self) -> bool {
-        let request_count = self.requests.fetch_add(1, Ordering::SeqCst) + 1;
-        let _ = std::fs::write(self.folder.join("requests"), request_count.to_string());
-        let limit = std::fs::read_to_string(self.folder.join("request-limit"))
-            .ok()
-            .and_then(|n| n.parse().ok());
-        request_count <= limit.unwrap_or(usize::MAX)
-    }
+async fn serve(service: S3Service, stream: impl AsyncRead + AsyncWrite + Unpin) {
+    // Clients may disconnect at any time.
+    let _ = hyper::server::conn::http1::Builder::new()
+        .serve_connection(TokioIo::new(stream), service)
+        .await;
 }

@@ -382,12 +382,13 @@ async fn regions(cluster: &Cluster, name: &str) -> Result<BTreeMap<String, Vec<f
         let mut next = Some(ReadBackupRequest {
             collection: name.into(),
             backup_token,
-            page_token: String::new(),
+            ..Default::default()
         });
         while let Some(request) = next {
             let ReadBackupResponse {
                 images,
                 next_page_token: page_token,
+                ..
             } = backups.read_backup(request.clone()).await?.into_inner();
             for image in images {
                 let field = image.values.iter().find(|value| value.field.ends_with("-regions"));

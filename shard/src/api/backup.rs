@@ -18,6 +18,8 @@ use crate::runtime::blocking;
 /// The target size of the records in one response. The last record of a page may overshoot this target, so it is far
 /// below the message size limit.
 const PAGE_BYTES: usize = 4 << 20;
+/// The size of the records that one request for digests reads and hashes.
+const DIGEST_PAGE_BYTES: usize = 16 << 20;
 
 impl ShardApi {
     /// Returns the client ID of the tenant that owns the collection. Fair queuing and memory accounting treat a backup
@@ -65,11 +67,24 @@ impl ShardApi {
         let backup_id = request.backup_id;
         let uid = read.header.collection_uid;
         let after_doc_id = request.after_doc;
+        let digests_only = request.digests_only;
+        let keys = request.keys;
         blocking(move || {
-            let page = read
-                .state
-                .read_group_backup(backup_id, uid, after_doc_id, PAGE_BYTES)
-                .map_err(|error| read.to_api_error(error))?;
+            let state = &read.state;
+            let page = if !keys.is_empty() {
+                state.read_backup_images(backup_id, uid, &keys, PAGE_BYTES)
+            } else if digests_only {
+                state
+                    .read_backup_digests(backup_id, uid, after_doc_id, DIGEST_PAGE_BYTES)
+                    .map(Some)
+            } else {
+                state
+                    .read_group_backup(backup_id, uid, after_doc_id, PAGE_BYTES)
+                    .map(Some)
+            };
+            let page = page
+                .map_err(|error| read.to_api_error(error))?
+                .ok_or_else(|| ApiError::invalid_field("keys", "must come from the pages of this snapshot"))?;
             read.respond(client, page)
         })
         .await
@@ -82,6 +97,8 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<ImportRecordsResponse> {
         let (replica, header) = self.local_replica(request.header)?;
+        self.check_collection_not_replaced(&replica.state, &header, &request.request_id)
+            .await?;
         // Both checks cover disk space, memory and the indexing backlog. `check_can_store` adds the tenant's limits.
         if request.ignore_tenant_limits {
             self.node

@@ -1,4 +1,4 @@
-//! Finds and deletes the files of old backups.
+//! Lists and deletes the files of backups.
 //!
 //! Local folders are accessed directly, because `object_store` would follow symbolic links and hide temporary files.
 
@@ -14,35 +14,21 @@ use super::StoreLocation;
 use super::{ObjectInfo, Store, StoreError, object_path};
 
 impl Store {
-    /// Returns the names of the subfolders, excluding symbolic links.
+    /// Lists the files in `folder` recursively, without entering linked subfolders. Their names include `folder`. A
+    /// missing folder counts as empty.
     ///
     /// # Errors
-    /// Fails if the location cannot be listed.
-    pub async fn list_folders(&self) -> Result<Vec<String>, StoreError> {
-        let action = format!("list {}", self.location);
-        if let StoreLocation::Folder(root) = &self.location {
-            return run_blocking(&action, root, list_folders).await;
-        }
-        let listing = self
-            .objects
-            .list_with_delimiter(None)
-            .await
-            .map_err(|e| self.explain_error(&action, &e))?;
-        Ok(listing.common_prefixes.into_iter().map(String::from).collect())
+    /// Fails if the folder cannot be listed.
+    pub async fn list_files(&self, folder: &str) -> Result<Vec<ObjectInfo>, StoreError> {
+        let StoreLocation::Folder(root) = &self.location else {
+            return self.list_objects(Some(&object_path(folder))).await;
+        };
+        let action = format!("list {}", self.location.display_path(folder));
+        let folder = root.join(folder);
+        run_blocking(&action, root, move |root| list_files(root, &folder)).await
     }
 
-    /// Lists all files recursively. Symbolic links are neither listed nor followed.
-    ///
-    /// # Errors
-    /// Fails if the location cannot be listed.
-    pub async fn list_files(&self) -> Result<Vec<ObjectInfo>, StoreError> {
-        match &self.location {
-            StoreLocation::Folder(root) => run_blocking(&format!("list {}", self.location), root, list_files).await,
-            StoreLocation::Bucket { .. } => self.list().await,
-        }
-    }
-
-    /// Deletes a file if it exists, then the folders that become empty, up to and including the store's root.
+    /// Deletes a file if it exists.
     ///
     /// # Errors
     /// Fails if the file exists and cannot be deleted.
@@ -72,61 +58,42 @@ async fn run_blocking<T: Send + 'static>(
         .map_err(|error| StoreError::action_failed(action, error))
 }
 
-fn list_folders(root: &Path) -> io::Result<Vec<String>> {
-    let mut names = Vec::new();
-    for entry in std::fs::read_dir(root)? {
-        let entry = entry?;
-        if !entry.file_type()?.is_dir() {
-            continue;
-        }
-        // Names that are not UTF-8 cannot belong to a backup.
-        if let Ok(name) = entry.file_name().into_string() {
-            names.push(name);
-        }
-    }
-    Ok(names)
-}
-
-fn list_files(root: &Path) -> io::Result<Vec<ObjectInfo>> {
+fn list_files(root: &Path, folder: &Path) -> io::Result<Vec<ObjectInfo>> {
     let mut files = Vec::new();
-    for entry in WalkDir::new(root) {
-        let entry = entry?;
-        if !entry.file_type().is_file() {
-            continue;
+    for entry in WalkDir::new(folder) {
+        match entry
+            .map_err(io::Error::from)
+            .and_then(|entry| describe_file(root, entry.path()))
+        {
+            Ok(file) => files.extend(file),
+            // Another process may rename or delete files during the listing.
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            Err(error) => return Err(error),
         }
-        let Some(name) = entry.path().strip_prefix(root).ok().and_then(Path::to_str) else {
-            continue;
-        };
-
-        let metadata = entry.metadata()?;
-        let mtime_nanos = metadata
-            .modified()?
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default()
-            .as_nanos();
-        let mtime_nanos = u64::try_from(mtime_nanos).unwrap_or(u64::MAX);
-        files.push(ObjectInfo {
-            name: name.to_owned(),
-            bytes: metadata.len(),
-            mtime_nanos,
-        });
     }
     Ok(files)
+}
+
+/// Returns `None` for a folder, and for a name that is not UTF-8.
+fn describe_file(root: &Path, path: &Path) -> io::Result<Option<ObjectInfo>> {
+    let metadata = path.metadata()?;
+    if metadata.is_dir() {
+        return Ok(None);
+    }
+    let mtime = metadata.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
+    let name = path.strip_prefix(root).ok().and_then(Path::to_str);
+    Ok(name.map(|name| ObjectInfo {
+        name: name.to_owned(),
+        bytes: metadata.len(),
+        mtime_nanos: u64::try_from(mtime.as_nanos()).unwrap_or(u64::MAX),
+    }))
 }
 
 fn delete_file(root: &Path, file: &Path) -> io::Result<()> {
     // Callers delete a backup's manifest first, so that a partly deleted backup never looks complete. Fsync the folder
     // after each deletion, so that this order also holds after a power failure.
     match std::fs::remove_file(file).and_then(|()| File::open(file.parent().unwrap_or(root))?.sync_all()) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-        _ => {}
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        result => result,
     }
-
-    for folder in file.ancestors().skip(1).take_while(|folder| folder.starts_with(root)) {
-        // `remove_dir` only removes empty folders, so the loop stops at the first folder that still has content.
-        if std::fs::remove_dir(folder).is_err() {
-            break;
-        }
-    }
-    Ok(())
 }

@@ -56,7 +56,7 @@ impl HttpConnector for LimitedConnector {
             ..self.settings.clone()
         });
         let client = client.map_err(|error| object_store::Error::Generic {
-            store: "S3",
+            store: "HTTP",
             source: error.into(),
         })?;
         Ok(client::HttpClient::new(LimitedClient {

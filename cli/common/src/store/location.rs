@@ -3,15 +3,17 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-const S3_SCHEME: &str = "s3://";
+use super::provider::Provider;
 
-/// A folder, or `s3://BUCKET/PREFIX`.
+/// A folder, or a URL such as `s3://BUCKET/PREFIX`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StoreLocation {
     /// A local folder.
     Folder(PathBuf),
-    /// A bucket in S3 or an S3-compatible store.
+    /// A bucket in an object store.
     Bucket {
+        /// The kind of object store.
+        provider: Provider,
         /// Name of the bucket.
         name: String,
         /// Prefix of all object names, without slashes at its ends; may be empty.
@@ -21,22 +23,27 @@ pub enum StoreLocation {
 
 /// Returns whether a command-line path is an `s3://` URL.
 pub fn is_bucket(path: &Path) -> bool {
-    path.to_str().is_some_and(|text| text.starts_with(S3_SCHEME))
+    path.to_str()
+        .is_some_and(|text| text.starts_with(Provider::S3.scheme()))
 }
 
 impl StoreLocation {
     /// Parses a location from the command line. Anything without `://` is a folder.
     ///
     /// # Errors
-    /// Returns a complete error message if the scheme is not `s3`, or if the bucket name or prefix is invalid.
+    /// Returns a complete error message if the scheme is unknown, or if the bucket name or prefix is invalid.
     pub fn parse(argument: &Path) -> Result<Self, String> {
         let Some(text) = argument.to_str().filter(|text| text.contains("://")) else {
             return Ok(Self::Folder(argument.to_owned()));
         };
-        let invalid = |reason| format!("{text:?} cannot be used: {reason}; use a folder, or s3://BUCKET/PREFIX");
-        let rest = text
-            .strip_prefix(S3_SCHEME)
-            .ok_or_else(|| invalid("only s3:// is supported"))?;
+        let strip_scheme = |provider: Provider| Some((provider, text.strip_prefix(provider.scheme())?));
+        let Some((provider, rest)) = Provider::ALL.into_iter().find_map(strip_scheme) else {
+            return Err(format!(
+                "{text:?} cannot be used: use a folder, s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX"
+            ));
+        };
+        let scheme = provider.scheme();
+        let invalid = |reason| format!("{text:?} cannot be used: {reason}; use a folder, or {scheme}BUCKET/PREFIX");
 
         let (name, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         let is_valid_char = |c: char| c.is_ascii_alphanumeric() || ".-_".contains(c);
@@ -55,23 +62,10 @@ impl StoreLocation {
         }
 
         Ok(Self::Bucket {
+            provider,
             name: name.to_owned(),
             prefix: prefix.to_owned(),
         })
-    }
-
-    /// Returns the location of a subfolder.
-    pub fn join(&self, folder: &str) -> Self {
-        match self {
-            Self::Folder(path) => Self::Folder(path.join(folder)),
-            Self::Bucket { name, prefix } => {
-                let separator = if prefix.is_empty() { "" } else { "/" };
-                Self::Bucket {
-                    name: name.clone(),
-                    prefix: format!("{prefix}{separator}{folder}"),
-                }
-            }
-        }
     }
 
     /// Returns the full name of a file at this location, for messages.
@@ -87,8 +81,8 @@ impl fmt::Display for StoreLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Folder(folder) => write!(f, "{}", folder.display()),
-            Self::Bucket { name, prefix } if prefix.is_empty() => write!(f, "{S3_SCHEME}{name}"),
-            Self::Bucket { name, prefix } => write!(f, "{S3_SCHEME}{name}/{prefix}"),
+            Self::Bucket { provider, name, prefix } if prefix.is_empty() => write!(f, "{}{name}", provider.scheme()),
+            Self::Bucket { provider, name, prefix } => write!(f, "{}{name}/{prefix}", provider.scheme()),
         }
     }
 }
@@ -116,13 +110,17 @@ mod tests {
             assert_eq!(
                 location,
                 StoreLocation::Bucket {
+                    provider: Provider::S3,
                     name: name.into(),
                     prefix: prefix.into()
                 },
                 "{text}"
             );
             assert_eq!(location.display_path("x"), child);
-            assert_eq!(location.join("x"), parse(child).unwrap());
+        }
+        for url in ["gs://abc/d", "az://abc/d"] {
+            assert!(matches!(parse(url), Ok(StoreLocation::Bucket { .. })));
+            assert_eq!(parse(url).unwrap().to_string(), url);
         }
         assert_eq!(StoreLocation::Folder("/a".into()).display_path("x"), "/a/x");
     }
@@ -138,7 +136,6 @@ mod tests {
             "s3://abc/../d",
             "s3://abc/d//",
             "s3://abc/d\n",
-            "gs://abc",
             "https://abc/d",
             "S3://abc",
             "s3a://abc",

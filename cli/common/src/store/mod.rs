@@ -1,46 +1,46 @@
-//! One interface to local folders and S3 buckets, for backups and for indexing images in buckets. This is the only
+//! One interface to local folders and object stores, for backups and for indexing images in buckets. This is the only
 //! module that depends on `object_store`.
 
+mod azure;
+mod bucket;
 mod cleanup;
 mod folder;
+mod gcs;
 mod http;
-pub mod layout;
 mod location;
+mod provider;
 mod s3;
 mod store_error;
 mod unsupported_keys;
 
-use std::fs::{File, TryLockError};
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
-use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, WriteMultipart};
+use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt};
 
-use layout::MANIFEST;
 pub use location::{StoreLocation, is_bucket};
+pub use provider::Provider;
 pub use s3::custom_endpoint;
 pub use store_error::StoreError;
 use store_error::{BucketDetails, ErrorKind, explain_error};
 
-/// Bytes per request. This is the smallest part size that S3 accepts in a multipart upload.
+/// Bytes per read request.
 const CHUNK_BYTES: u64 = 5 << 20;
 /// Maximum number of concurrent requests of one reader.
 const READ_AHEAD_CHUNKS: usize = 4;
-/// Number of parts of one upload that are in flight while the next part is being filled.
-const PARTS_IN_FLIGHT: usize = 1;
+/// The object that is requested to check access to a bucket. It need not exist.
+const PROBE_OBJECT: &str = "omma-access-check";
 
 /// How a store will be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AccessMode {
-    /// `omma backup`: creates the folder if it is missing.
+    /// Creates the folder if it is missing.
     Writing,
-    /// `omma restore`: reads an existing backup.
+    /// Requires the folder to exist.
     Reading,
-    /// `omma index`: reads image files instead of a backup.
-    Indexing,
 }
 
 /// An open folder or bucket. Writes are atomic, and durable when the call returns.
@@ -79,7 +79,7 @@ impl Store {
     /// is reported within seconds.
     ///
     /// # Errors
-    /// Fails if the folder or bucket is missing or inaccessible, or if the S3 settings are invalid.
+    /// Fails if the folder or bucket is missing or inaccessible, or if the object store's settings are invalid.
     pub async fn open(location: StoreLocation, mode: AccessMode) -> Result<Self, StoreError> {
         let outage_error = OnceLock::new();
         match &location {
@@ -93,8 +93,12 @@ impl Store {
                     outage_error,
                 })
             }
-            StoreLocation::Bucket { name, prefix } => {
-                let backend = s3::open(name, prefix, std::env::vars())?;
+            StoreLocation::Bucket { provider, name, prefix } => {
+                let backend = match provider {
+                    Provider::S3 => s3::open(name, prefix, std::env::vars())?,
+                    Provider::Gcs => gcs::open(name, prefix, std::env::vars())?,
+                    Provider::Azure => azure::open(name, prefix, std::env::vars())?,
+                };
                 // Check access through `probe_store`, which retries only briefly, and then switch to the normal store.
                 let mut store = Self {
                     objects: backend.probe_store,
@@ -102,43 +106,19 @@ impl Store {
                     bucket: Some(backend.details),
                     outage_error,
                 };
-                store.check_access(mode).await?;
+                store.check_access().await?;
                 store.objects = backend.objects;
                 Ok(store)
             }
         }
     }
 
-    /// Locks a folder against concurrent backups until the returned file is dropped. Buckets and some network drives do
-    /// not support locks, and stay unlocked.
-    ///
-    /// # Errors
-    /// Fails if another backup holds the lock.
-    pub fn lock(&self) -> Result<Option<File>, StoreError> {
-        let StoreLocation::Folder(path) = &self.location else {
-            return Ok(None);
-        };
-        let folder = File::open(path).ok();
-        if let Some(Err(TryLockError::WouldBlock)) = folder.as_ref().map(File::try_lock) {
-            return Err(StoreError::action_failed(
-                &format!("use {}", self.location),
-                "another backup is being written there",
-            ));
-        }
-        Ok(folder)
-    }
-
     /// Checks that the bucket exists and may be read.
-    async fn check_access(&self, mode: AccessMode) -> Result<(), StoreError> {
-        let action = match mode {
-            // A bucket of images has no manifest, so the message should not mention one.
-            AccessMode::Indexing => format!("read {}", self.location),
-            AccessMode::Writing | AccessMode::Reading => self.describe_read(MANIFEST),
-        };
+    async fn check_access(&self) -> Result<(), StoreError> {
+        let action = format!("read {}", self.location);
 
-        // Test access by requesting the first byte of the backup manifest, which need not exist. Use GET instead of
-        // HEAD, because the response to HEAD has no body that explains an error.
-        let Err(error) = self.objects.get_range(&object_path(MANIFEST), 0..1).await else {
+        // Use GET instead of HEAD, because the response to HEAD has no body that explains an error.
+        let Err(error) = self.objects.get_range(&object_path(PROBE_OBJECT), 0..1).await else {
             return Ok(());
         };
         let store_error = self.explain_error(&action, &error);
@@ -150,9 +130,9 @@ impl Store {
             _ => return Err(store_error),
         }
 
-        // The manifest was not found, but some servers respond the same way if the whole bucket is missing. A list
+        // The object was not found, but some servers respond the same way if the whole bucket is missing. A list
         // request tells the two cases apart. Its other errors, such as a lack of permission to list, are ignored here.
-        let Some(Err(error)) = self.objects.list(None).next().await else {
+        let Some(Err(error)) = self.objects.list(Some(&object_path(PROBE_OBJECT))).next().await else {
             return Ok(());
         };
         let store_error = self.explain_error(&action, &error);
@@ -168,6 +148,10 @@ impl Store {
     /// # Errors
     /// Fails if a request fails or the server truncates the listing.
     pub async fn list(&self) -> Result<Vec<ObjectInfo>, StoreError> {
+        self.list_objects(None).await
+    }
+
+    async fn list_objects(&self, folder: Option<&Path>) -> Result<Vec<ObjectInfo>, StoreError> {
         let to_object_info = |meta: ObjectMeta| {
             let mtime_nanos = meta
                 .last_modified
@@ -179,7 +163,7 @@ impl Store {
                 mtime_nanos: mtime_nanos.unwrap_or_default(),
             }
         };
-        let result = self.objects.list(None).map_ok(to_object_info).try_collect().await;
+        let result = self.objects.list(folder).map_ok(to_object_info).try_collect().await;
         result.map_err(|e| self.explain_error(&format!("list {}", self.location), &e))
     }
 
@@ -267,52 +251,6 @@ impl Store {
             .map_err(|e| self.explain_error(&self.describe_write(name), &e))
     }
 
-    /// Creates a file unless it already exists. Returns whether the file now has exactly this content.
-    ///
-    /// # Errors
-    /// Fails if the file can neither be written nor read back.
-    pub async fn create_if_absent(&self, name: &str, bytes: Vec<u8>) -> Result<bool, StoreError> {
-        // Check explicitly whether the file exists, because some servers ignore `PutMode::Create` and overwrite it.
-        if self.size(name).await?.is_none() {
-            match self
-                .objects
-                .put_opts(&object_path(name), bytes.clone().into(), PutMode::Create.into())
-                .await
-            {
-                Ok(_) => return Ok(true),
-                // An earlier attempt of this same request may have created the file, so compare the content below.
-                Err(Error::AlreadyExists { .. }) => {}
-                Err(_) if self.size(name).await?.is_some() => {}
-                // Some servers do not support conditional writes, nor do file systems without hard links. The file
-                // still does not exist, so fall back to an unconditional write.
-                Err(_) => return self.write(name, bytes).await.map(|()| true),
-            }
-        }
-
-        let length = bytes.len() as u64;
-        Ok(self.size(name).await? == Some(length) && self.read_exact(name, length).await? == bytes)
-    }
-
-    /// Starts an upload that creates or replaces a file. An existing file stays until the upload is finished.
-    ///
-    /// # Errors
-    /// Fails if the server rejects the upload or cannot be reached.
-    pub async fn start_upload(&self, name: &str) -> Result<Upload, StoreError> {
-        let action = self.describe_write(name);
-        let bucket = self.bucket.clone();
-
-        let upload = self
-            .objects
-            .put_multipart(&object_path(name))
-            .await
-            .map_err(|e| self.explain_error(&action, &e))?;
-        Ok(Upload {
-            writer: WriteMultipart::new_with_chunk_size(upload, CHUNK_BYTES as usize),
-            action,
-            bucket,
-        })
-    }
-
     fn explain_error(&self, action: &str, error: &Error) -> StoreError {
         explain_error(action, self.bucket.as_ref(), error)
     }
@@ -329,44 +267,4 @@ impl Store {
 /// Converts a file name to an object path, percent-encoding it if it is not valid as it is.
 fn object_path(name: &str) -> Path {
     Path::parse(name).unwrap_or_else(|_| Path::from(name))
-}
-
-/// A multipart upload. At most three parts are in memory at a time.
-#[derive(Debug)]
-pub struct Upload {
-    writer: WriteMultipart,
-    /// Describes the upload in error messages, for example "write s3://bucket/file".
-    action: String,
-    bucket: Option<BucketDetails>,
-}
-
-impl Upload {
-    /// Appends bytes. Waits while too many parts are being sent.
-    ///
-    /// # Errors
-    /// Fails if an earlier part could not be uploaded.
-    pub async fn write(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
-        let result = self.writer.wait_for_capacity(PARTS_IN_FLIGHT + 1).await;
-        result.map_err(|e| explain_error(&self.action, self.bucket.as_ref(), &e))?;
-        self.writer.write(bytes);
-        Ok(())
-    }
-
-    /// Finishes the upload. The file is complete and durable when this returns.
-    ///
-    /// # Errors
-    /// Fails if a part could not be uploaded or the server cannot complete the upload.
-    pub async fn finish(self) -> Result<(), StoreError> {
-        let result = self.writer.finish().await;
-        result
-            .map(drop)
-            .map_err(|e| explain_error(&self.action, self.bucket.as_ref(), &e))
-    }
-
-    /// Aborts the upload. An existing file is left unchanged.
-    pub async fn abort(self) {
-        // Errors are ignored. The uploaded parts then remain until the bucket's lifecycle rules delete them, as they
-        // do when the process is killed.
-        let _ = self.writer.abort().await;
-    }
 }

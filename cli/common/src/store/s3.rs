@@ -1,39 +1,14 @@
 //! S3 buckets. As in other tools, the `AWS_…` environment variables set the credentials, region and endpoint.
 
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::time::Duration;
 
+use object_store::ClientConfigKey;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
-use object_store::path::Path;
-use object_store::prefix::PrefixStore;
-use object_store::{BackoffConfig, ClientConfigKey, ClientOptions, ObjectStore, RetryConfig};
-use omma_common::tls::ServerTrust;
-use url::Url;
 
-use super::http::LimitedConnector;
-use super::store_error::{BucketDetails, StoreError};
-use crate::causes::root_cause;
-use crate::http_client::{Settings, without_password};
-
-/// Timeout for one request and its response. Transfers use up to four concurrent requests of 5 MiB each, so this
-/// timeout is long enough for any bandwidth above 350 KB/s.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum number of retries after transient errors, and the time limit for all of them together.
-const MAX_RETRIES: usize = 8;
-const RETRY_TIMEOUT: Duration = Duration::from_secs(90);
-/// Lower retry limits for the initial access check, so that a misconfiguration is reported quickly.
-const PROBE_MAX_RETRIES: usize = 3;
-const PROBE_RETRY_TIMEOUT: Duration = Duration::from_secs(15);
-
-pub(super) struct OpenBucket {
-    /// The store for the initial access check, which has fewer retries.
-    pub(super) probe_store: Arc<dyn ObjectStore>,
-    /// The store for all other requests.
-    pub(super) objects: Arc<dyn ObjectStore>,
-    pub(super) details: BucketDetails,
-}
+use super::bucket::{BucketConfig, OpenBucket};
+use super::provider::Provider;
+use super::store_error::StoreError;
+use crate::http_client::without_password;
 
 /// Applies the `AWS_…` variables to a builder. Also returns the path in `AWS_CA_BUNDLE`, if it is set.
 fn configure(environment: impl Iterator<Item = (String, String)>) -> (AmazonS3Builder, Option<PathBuf>) {
@@ -74,58 +49,23 @@ pub(super) fn open(
     environment: impl Iterator<Item = (String, String)>,
 ) -> Result<OpenBucket, StoreError> {
     let (builder, ca_bundle) = configure(environment);
-    let allow_http = builder.get_config_value(&Key::Client(ClientConfigKey::AllowHttp));
-    let options = ClientOptions::new()
-        .with_allow_http(allow_http.is_some_and(|value| value.eq_ignore_ascii_case("true")))
-        .with_timeout(REQUEST_TIMEOUT)
-        .with_connect_timeout(CONNECT_TIMEOUT);
-
     let region = builder
         .get_config_value(&Key::Region)
         .unwrap_or_else(|| "us-east-1".to_owned());
-    let endpoint = endpoint(&builder).unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com"));
-    let settings = Settings {
-        trust: ServerTrust { ca: ca_bundle },
-        ..Settings::default()
-    };
-    let via_proxy = Url::parse(&endpoint)
-        .map(|url| settings.proxies.describe_proxy(&url))
-        .unwrap_or_default();
-    let details = BucketDetails {
-        bucket: bucket.to_owned(),
-        endpoint,
-        via_proxy,
+    let config = BucketConfig {
+        provider: Provider::S3,
+        bucket,
+        prefix,
+        endpoint: endpoint(&builder).unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com")),
         region,
+        allow_http: builder.get_config_value(&Key::Client(ClientConfigKey::AllowHttp)),
+        ca_bundle,
     };
-
-    let connector = LimitedConnector::new(settings);
-    let builder = builder
-        .with_bucket_name(bucket)
-        .with_client_options(options)
-        .with_http_connector(connector);
-
-    let prefix = Path::parse(prefix).map_err(StoreError::invalid_settings)?;
-    let build = |max_retries, retry_timeout| {
-        let backoff = BackoffConfig {
-            init_backoff: Duration::from_millis(100),
-            max_backoff: Duration::from_secs(10),
-            ..BackoffConfig::default()
-        };
-        let build_result = builder
-            .clone()
-            .with_retry(RetryConfig {
-                backoff,
-                max_retries,
-                retry_timeout,
-            })
-            .build();
-        let store = build_result.map_err(|error| StoreError::invalid_settings(root_cause(&error)))?;
-        Ok::<Arc<dyn ObjectStore>, StoreError>(Arc::new(PrefixStore::new(store, prefix.clone())))
-    };
-    Ok(OpenBucket {
-        probe_store: build(PROBE_MAX_RETRIES, PROBE_RETRY_TIMEOUT)?,
-        objects: build(MAX_RETRIES, RETRY_TIMEOUT)?,
-        details,
+    config.open(&|options, connector, retry| {
+        let builder = builder.clone().with_bucket_name(bucket).with_client_options(options);
+        Ok(Box::new(
+            builder.with_http_connector(connector).with_retry(retry).build()?,
+        ))
     })
 }
 

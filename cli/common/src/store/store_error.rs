@@ -5,6 +5,7 @@ use std::fmt::Display;
 use object_store::Error;
 use object_store::client::HttpError;
 
+use super::provider::Provider;
 use crate::causes::{find_cause, root_cause};
 use crate::http_client::RequestError;
 
@@ -65,6 +66,7 @@ impl StoreError {
 /// Details of a bucket, for error messages.
 #[derive(Debug, Clone)]
 pub(super) struct BucketDetails {
+    pub(super) provider: Provider,
     pub(super) bucket: String,
     pub(super) endpoint: String,
     /// The phrase " through the proxy …" if the endpoint is reached through a proxy, and otherwise empty.
@@ -74,8 +76,10 @@ pub(super) struct BucketDetails {
 
 /// Addresses of the instance metadata services, from which cloud machines get the credentials of their role.
 const METADATA_ADDRESSES: [&str; 3] = ["169.254.169.254", "169.254.170.", "fd00:ec2::254"];
-/// S3 error codes for invalid or expired credentials.
-const CREDENTIAL_ERROR_CODES: [&str; 7] = [
+/// Error codes for invalid or expired credentials.
+const CREDENTIAL_ERROR_CODES: [&str; 9] = [
+    "AuthenticationFailed",
+    "AuthenticationRequired",
     "InvalidAccessKeyId",
     "SignatureDoesNotMatch",
     "InvalidToken",
@@ -94,15 +98,15 @@ pub(super) fn explain_error(action: &str, details: Option<&BucketDetails>, error
     let BucketDetails {
         endpoint, via_proxy, ..
     } = details;
+    let advice = details.provider.advice();
 
     let message = error.to_string();
     // `object_store` only asks the metadata service if the environment has no credentials. An error that mentions the
     // service therefore means that no credentials were found anywhere.
     if METADATA_ADDRESSES.iter().any(|address| message.contains(address)) {
         return StoreError::rejected(format!(
-            "there are no credentials for {endpoint}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or run this \
-             where the machine has a role; profiles are not read (aws configure export-credentials --format env prints \
-             one as variables)"
+            "there are no credentials for {endpoint}: {}",
+            advice.missing_credentials
         ));
     }
 
@@ -110,11 +114,13 @@ pub(super) fn explain_error(action: &str, details: Option<&BucketDetails>, error
         let reason = root_cause(failure);
         return match find_cause::<RequestError>(failure) {
             Some(RequestError::Plaintext(_)) => StoreError::rejected(format!(
-                "{reason}: use https, or set AWS_ALLOW_HTTP=true, which lets everybody on the network read what is sent"
+                "{reason}: use https, or set {}=true, which lets everybody on the network read what is sent",
+                advice.allow_http_variable
             )),
             Some(_) => StoreError::invalid_settings(reason),
             None => StoreError::unavailable(format!(
-                "cannot {action}: {endpoint} cannot be reached{via_proxy}: {reason}; check AWS_ENDPOINT_URL and AWS_REGION"
+                "cannot {action}: {endpoint} cannot be reached{via_proxy}: {reason}; check {}",
+                advice.address_variables
             )),
         };
     }
@@ -122,34 +128,37 @@ pub(super) fn explain_error(action: &str, details: Option<&BucketDetails>, error
     explain_response(action, details, &message)
 }
 
-/// Explains an error response from S3, based on the error code and HTTP status that `message` contains.
+/// Explains an error response, based on the error code and HTTP status that `message` contains.
 fn explain_response(action: &str, details: &BucketDetails, message: &str) -> StoreError {
     let BucketDetails {
         bucket,
         endpoint,
         via_proxy,
         region,
+        provider,
     } = details;
+    let advice = provider.advice();
 
     match (xml_element(message, "Code").unwrap_or_default(), http_status(message)) {
-        ("NoSuchBucket", _) => {
-            let advice = "create it, or check its name, AWS_ENDPOINT_URL and AWS_REGION";
+        ("NoSuchBucket" | "ContainerNotFound", _) => {
+            let advice = format!("create it, or check its name, {}", advice.address_variables);
             StoreError {
                 kind: ErrorKind::NoBucket,
                 text: format!("there is no bucket {bucket:?} at {endpoint}: {advice}"),
             }
         }
         (code, _) if CREDENTIAL_ERROR_CODES.contains(&code) => StoreError::rejected(format!(
-            "{endpoint} does not accept the credentials ({code}): check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, \
-             if they are temporary ones, AWS_SESSION_TOKEN"
+            "{endpoint} does not accept the credentials ({code}): check {}",
+            advice.credential_variables
         )),
         ("RequestTimeTooSkewed" | "RequestExpired", _) => StoreError::rejected(format!(
             "{endpoint} rejects requests because this machine's clock is wrong: correct it"
         )),
         (code, status)
-            if ["AuthorizationHeaderMalformed", "PermanentRedirect", "TemporaryRedirect"].contains(&code)
-                || matches!(status, Some(300..=399))
-                || message.contains("redirect without LOCATION") =>
+            if *provider == Provider::S3
+                && (["AuthorizationHeaderMalformed", "PermanentRedirect", "TemporaryRedirect"].contains(&code)
+                    || matches!(status, Some(300..=399))
+                    || message.contains("redirect without LOCATION")) =>
         {
             let assignment_suffix = xml_element(message, "Region")
                 .map(|region| format!("={region}"))
@@ -162,8 +171,8 @@ fn explain_response(action: &str, details: &BucketDetails, message: &str) -> Sto
             "cannot {action}{via_proxy}: the proxy rejected the user name or password"
         )),
         ("AccessDenied" | "AllAccessDisabled", _) | (_, Some(401 | 403)) => StoreError::rejected(format!(
-            "cannot {action}{via_proxy}: access was denied; the credentials need s3:GetObject, s3:ListBucket and, for a \
-             backup, s3:PutObject and s3:AbortMultipartUpload, and with --keep s3:DeleteObject"
+            "cannot {action}{via_proxy}: access was denied; the credentials need {}",
+            advice.permissions
         )),
         (code, Some(status @ (429 | 500..))) => {
             let code = if code.is_empty() {
@@ -180,7 +189,7 @@ fn explain_response(action: &str, details: &BucketDetails, message: &str) -> Sto
     }
 }
 
-/// Returns the text of the element `name` in the XML body of an S3 error.
+/// Returns the text of the element `name` in the XML body of an error.
 fn xml_element<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let (_, rest) = text.split_once(&format!("<{name}>"))?;
     rest.split_once("</").map(|(value, _)| value)
@@ -198,6 +207,7 @@ mod tests {
 
     fn details() -> BucketDetails {
         BucketDetails {
+            provider: Provider::S3,
             bucket: "abc".into(),
             endpoint: "http://here".into(),
             via_proxy: String::new(),

@@ -67,8 +67,9 @@ impl Source {
                     )))
                 }
                 Some(path) if path.to_string_lossy().contains("://") => {
-                    let reason = "only s3://, https:// and http:// are supported";
-                    Err(SyncError::Usage(format!("{}: {reason}", path.display())))
+                    // Do not quote the URL, which may contain a password.
+                    let message = "only s3://, https://, http://, rtsp:// and rtsps:// URLs are supported";
+                    Err(SyncError::Usage(message.to_owned()))
                 }
                 Some(path) => Err(SyncError::Usage(format!("no such file or folder: {}", path.display()))),
             },
@@ -84,7 +85,7 @@ impl Source {
     pub(crate) async fn open_reader(&self) -> Result<SourceReader, SyncError> {
         Ok(match self {
             Self::Folder(_) | Self::Files(_) => SourceReader::Disk,
-            Self::Bucket(url) => SourceReader::Bucket(Box::new(Store::open(url.clone(), AccessMode::Indexing).await?)),
+            Self::Bucket(url) => SourceReader::Bucket(Box::new(Store::open(url.clone(), AccessMode::Reading).await?)),
             Self::Urls(..) => SourceReader::Web(Box::new(WebClient::new()?)),
         })
     }
@@ -306,6 +307,7 @@ mod tests {
         assert!(bucket.location().unwrap().ends_with("photos/2024"));
         assert!(matches!(parse_source(&["s3://x".into()]), Err(SyncError::Usage(_))));
         assert!(parse_source(&["gs://photos".into()]).is_err_and(|e| e.to_string().contains("only s3://")));
+        assert!(parse_source(&["rtmp://ada:secret@cam".into()]).is_err_and(|e| !e.to_string().contains("secret")));
         let urls = ["https://a/b.jpg", "http://a/c.jpg", "https://a/b.jpg"];
         let source = parse_source(&urls.map(PathBuf::from)).unwrap();
         assert_eq!(source, Source::Urls(vec![urls[0].into(), urls[1].into()], None));

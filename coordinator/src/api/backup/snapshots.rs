@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::try_join_all;
+use omma_common::backup::MAX_KEYS_PER_READ;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_common::slot::SLOT_COUNT;
@@ -206,15 +207,31 @@ pub(crate) fn scope_of_read_request(request: &pb::ReadBackupRequest) -> Scope<'_
     )
 }
 
-/// Reads one page of images from a snapshot. The page token is the internal document ID of the previous page's last
-/// image.
+fn validate_read_request(request: &pb::ReadBackupRequest) -> Result<(), ApiError> {
+    validate::token_length("backup_token", &request.backup_token)?;
+    validate::token_length("page_token", &request.page_token)?;
+    let limit = validate::NamedLimit {
+        name: "backup keys",
+        max: MAX_KEYS_PER_READ,
+    };
+    validate::check_entry_count("keys", request.keys.len(), limit)?;
+    if !request.keys.is_empty() && (request.digests_only || !request.page_token.is_empty()) {
+        return Err(ApiError::invalid_field(
+            "keys",
+            "cannot be combined with page_token or digests_only",
+        ));
+    }
+    Ok(())
+}
+
+/// Reads images or their digests from a snapshot. The page token is the internal document ID of the previous page's
+/// last image.
 pub(crate) async fn read(
     context: Context,
     collection: Arc<Collection>,
     request: Arc<pb::ReadBackupRequest>,
 ) -> Result<pb::ReadBackupResponse, ApiError> {
-    validate::token_length("backup_token", &request.backup_token)?;
-    validate::token_length("page_token", &request.page_token)?;
+    validate_read_request(&request)?;
     let SnapshotToken {
         node, group, backup_id, ..
     } = SnapshotToken::decode(&request.backup_token)?;
@@ -238,6 +255,8 @@ pub(crate) async fn read(
         header,
         backup_id,
         after_doc,
+        digests_only: request.digests_only,
+        keys: request.keys.clone(),
     };
     let page = client
         .send(context.deadline, map.prepare_request(&request))
@@ -253,6 +272,9 @@ pub(crate) async fn read(
     Ok(pb::ReadBackupResponse {
         images: page.images,
         next_page_token,
+        digests: page.digests.into(),
+        key_deltas: page.key_deltas,
+        tombstone_count: page.tombstone_count,
     })
 }
 

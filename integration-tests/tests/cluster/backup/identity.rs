@@ -24,13 +24,13 @@ async fn start(name: &str) -> Result<Cluster> {
 }
 
 /// Runs a backup, and calls `change` after the snapshots for `folder` are taken but before they are read. At that point
-/// the backup opens the manifests of both groups, which this function replaces with named pipes to pause it.
+/// the backup opens the collection's earlier manifests, newest first. Two named pipes take their place to pause it.
 pub(crate) async fn backup_with_concurrent_change(
     backup: Command,
     folder: &Path,
     change: impl AsyncFnOnce() -> Result<()>,
 ) -> Result<Output> {
-    let pipes = ["group-1.json", "group-2.json"].map(|name| folder.join(name));
+    let pipes = [2002, 2001].map(|year| folder.join(format!("{year}-01-01T000000.000000Z.json")));
     std::fs::create_dir_all(folder)?;
     ensure!(Command::new("mkfifo").args(&pipes).status()?.success());
     let backup_task = tokio::spawn(output(backup));
@@ -43,7 +43,7 @@ pub(crate) async fn backup_with_concurrent_change(
             );
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        Ok(())
+        Ok(std::fs::remove_file(pipe)?)
     };
 
     unblock(&pipes[0]).await?;
@@ -80,7 +80,7 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
     let report = parse_output(
         &backup_with_concurrent_change(
             command("--collection=live", "one")?,
-            &backups.folder("one"),
+            &backups.folder("one/collections/a"),
             async || switch("b").await,
         )
         .await?,
@@ -88,27 +88,24 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
     ensure!(report["images"] == 1 && report["collection"] == "a", "{report}");
 
     let recreate = async || {
-        check_failure(
-            &output(command("--collection=a", "recreated")?).await?,
-            "another backup",
-        )?;
         omma.delete_collection("d").await?;
         create(&cluster, "d", &["new"]).await
     };
     check_failure(
         &backup_with_concurrent_change(
             command("--collection=d", "recreated")?,
-            &backups.folder("recreated"),
+            &backups.folder("recreated/collections/d"),
             recreate,
         )
         .await?,
         "no longer",
     )?;
-    ensure!(!backups.folder("recreated/manifest.json").exists());
+    ensure!(!backups.folder("recreated/manifests").exists());
 
     let change = async || {
         switch("c").await?;
-        Ok(omma.delete_collection("d").await?)
+        omma.delete_collection("d").await?;
+        Ok(())
     };
     let report =
         backup_with_concurrent_change(command("--all", "all")?, &backups.folder("all/collections/a"), change).await?;
@@ -126,7 +123,8 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
     let replace = async || {
         create(&cluster, "e", &["1"]).await?;
         switch("e").await?;
-        Ok(omma.delete_collection("c").await?)
+        omma.delete_collection("c").await?;
+        Ok(())
     };
     check_failure(
         &backup_with_concurrent_change(
@@ -139,26 +137,15 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
     )?;
     omma.delete_collection("a").await?;
     create(&cluster, "a", &["x", "y", "z"]).await?;
-    check_failure(&output(command("--all", "late")?).await?, "move that backup away")?;
-    std::fs::rename(backups.folder("late/collections/a"), backups.folder("old-a"))?;
 
-    let resumed = output(command("--all", "late")?).await?;
-    ensure!(
-        String::from_utf8_lossy(&resumed.stderr).contains("b: 2 images already backed up"),
-        "{resumed:?}"
-    );
-    ensure!(parse_output(&resumed)?["images"] == 6, "{resumed:?}");
+    // Of the 6 images, only the 2 of "b" can be reused.
+    let resumed = parse_output(&output(command("--all", "late")?).await?)?;
+    ensure!(resumed["images"] == 6 && resumed["added_images"] == 4, "{resumed}");
 
     let restored = backups
         .expect_success(
             &cluster,
-            &[
-                "restore",
-                "--from",
-                &backups.location("late/collections/a")?,
-                "--as",
-                "f",
-            ],
+            &["restore", "--from", &backups.location("late")?, "--only=a", "--as", "f"],
         )
         .await?;
     ensure!(restored["images"] == 3, "{restored}");
@@ -216,11 +203,7 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
         )
         .await?;
     backups
-        .expect_failure(
-            &cluster,
-            &["restore", "--from", &full_location, "--as", "b"],
-            "collections/NAME",
-        )
+        .expect_failure(&cluster, &["restore", "--from", &full_location, "--as", "b"], "--only")
         .await?;
     ensure!(
         omma.list_collections().await?.len() == 1,
@@ -236,13 +219,7 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
     backups
         .expect_success(
             &cluster,
-            &[
-                "restore",
-                "--from",
-                &format!("{full_location}/collections/a"),
-                "--as",
-                "b",
-            ],
+            &["restore", "--from", &full_location, "--only=a", "--as", "b"],
         )
         .await?;
 
@@ -265,54 +242,28 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn backups_of_another_cluster_are_neither_continued_nor_deleted() -> Result<()> {
+async fn backups_of_another_cluster_are_neither_mixed_up_nor_deleted() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
-    let single_location = backups.location("one")?;
-    let full_location = backups.location("all")?;
-    let series = backups.location("series")?;
+    let location = backups.location("shared")?;
+    let backup = ["backup", "--all", "--to", &location, "--keep", "1"];
     let staging = start("backup_staging").await?;
-    create(&staging, "a", &["test"]).await?;
-    backups
-        .expect_success(&staging, &["backup", "-c", "a", "--to", &single_location])
-        .await?;
-    std::fs::remove_file(backups.folder("one/manifest.json"))?;
-    backups
-        .expect_success(
-            &staging,
-            &["backup", "-c", "a", "--to", &format!("{full_location}/collections/a")],
-        )
-        .await?;
-
-    let back_up_series = async |cluster: &Cluster| {
-        backups
-            .expect_success(cluster, &["backup", "-c", "a", "--to", &series, "--keep", "1"])
-            .await?;
-        backups
-            .expect_success(cluster, &["backup", "--all", "--to", &series, "--keep", "1"])
-            .await
-    };
-    back_up_series(&staging).await?;
-    drop(staging);
-
     let production = start("backup_production").await?;
+    create(&staging, "a", &["test"]).await?;
     create(&production, "a", &["1", "2", "3"]).await?;
-    let report = backups
-        .expect_success(&production, &["backup", "-c", "a", "--to", &single_location])
-        .await?;
-    ensure!(report["images"] == 3, "{report}");
 
-    backups
-        .expect_failure(
-            &production,
-            &["backup", "--all", "--to", &full_location],
-            "another collection",
-        )
+    for (cluster, images, added_images) in [(&staging, 1, 1), (&production, 3, 3), (&staging, 1, 0)] {
+        let report = backups.expect_success(cluster, &backup).await?;
+        ensure!(
+            report["images"] == images && report["added_images"] == added_images,
+            "{report}"
+        );
+    }
+    let verified = backups
+        .expect_success(&staging, &["backup", "verify", &location])
         .await?;
-    back_up_series(&production).await?;
-    ensure!(
-        std::fs::read_dir(&series)?.count() == 4,
-        "a backup of the other cluster was deleted"
-    );
-    Ok(())
+    ensure!(verified["backups"].as_array().map(Vec::len) == Some(2), "{verified}");
+    backups
+        .expect_failure(&staging, &["restore", "--from", &location], "different clusters")
+        .await
 }

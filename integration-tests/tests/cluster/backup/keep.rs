@@ -1,105 +1,72 @@
-//! Tests backup retention (`omma backup --keep`), in a folder and in an object store.
-
-use std::path::PathBuf;
+//! Tests retention, and the commands that list and delete backups.
 
 use anyhow::{Context, Result, ensure};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::object_store::ObjectStore;
 
-use super::{Backups, connect, create, parts};
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_series_in_a_folder_keeps_its_newest_backups() -> Result<()> {
-    check_retention(&Backups::in_folder(tempfile::tempdir()?.path()), "keep_folder").await
-}
+use super::{Backups, COLLECTION, backup_id, connect, create, packs};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow: needs a build of integration-tests/object-store"]
-async fn a_series_in_an_object_store_keeps_its_newest_backups() -> Result<()> {
+async fn retention_keeps_the_newest_backups_of_each_origin() -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions::single("backup_keep")).await?;
     let folder = tempfile::tempdir()?;
-    let store = Some(ObjectStore::start(folder.path(), false).await?);
-    check_retention(
-        &Backups {
-            folder: folder.path().to_owned(),
-            store,
-        },
-        "keep_objects",
-    )
-    .await
+    let backups = Backups::in_folder(folder.path());
+    let location = backups.location("kept")?;
+    let run = async |arguments: &[&str]| backups.expect_success(&cluster, arguments).await;
+    let back_up = async |source: &str, keep: &str| -> Result<String> {
+        let report = run(&["backup", source, "--to", &location, "--keep", keep]).await?;
+        Ok(backup_id(&report)?.to_owned())
+    };
+    let expect_backups = async |expected: &[&str]| -> Result<()> {
+        let list = run(&["backup", "list", &location]).await?;
+        let entries = list["backups"].as_array().context("no backups")?;
+        let ids = entries.iter().map(backup_id).collect::<Result<Vec<_>>>()?;
+        ensure!(ids == expected, "{list}");
+        run(&["backup", "verify", &location]).await.map(drop)
+    };
+
+    create(&cluster, COLLECTION, &["old"]).await?;
+    let of_deleted = back_up("--collection=photos", "1").await?;
+    connect(&cluster).await?.delete_collection(COLLECTION).await?;
+    create(&cluster, COLLECTION, &["new"]).await?;
+    back_up("--collection=photos", "1").await?;
+    let single = back_up("--collection=photos", "1").await?;
+    back_up("--all", "2").await?;
+    let older = back_up("--all", "2").await?;
+    let newest = back_up("--all", "2").await?;
+    expect_backups(&[&of_deleted, &single, &older, &newest]).await?;
+
+    run(&["backup", "prune", &location, "--keep", "1"]).await?;
+    expect_backups(&[&of_deleted, &single, &newest]).await?;
+    run(&["restore", "--from", &location, "--backup", &of_deleted, "--as", "again"]).await?;
+    ensure!(cluster.client()?.get("again", "old").await?.is_some());
+
+    run(&["backup", "delete", &location, "--backup", &of_deleted]).await?;
+    expect_backups(&[&single, &newest]).await?;
+    ensure!(packs(&backups.folder("kept"))?.len() == 1);
+    Ok(())
 }
 
-async fn check_retention(backups: &Backups, name: &str) -> Result<()> {
-    let cluster = Cluster::start(ClusterOptions::single(name)).await?;
-    let omma = connect(&cluster).await?;
-    let location = backups.location("series")?;
-    let back_up = async |source: &str, keep: &str| -> Result<String> {
-        let report = backups
-            .expect_success(&cluster, &["backup", source, "--to", &location, "--keep", keep])
-            .await?;
-        Ok(report["location"]
-            .as_str()
-            .and_then(|path| path.rsplit('/').next())
-            .context("no location")?
-            .to_owned())
-    };
+#[tokio::test(flavor = "multi_thread")]
+async fn pruning_a_damaged_repository_keeps_the_last_copy() -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions::single("backup_keep_damaged")).await?;
+    let folder = tempfile::tempdir()?;
+    let backups = Backups::in_folder(folder.path());
+    let location = backups.location("kept")?;
+    let root = backups.folder("kept");
+    let backup = ["backup", "-c", COLLECTION, "--to", &location, "--full"];
+    let prune = ["backup", "prune", &location, "--keep", "1"];
 
-    let file = |backup: &str, name: &str| -> PathBuf { backups.folder("series").join(backup).join(name) };
-    let exists = |backup: &String| {
-        ["origin.json", "manifest.json"]
-            .iter()
-            .any(|name| file(backup, name).exists())
-    };
+    create(&cluster, COLLECTION, &["image"]).await?;
+    let intact = backups.expect_success(&cluster, &backup).await?;
+    backups.expect_success(&cluster, &backup).await?;
+    std::fs::remove_file(packs(&root)?.pop().context("no pack")?)?;
+    backups.expect_failure(&cluster, &prune, "Nothing was pruned").await?;
 
-    create(&cluster, "a", &["1"]).await?;
-    let deleted_collection_backup = back_up("--collection=a", "1").await?;
-    omma.delete_collection("a").await?;
-    backups
-        .expect_failure(
-            &cluster,
-            &["backup", "-c", "a", "--to", &location, "--keep", "1"],
-            "\"a\"",
-        )
-        .await?;
-    create(&cluster, "a", &["2"]).await?;
+    std::fs::rename(root.join("manifests"), root.join("moved"))?;
+    backups.expect_failure(&cluster, &prune, "there is no backup").await?;
+    std::fs::rename(root.join("moved"), root.join("manifests"))?;
 
-    let single_backups = [
-        back_up("--collection=a", "1").await?,
-        back_up("--collection=a", "1").await?,
-    ];
-    let full_backups = [
-        back_up("--all", "2").await?,
-        back_up("--all", "2").await?,
-        back_up("--all", "2").await?,
-    ];
-    ensure!(exists(&deleted_collection_backup) && single_backups.each_ref().map(exists) == [false, true]);
-    ensure!(full_backups.each_ref().map(exists) == [false, true, true]);
-    let has_parts = |backup: &String| parts(&file(backup, "collections/a")).is_ok_and(|parts| !parts.is_empty());
-    ensure!(full_backups.each_ref().map(has_parts) == [false, true, true]);
-
-    std::fs::remove_file(file(&full_backups[2], "manifest.json"))?;
-    backups
-        .expect_failure(
-            &cluster,
-            &["restore", "--from", &location],
-            &format!("--from {location}/{}", full_backups[1]),
-        )
-        .await?;
-
-    let unfinished = format!("{location}/{}", full_backups[2]);
-    backups
-        .expect_failure(
-            &cluster,
-            &["backup", "-c", "a", "--to", &unfinished],
-            "of other collections",
-        )
-        .await?;
-    backups
-        .expect_success(&cluster, &["backup", "--all", "--to", &unfinished])
-        .await?;
-    omma.delete_collection("a").await?;
-    backups
-        .expect_success(&cluster, &["restore", "--from", &unfinished])
-        .await?;
-    ensure!(cluster.client()?.get("a", "2").await?.is_some());
+    let verify = ["backup", "verify", &location, "--backup", backup_id(&intact)?];
+    backups.expect_success(&cluster, &verify).await?;
     Ok(())
 }

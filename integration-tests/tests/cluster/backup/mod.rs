@@ -3,10 +3,13 @@
 
 mod arbitrary;
 pub(crate) mod identity;
+mod incremental;
 mod index_settings;
 mod keep;
+mod proxy;
 mod quotas;
 mod restorable;
+mod role;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -64,7 +67,7 @@ impl Backups {
         Ok(format!(
             "{}/{}",
             self.location(name)?,
-            path_str(Path::new(file.file_name().context("no name")?))?
+            path_str(file.strip_prefix(self.folder(name))?)?
         ))
     }
 
@@ -131,16 +134,21 @@ fn path_str(path: &Path) -> Result<&str> {
     path.to_str().context("the path is not valid UTF-8")
 }
 
-fn parts(folder: &Path) -> Result<Vec<PathBuf>> {
-    let entries = std::fs::read_dir(folder)?
+/// Lists the packs of [`COLLECTION`], oldest first.
+fn packs(repository: &Path) -> Result<Vec<PathBuf>> {
+    let entries = std::fs::read_dir(repository.join("collections").join(COLLECTION))?
         .map(|e| Ok(e?.path()))
         .collect::<Result<Vec<_>>>()?;
-    let mut parts: Vec<_> = entries
+    let mut packs: Vec<_> = entries
         .into_iter()
-        .filter(|p| p.extension().is_some_and(|e| e == "part"))
+        .filter(|p| p.extension().is_some_and(|e| e == "pack"))
         .collect();
-    parts.sort();
-    Ok(parts)
+    packs.sort();
+    Ok(packs)
+}
+
+fn backup_id(report: &Value) -> Result<&str> {
+    report["backup"].as_str().context("no backup ID")
 }
 
 fn flip_bit(file: &Path) -> Result<()> {
@@ -179,6 +187,7 @@ async fn round_trip(backups: &Backups, name: &str) -> Result<()> {
     fill(&source, seed).await?;
     let report = back_up_during_writes(backups, &source, seed).await?;
     check_interrupted_backup(backups, &source).await?;
+    check_damaged_packs(backups, &source).await?;
     drop(source);
     restore_into_new_cluster(backups, name, &report).await
 }
@@ -245,64 +254,45 @@ async fn back_up_during_writes(backups: &Backups, source: &Cluster, seed: u64) -
     Ok(report)
 }
 
-/// Checks that an unfinished backup cannot be restored, and that `omma backup` continues it.
+/// Checks that an unfinished backup cannot be restored, and that the next backup reuses its packs.
 async fn check_interrupted_backup(backups: &Backups, source: &Cluster) -> Result<()> {
     let location = backups.location("quiet")?;
     let backup = ["backup", "-c", COLLECTION, "--to", &location];
-    if let Some(store) = &backups.store {
-        store.stall_after(10)?;
-        let mut child = backups.command(source, &backup)?.spawn()?;
-        let stall = tokio::time::timeout(TIMEOUT, async {
-            while !store.is_stalled() {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        });
-        stall.await.context("the backup never reached the request limit")?;
-        child.kill()?;
-        child.wait()?;
-        ensure!(!backups.folder("quiet").join("manifest.json").exists());
-        store.resume()?;
-    }
     let report = backups.expect_success(source, &backup).await?;
-    let output = backups.run(source, &backup).await?;
-    ensure!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("finished"));
-
-    // Group 1 is complete, group 2 lacks its manifest, group 3 has a damaged part. There is also a partly written file.
-    let backup_folder = backups.folder("quiet");
-    std::fs::remove_file(backup_folder.join("manifest.json"))?;
-    let output = backups
-        .run(source, &["restore", "--from", &location, "--as", "x"])
+    let id = backup_id(&report)?;
+    std::fs::remove_file(backups.folder(&format!("quiet/manifests/{id}.json")))?;
+    std::fs::remove_file(backups.folder(&format!("quiet/collections/{COLLECTION}/{id}.json")))?;
+    backups
+        .expect_failure(source, &["restore", "--from", &location, "--as", "x"], "not finished")
         .await?;
-    ensure!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("not finished"));
 
-    std::fs::remove_file(backup_folder.join("group-2.json"))?;
-    let group_manifest = std::fs::read_to_string(backup_folder.join("group-3.json"))?;
-    let damaged = backup_folder.join(
-        group_manifest
-            .split('"')
-            .find(|word| word.starts_with("group-3-"))
-            .context("no part")?,
+    let resumed = backups.expect_success(source, &backup).await?;
+    ensure!(
+        resumed["digest"] == report["digest"] && resumed["added_images"] == 0,
+        "{resumed} {report}"
     );
-    flip_bit(&damaged)?;
+    Ok(())
+}
 
-    let unfinished = backup_folder.join("group-2-00000.part#1");
-    if backups.store.is_none() {
-        std::fs::write(&unfinished, "half a part")?;
-    }
-    let resumed = backups.run(source, &backup).await?;
-    let stderr = String::from_utf8_lossy(&resumed.stderr).into_owned();
-    ensure!(
-        resumed.status.success() && stderr.contains("group 1: ") && stderr.contains("already backed up"),
-        "{stderr}"
-    );
-    ensure!(stderr.contains(&backups.display_path("quiet", &damaged)?), "{stderr}");
-    ensure!(
-        !stderr.contains("group 2: ") && !stderr.contains("group 3: "),
-        "{stderr}"
-    );
-    ensure!(!unfinished.exists());
-    let resumed: Value = serde_json::from_slice(&resumed.stdout)?;
-    ensure!(resumed["digest"] == report["digest"], "{resumed} {report}");
+/// Checks that damaged packs are reported, and that later backups do not depend on them.
+async fn check_damaged_packs(backups: &Backups, source: &Cluster) -> Result<()> {
+    let location = backups.location("quiet")?;
+    let backup = ["backup", "-c", COLLECTION, "--to", &location, "--keep", "1"];
+    let verify = ["backup", "verify", &location];
+    let newest_pack = || packs(&backups.folder("quiet"))?.pop().context("no pack");
+
+    std::fs::remove_file(newest_pack()?)?;
+    backups.expect_failure(source, &verify, "1 backup is damaged").await?;
+    backups.expect_success(source, &backup).await?;
+    backups.expect_success(source, &verify).await?;
+
+    flip_bit(&newest_pack()?)?;
+    backups.expect_failure(source, &verify, "--full").await?;
+    backups
+        .expect_success(source, &["backup", "-c", COLLECTION, "--to", &location, "--full"])
+        .await?;
+    backups.expect_success(source, &backup).await?;
+    backups.expect_success(source, &verify).await?;
     Ok(())
 }
 
@@ -318,19 +308,19 @@ async fn restore_into_new_cluster(backups: &Backups, name: &str, report: &Value)
     })
     .await?;
     let location = backups.location("first")?;
-    let part = parts(&backups.folder("first"))?.pop().context("no part")?;
-    flip_bit(&part)?;
+    let pack = packs(&backups.folder("first"))?.pop().context("no pack")?;
+    flip_bit(&pack)?;
 
     let output = backups
         .run(&target, &["restore", "--from", &location, "--as", "damaged"])
         .await?;
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    let display_path = backups.display_path("first", &part)?;
+    let display_path = backups.display_path("first", &pack)?;
     ensure!(
         !output.status.success() && stderr.contains(&display_path) && stderr.contains("damaged"),
         "{stderr}"
     );
-    flip_bit(&part)?;
+    flip_bit(&pack)?;
 
     let restore = ["restore", "--from", &location, "--as", "again"];
     let mut child = backups.command(&target, &restore)?.spawn()?;
@@ -415,13 +405,13 @@ async fn object_store_failures_produce_clear_errors() -> Result<()> {
     let existing_bucket = "s3://backups/x";
     let missing_bucket = "s3://missing/x";
     let closed_endpoint = format!("http://127.0.0.1:{}", free_port()?);
-    let cases: [Case<'_>; 9] = [
+    let cases: [Case<'_>; 12] = [
         (
             existing_bucket,
             &store,
             &[],
             1,
-            "s3://backups/x/manifest.json: the location is wrong, or the backup was not finished",
+            "s3://backups/x: the location is wrong, or the backup was not finished",
         ),
         (
             missing_bucket,
@@ -466,7 +456,32 @@ async fn object_store_failures_produce_clear_errors() -> Result<()> {
             "AWS_ALLOW_HTTP=true",
         ),
         (existing_bucket, &secure, &[("AWS_CA_BUNDLE", "")], 3, "certificate"),
-        ("gs://backups/x", &store, &[], 2, "s3://BUCKET/PREFIX"),
+        (
+            "az://backups/x",
+            &store,
+            &[("AZURE_STORAGE_ACCOUNT_NAME", "")],
+            1,
+            "set AZURE_STORAGE_ACCOUNT_NAME",
+        ),
+        (
+            "az://backups/x",
+            &store,
+            &[
+                ("AZURE_STORAGE_ACCOUNT_NAME", "a"),
+                ("AZURE_STORAGE_ACCOUNT_KEY", "a2V5"),
+                ("AZURE_STORAGE_ENDPOINT", "http://192.0.2.1"),
+            ],
+            1,
+            "AZURE_ALLOW_HTTP=true",
+        ),
+        (
+            "gs://backups/x",
+            &store,
+            &[("GOOGLE_BEARER_TOKEN", "t"), ("GOOGLE_BASE_URL", "http://192.0.2.1")],
+            1,
+            "GOOGLE_ALLOW_HTTP=true",
+        ),
+        ("ftp://backups/x", &store, &[], 2, "s3://BUCKET/PREFIX"),
     ];
 
     for (location, store, variables, code, hint) in cases {

@@ -89,7 +89,12 @@ async fn a_backup_taken_during_changes_restores_exactly_in_any_cluster() -> Resu
     let place = backups.location("one")?;
     let backup = backups.command(cluster, &["backup", "-c", COLLECTION, "--to", &place])?;
     let report = parse_output(
-        &backup_with_concurrent_change(backup, &backups.folder("one"), async || change(omma).await).await?,
+        &backup_with_concurrent_change(
+            backup,
+            &backups.folder("one/collections").join(COLLECTION),
+            async || change(omma).await,
+        )
+        .await?,
     )?;
     ensure!(
         report["images"] == 5 && omma.get_collection(COLLECTION).await?.fields.len() == 2,

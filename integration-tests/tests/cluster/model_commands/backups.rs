@@ -38,7 +38,7 @@ async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
         "The default is words",
     )?;
     let backup = home.json("backup -c photos --to first")?;
-    home.expect_success("collection delete -c photos --yes", "Deleted")?;
+    home.expect_success("collection delete -c photos --purge --yes", "Deleted")?;
     let started_at = tokio::time::Instant::now();
     while home.models().await? != [BUILT_IN] {
         ensure!(
@@ -104,10 +104,13 @@ async fn a_restore_resumes_an_unfinished_backfill() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_of_an_older_format_is_rejected() -> Result<()> {
     let home = Home::start("old-format").await?;
-    std::fs::create_dir(home.folder.join("backup"))?;
+    std::fs::create_dir_all(home.folder.join("backup/manifests"))?;
     let json = json!({ "format": 2, "collection": "photos", "images": 0, "groups": [] }).to_string();
     let manifest = format!("blake3 {}\n{json}", blake3::hash(json.as_bytes()));
-    std::fs::write(home.folder.join("backup/manifest.json"), manifest)?;
+    std::fs::write(
+        home.folder.join("backup/manifests/2026-01-01T000000.000000Z.json"),
+        manifest,
+    )?;
     let output = home.expect_failure("restore --from backup", "has format 2")?;
     ensure!(output.contains("use the version of Omma that made it"), "{output}");
     ensure!(home.client().await?.list_collections().await?.is_empty());

@@ -6,7 +6,9 @@
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use omma_common::backup::image_digest;
 use omma_common::ids::FieldId;
 use omma_common::schema::Schema;
 use omma_common::schema::image::micros_to_timestamp;
@@ -14,13 +16,14 @@ use omma_proto::internal::v1::{BeginGroupBackupResponse, GroupRequestHeader, Rea
 use omma_proto::v1::{BackupImage, BackupValue};
 use prost::Message;
 
-use super::entries::{Entry, scan_entries};
+use super::entries::{Entry, read_entry, scan_entries};
 use crate::group::state_machine::StateError;
 use crate::images::replica::backups::BackupSnapshot;
 use crate::images::replica::published::CollectionView;
+use crate::images::schema_of;
 use crate::images::state::ImageState;
 use crate::images::store::documents::DocumentReader;
-use crate::images::{Document, schema_of};
+use crate::store::TableView;
 
 /// The maximum number of images and tombstones in a page. A tombstone takes far more memory than its encoded size.
 const MAX_PAGE_ENTRIES: usize = 10_000;
@@ -91,40 +94,97 @@ impl ImageState {
         after_doc: u64,
         max_bytes: usize,
     ) -> Result<ReadGroupBackupResponse, StateError> {
-        // Fails if the collection was dropped after the snapshot was opened.
-        self.data().view(collection_uid)?;
-        let BackupSnapshot {
-            table,
-            collection,
-            names,
-        } = &*self.replica.backups.get(id, collection_uid)?;
-        let images = DocumentReader { table, collection };
-        let fields: Vec<_> = names.keys().copied().collect();
-
+        let snapshot = self.backup_snapshot(id, collection_uid)?;
         let mut page = ReadGroupBackupResponse::default();
         let mut bytes = 0;
-        for entry in scan_entries(&images, after_doc.saturating_add(1), &fields) {
+        for entry in snapshot.entries_after(after_doc) {
             let entry = entry?;
             let key = entry.key();
-            let image = match entry {
-                Entry::Document(document) => backup_image(document, names),
-                Entry::Tombstone(tombstone) => BackupImage {
-                    id: tombstone.id,
-                    external_version: Some(tombstone.external_version),
-                    is_tombstone: true,
-                    ..BackupImage::default()
-                },
-            };
+            let image = backup_image(entry, &snapshot.names);
             bytes += image.encoded_len();
             if (bytes > max_bytes && !page.images.is_empty()) || page.images.len() == MAX_PAGE_ENTRIES {
                 return Ok(page);
             }
+            page.tombstone_count += u32::from(image.is_tombstone);
             page.images.push(image);
             page.last_doc = key;
         }
 
         self.replica.backups.mark_finished(id);
         Ok(ReadGroupBackupResponse { last_doc: 0, ..page })
+    }
+
+    /// Reads a page like [`Self::read_group_backup`], but returns the digests and keys of its images.
+    ///
+    /// The last page is always empty. The snapshot therefore does not count as finished while the client is still
+    /// requesting images by key.
+    pub(crate) fn read_backup_digests(
+        &self,
+        id: u64,
+        collection_uid: u64,
+        after_doc: u64,
+        max_bytes: usize,
+    ) -> Result<ReadGroupBackupResponse, StateError> {
+        let snapshot = self.backup_snapshot(id, collection_uid)?;
+        let mut page = ReadGroupBackupResponse::default();
+        let mut digests = Vec::new();
+        let mut bytes = 0;
+        for entry in snapshot.entries_after(after_doc).take(MAX_PAGE_ENTRIES) {
+            let entry = entry?;
+            page.key_deltas.push(entry.key() - page.last_doc);
+            page.last_doc = entry.key();
+
+            let image = backup_image(entry, &snapshot.names);
+            let encoded = image.encode_to_vec();
+            digests.extend(image_digest(&encoded));
+            page.tombstone_count += u32::from(image.is_tombstone);
+            bytes += encoded.len();
+            if bytes >= max_bytes {
+                break;
+            }
+        }
+
+        if digests.is_empty() {
+            self.replica.backups.mark_finished(id);
+        }
+        Ok(ReadGroupBackupResponse {
+            digests: digests.into(),
+            ..page
+        })
+    }
+
+    /// Reads the images of backup `id` with the first `keys` that fit into `max_bytes`, but at least one. Returns `None`
+    /// if the snapshot lacks one of these keys.
+    pub(crate) fn read_backup_images(
+        &self,
+        id: u64,
+        collection_uid: u64,
+        keys: &[u64],
+        max_bytes: usize,
+    ) -> Result<Option<ReadGroupBackupResponse>, StateError> {
+        let snapshot = self.backup_snapshot(id, collection_uid)?;
+        let fields = snapshot.field_ids();
+        let mut page = ReadGroupBackupResponse::default();
+        let mut bytes = 0;
+        for key in keys.iter().take(MAX_PAGE_ENTRIES) {
+            let Some(entry) = read_entry(&snapshot.reader(), *key, &fields)? else {
+                return Ok(None);
+            };
+            let image = backup_image(entry, &snapshot.names);
+            bytes += image.encoded_len();
+            if bytes > max_bytes && !page.images.is_empty() {
+                break;
+            }
+            page.tombstone_count += u32::from(image.is_tombstone);
+            page.images.push(image);
+        }
+        Ok(Some(page))
+    }
+
+    fn backup_snapshot(&self, id: u64, collection_uid: u64) -> Result<Arc<BackupSnapshot>, StateError> {
+        // Fails if the collection was dropped after the snapshot was opened.
+        self.data().view(collection_uid)?;
+        self.replica.backups.get(id, collection_uid)
     }
 
     /// The disk space in bytes that ending the running backups of a collection would free.
@@ -138,8 +198,36 @@ impl ImageState {
     }
 }
 
-/// Converts a document to the backup format, which identifies fields by name.
-fn backup_image(document: Document, names: &BTreeMap<FieldId, String>) -> BackupImage {
+impl BackupSnapshot {
+    fn reader(&self) -> DocumentReader<'_, TableView> {
+        DocumentReader {
+            table: &self.table,
+            collection: &self.collection,
+        }
+    }
+
+    fn field_ids(&self) -> Vec<FieldId> {
+        self.names.keys().copied().collect()
+    }
+
+    fn entries_after(&self, key: u64) -> impl Iterator<Item = Result<Entry, StateError>> + use<> {
+        scan_entries(&self.reader(), key.saturating_add(1), &self.field_ids())
+    }
+}
+
+/// Converts a document or tombstone to the backup format, which identifies fields by name.
+fn backup_image(entry: Entry, names: &BTreeMap<FieldId, String>) -> BackupImage {
+    let document = match entry {
+        Entry::Document(document) => document,
+        Entry::Tombstone(tombstone) => {
+            return BackupImage {
+                id: tombstone.id,
+                external_version: Some(tombstone.external_version),
+                is_tombstone: true,
+                ..BackupImage::default()
+            };
+        }
+    };
     let StoredRecord {
         id,
         content_digest,
@@ -270,6 +358,36 @@ mod tests {
             stop.store(true, Ordering::Relaxed);
             assert!(images_after_writes == images_before_writes, "the snapshot has changed");
         });
+    }
+
+    #[test]
+    fn digests_and_keys_identify_the_images_of_the_snapshot() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut rng = StdRng::seed_from_u64(seed());
+        let state = open(&dir);
+        for index in 1..=3 {
+            apply(&state, index, upsert(&mut rng, index));
+        }
+        let snapshot = begin(&state).unwrap();
+        let id = snapshot.backup_id;
+        let images = read_all(&state, &snapshot, usize::MAX).unwrap();
+        apply(&state, 4, upsert(&mut rng, 3));
+
+        let first = state.read_backup_digests(id, UID, 0, 1).unwrap();
+        let rest = state.read_backup_digests(id, UID, first.last_doc, usize::MAX).unwrap();
+        let last = state.read_backup_digests(id, UID, rest.last_doc, usize::MAX).unwrap();
+        let expected: Vec<_> = images
+            .iter()
+            .flat_map(|image| image_digest(&image.encode_to_vec()))
+            .collect();
+        assert_eq!([first.digests, rest.digests].concat(), expected);
+        assert_eq!(last, ReadGroupBackupResponse::default());
+
+        let keys = [rest.key_deltas[0], rest.key_deltas[0] + rest.key_deltas[1]];
+        let read = |keys: &[u64], max_bytes| state.read_backup_images(id, UID, keys, max_bytes).unwrap();
+        assert_eq!(read(&keys, usize::MAX).unwrap().images, images[1..]);
+        assert_eq!(read(&keys, 1).unwrap().images, images[1..2]);
+        assert_eq!(read(&[u64::MAX], 1), None);
     }
 
     #[test]

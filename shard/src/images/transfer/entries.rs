@@ -33,6 +33,19 @@ impl Entry {
     }
 }
 
+/// Reads the entry with this key, if it exists. A document has its values for `fields`.
+pub(super) fn read_entry(
+    images: &DocumentReader<TableView>,
+    key: Version,
+    fields: &[FieldId],
+) -> Result<Option<Entry>, StateError> {
+    let Some(record) = images.record(key)? else {
+        return Ok(images.tombstone(key)?.map(Entry::Tombstone));
+    };
+    let document = images.load_document(key, record, fields.iter().copied())?;
+    Ok(Some(Entry::Document(document)))
+}
+
 /// Iterates over the entries from `first_key` on, in ascending order. Documents have their values for `fields`.
 pub(super) fn scan_entries(
     images: &DocumentReader<TableView>,

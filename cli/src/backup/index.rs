@@ -1,0 +1,132 @@
+//! Finds the images that a repository already has, so that a backup need not transfer them again.
+//!
+//! Images are identified by their content alone. The choice of packs therefore affects what a backup costs, but never
+//! what it contains.
+
+use std::collections::BTreeMap;
+
+use futures::{StreamExt, stream};
+use omma_common::backup::ImageDigest;
+
+use super::layout::{BackupId, PackName, collection_folder};
+use super::manifest::{self, CollectionManifest};
+use super::repository::describe_damage;
+use super::{locks, pack, repack};
+use crate::exit::CliError;
+use crate::output::print_note;
+use crate::store::Store;
+
+const CONCURRENT_READS: usize = 4;
+
+/// Where an image is stored.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Address {
+    /// The number of the pack. New packs are numbered after [`PackIndex::packs`].
+    pub(super) pack: u32,
+    pub(super) position: u32,
+}
+
+/// The images in the reusable packs of one collection. Takes 24 bytes for each image.
+#[derive(Default)]
+pub(super) struct PackIndex {
+    pub(super) packs: Vec<PackName>,
+    /// Sorted by digest.
+    entries: Vec<(ImageDigest, Address)>,
+}
+
+impl PackIndex {
+    /// Indexes the packs of the backup before `id`, and those that interrupted backups have written since. Skips packs
+    /// that are missing, have the wrong size or have a damaged header. The caller must hold a lock.
+    pub(super) async fn load(
+        store: &Store,
+        id: &BackupId,
+        cluster_id: &str,
+        collection: &str,
+    ) -> Result<Self, CliError> {
+        let files = locks::list_usable_files(store, &collection_folder(collection)).await?;
+        let mut names: Vec<_> = files
+            .keys()
+            .filter_map(|path| PackName::from_path(path, collection))
+            .collect();
+        names.retain(|name| name.backup < *id);
+        if let Some((parent_id, parent)) = find_parent(store, &files, id, cluster_id, collection).await? {
+            names.retain(|name| name.backup > parent_id);
+            names.extend(repack::packs_to_reuse(parent.packs));
+        }
+
+        let read_header = async |name: PackName| {
+            let path = name.path(collection);
+            if files.get(&path) != Some(&name.bytes.into()) {
+                return Err(pack::corruption_error(
+                    store,
+                    &path,
+                    "it is missing, or has the wrong size",
+                ));
+            }
+            let digests = pack::read_digests(store, collection, &name).await?;
+            Ok((name, digests))
+        };
+        let mut headers = stream::iter(names.into_iter().map(&read_header)).buffered(CONCURRENT_READS);
+        let mut index = Self::default();
+        while let Some(header) = headers.next().await {
+            match header {
+                Ok((name, digests)) => index.add_pack(name, digests),
+                Err(error) => report_damage(error)?,
+            }
+        }
+        index
+            .entries
+            .sort_unstable_by_key(|(digest, _)| u128::from_le_bytes(*digest));
+        Ok(index)
+    }
+
+    fn add_pack(&mut self, name: PackName, digests: Vec<ImageDigest>) {
+        let pack = self.packs.len() as u32;
+        let addresses = (0..).map(|position| Address { pack, position });
+        self.entries.extend(digests.into_iter().zip(addresses));
+        self.packs.push(name);
+    }
+
+    pub(super) fn find(&self, digest: ImageDigest) -> Option<Address> {
+        let key = u128::from_le_bytes(digest);
+        let entry = self
+            .entries
+            .binary_search_by_key(&key, |(digest, _)| u128::from_le_bytes(*digest))
+            .ok()?;
+        Some(self.entries[entry].1)
+    }
+}
+
+/// Returns the collection's newest manifest before `id`. Prefers manifests of the same cluster, because another cluster
+/// may use the name for different images.
+async fn find_parent(
+    store: &Store,
+    files: &BTreeMap<String, u64>,
+    id: &BackupId,
+    cluster_id: &str,
+    collection: &str,
+) -> Result<Option<(BackupId, CollectionManifest)>, CliError> {
+    let folder = collection_folder(collection);
+    let newest_first = files
+        .keys()
+        .rev()
+        .filter_map(|path| BackupId::from_path(path, &folder, "json"));
+    let mut fallback = None;
+    for candidate in newest_first.filter(|candidate| candidate < id) {
+        match manifest::read::<CollectionManifest>(store, &candidate.collection_manifest_path(collection)).await {
+            Ok(Some(parent)) if parent.cluster_id == cluster_id => return Ok(Some((candidate, parent))),
+            Ok(Some(parent)) if fallback.is_none() => fallback = Some((candidate, parent)),
+            Ok(_) => {}
+            Err(error) => report_damage(error)?,
+        }
+    }
+    Ok(fallback)
+}
+
+fn report_damage(error: CliError) -> Result<(), CliError> {
+    let damage = describe_damage(error)?;
+    print_note(format!(
+        "omma: {damage}. The new backup does not use it. Check earlier ones with `omma backup verify`"
+    ));
+    Ok(())
+}

@@ -1,0 +1,169 @@
+//! The subcommands of `omma backup`, which work on a repository and need no cluster.
+
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use serde_json::json;
+
+use super::layout::BackupId;
+use super::prune::{self, Retention};
+use super::{locks, repository, verify};
+use crate::exit::CliError;
+use crate::output::{Output, print_note};
+use crate::store::{AccessMode, Store};
+use crate::table::{Column, Table};
+use crate::text::{format_count, format_size, format_thousands};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum RepositoryCommand {
+    /// List the backups in a repository, oldest first
+    List(RepositoryArg),
+    /// Read backups completely, and check that they are intact
+    Verify {
+        #[command(flatten)]
+        repository: RepositoryArg,
+        /// Verify only this backup, instead of all.
+        #[arg(long, value_name = "ID")]
+        backup: Option<BackupId>,
+    },
+    /// Delete old backups, and the files that no backup uses
+    Prune {
+        #[command(flatten)]
+        repository: RepositoryArg,
+        /// Keep only the newest N backups of each cluster and collection. By default, all backups are kept.
+        #[arg(long, value_name = "N", value_parser = parse_keep)]
+        keep: Option<NonZeroUsize>,
+    },
+    /// Delete one backup, and the files that no other backup uses
+    Delete {
+        #[command(flatten)]
+        repository: RepositoryArg,
+        /// The backup to delete.
+        #[arg(long, value_name = "ID")]
+        backup: BackupId,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(super) struct RepositoryArg {
+    /// The repository: a folder, s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX.
+    location: PathBuf,
+}
+
+impl RepositoryArg {
+    async fn open(&self) -> Result<Store, CliError> {
+        repository::open(&self.location, AccessMode::Reading).await
+    }
+}
+
+pub(super) fn parse_keep(text: &str) -> Result<NonZeroUsize, &'static str> {
+    text.parse().map_err(|_| "expected an integer of at least 1")
+}
+
+pub(super) async fn run(output: Output, command: RepositoryCommand) -> Result<(), CliError> {
+    match command {
+        RepositoryCommand::List(repository) => list(output, &repository.open().await?).await,
+        RepositoryCommand::Verify { repository, backup } => {
+            verify(output, &repository.open().await?, backup.as_ref()).await
+        }
+        RepositoryCommand::Prune { repository, keep } => {
+            let store = repository.open().await?;
+            // Fail if there is no backup. In a partly copied repository, all files would otherwise look unused.
+            repository::select_ids(&store, None).await?;
+
+            let until = &BackupId::now();
+            let deleted = match keep {
+                Some(keep) => {
+                    let retention = Retention {
+                        keep,
+                        origin: None,
+                        until,
+                    };
+                    retention.check_newest_backups(&store).await?;
+                    retention.apply(&store).await?
+                }
+                None => Vec::new(),
+            };
+            sweep(output, &store, &deleted).await
+        }
+        RepositoryCommand::Delete { repository, backup } => {
+            let store = repository.open().await?;
+            let deleted = repository::select_ids(&store, Some(&backup)).await?;
+            prune::delete_backup(&store, &backup).await?;
+            sweep(output, &store, &deleted).await
+        }
+    }
+}
+
+async fn list(output: Output, store: &Store) -> Result<(), CliError> {
+    let ids = repository::select_ids(store, None).await?;
+    let catalog = repository::read_catalog(store, ids).await?;
+
+    let mut table = Table::new(&[
+        Column::left("backup"),
+        Column::left("cluster"),
+        Column::right("images"),
+        Column::left("collections"),
+    ]);
+    let mut backups = Vec::new();
+    for (id, backup) in &catalog.backups {
+        let cluster_id = &backup.origin.cluster_id;
+        let images = backup.image_count();
+        let names: Vec<_> = backup.collections.keys().map(String::as_str).collect();
+        table.add_row([
+            id.to_string(),
+            cluster_id.clone(),
+            format_thousands(images),
+            names.join(", "),
+        ]);
+        backups.push(json!({
+            "backup": id,
+            "cluster_id": cluster_id,
+            "images": images,
+            "collections": backup.collections,
+            "aliases": backup.aliases,
+        }));
+    }
+    output.print_result(|| json!({ "backups": backups }), || table.render())?;
+
+    for error in catalog.damaged.values() {
+        print_note(format!("omma: {error}"));
+    }
+    match catalog.damaged.len() {
+        0 => Ok(()),
+        count => Err(CliError::Incomplete(count)),
+    }
+}
+
+async fn verify(output: Output, store: &Store, requested: Option<&BackupId>) -> Result<(), CliError> {
+    let ids = repository::select_ids(store, requested).await?;
+    let findings = locks::lock_for_reading(store, verify::verify(store, ids)).await?;
+
+    let mut lines = Vec::new();
+    let mut backups = Vec::new();
+    for (id, errors) in &findings {
+        let state = if errors.is_empty() { "intact" } else { "damaged" };
+        lines.push(format!("{id} is {state}."));
+        lines.extend(errors.iter().map(|error| format!("  {error}")));
+        backups.push(json!({ "backup": id, "errors": errors }));
+    }
+    let print_result = output.print_result(|| json!({ "backups": backups }), || lines.join("\n"));
+
+    match findings.values().filter(|errors| !errors.is_empty()).count() {
+        0 => print_result,
+        count => Err(CliError::Failed(format!(
+            "{} damaged or unreadable. Make a new backup with --full, which uses no existing files",
+            format_count(count as u64, "backup is", "backups are")
+        ))),
+    }
+}
+
+async fn sweep(output: Output, store: &Store, deleted: &[BackupId]) -> Result<(), CliError> {
+    let freed_bytes = prune::sweep(store).await?;
+    let backups = format_count(deleted.len() as u64, "backup", "backups");
+    output.print_result(
+        || json!({ "deleted_backups": deleted, "freed_bytes": freed_bytes }),
+        || format!("{backups} deleted, {} freed.", format_size(freed_bytes)),
+    )
+}

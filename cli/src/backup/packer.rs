@@ -1,0 +1,87 @@
+//! Writes new images to packs. All shard groups of a collection fill the same pack, so only the last one is small.
+
+use parking_lot::Mutex;
+
+use super::index::Address;
+use super::layout::{BackupId, PackName};
+use super::manifest::PackUse;
+use super::pack::{PackBuilder, Record};
+use super::selection::Selection;
+use crate::exit::CliError;
+use crate::store::Store;
+
+/// Writes the packs of one collection in one backup.
+pub(super) struct Packer<'a> {
+    store: &'a Store,
+    backup: &'a BackupId,
+    collection: &'a str,
+    state: Mutex<State>,
+}
+
+struct State {
+    /// The reused packs, followed by the new ones.
+    closed: Vec<PackName>,
+    open: PackBuilder,
+}
+
+impl<'a> Packer<'a> {
+    pub(super) fn new(store: &'a Store, backup: &'a BackupId, collection: &'a str, reused: Vec<PackName>) -> Self {
+        let state = Mutex::new(State {
+            closed: reused,
+            open: PackBuilder::default(),
+        });
+        Self {
+            store,
+            backup,
+            collection,
+            state,
+        }
+    }
+
+    /// Adds an image, and uploads its pack if that is full. After an error, the backup must not be finished.
+    pub(super) async fn add(&self, record: &Record) -> Result<Address, CliError> {
+        let (address, is_full) = {
+            let mut state = self.state.lock();
+            let pack = state.closed.len() as u32;
+            let position = state.open.add(record);
+            (Address { pack, position }, state.open.is_full())
+        };
+        if is_full {
+            self.flush().await?;
+        }
+        Ok(address)
+    }
+
+    async fn flush(&self) -> Result<(), CliError> {
+        let (path, content) = {
+            let mut state = self.state.lock();
+            if state.open.is_empty() {
+                return Ok(());
+            }
+            let (name, content) = std::mem::take(&mut state.open).finish(self.backup);
+            let path = name.path(self.collection);
+            state.closed.push(name);
+            (path, content)
+        };
+        Ok(self.store.write(&path, content).await?)
+    }
+
+    /// Uploads the last pack, and returns the packs that hold the images at `addresses`.
+    pub(super) async fn finish(self, addresses: impl Iterator<Item = Address>) -> Result<Vec<PackUse>, CliError> {
+        self.flush().await?;
+
+        let names = self.state.into_inner().closed;
+        let mut packs: Vec<_> = names
+            .into_iter()
+            .map(|name| PackUse {
+                name,
+                selection: Selection::default(),
+            })
+            .collect();
+        for address in addresses {
+            packs[address.pack as usize].selection.insert(address.position);
+        }
+        packs.retain(|pack| pack.selection.count() > 0);
+        Ok(packs)
+    }
+}

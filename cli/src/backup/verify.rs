@@ -1,0 +1,101 @@
+//! Checks that backups are complete and intact, without a cluster. A pack that several backups share is read once.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::layout::{BackupId, PackName};
+use super::manifest::BackupManifest;
+use super::pack::{self, ImageSetDigest};
+use super::repository::{self, describe_damage};
+use super::selection::Selection;
+use crate::exit::CliError;
+use crate::progress;
+use crate::store::Store;
+
+/// The error messages of each backup. An intact backup has none.
+pub(super) type Findings = BTreeMap<BackupId, Vec<String>>;
+
+/// Reads all files of the backups `ids`.
+pub(super) async fn verify(store: &Store, ids: Vec<BackupId>) -> Result<Findings, CliError> {
+    let catalog = repository::read_catalog(store, ids).await?;
+    let mut findings: Findings = catalog.backups.keys().map(|id| (id.clone(), Vec::new())).collect();
+    findings.extend(catalog.damaged.into_iter().map(|(id, error)| (id, vec![error])));
+
+    let names: BTreeSet<_> = catalog
+        .backups
+        .values()
+        .flat_map(|backup| backup.collections.keys())
+        .collect();
+    for name in names {
+        verify_collection(store, &catalog.backups, name, &mut findings).await?;
+    }
+    Ok(findings)
+}
+
+/// Verifies the collection `name` in all `backups` that have it.
+async fn verify_collection(
+    store: &Store,
+    backups: &BTreeMap<BackupId, BackupManifest>,
+    name: &str,
+    findings: &mut Findings,
+) -> Result<(), CliError> {
+    let mut users: BTreeMap<PackName, Vec<(&BackupId, Selection)>> = BTreeMap::new();
+    let mut expected_digests = Vec::new();
+    for (id, backup) in backups
+        .iter()
+        .filter(|(_, backup)| backup.collections.contains_key(name))
+    {
+        match repository::read_collection(store, id, backup, name).await {
+            Ok(manifest) => {
+                expected_digests.push((id, manifest.digest));
+                for pack in manifest.packs {
+                    users.entry(pack.name).or_default().push((id, pack.selection));
+                }
+            }
+            Err(error) => findings.entry(id.clone()).or_default().push(describe_damage(error)?),
+        }
+    }
+
+    let digests = read_packs(store, name, users, findings).await?;
+    for (id, expected) in expected_digests {
+        let errors = findings.entry(id.clone()).or_default();
+        if errors.is_empty() && digests.get(id).copied().unwrap_or_default().to_hex() != expected {
+            errors.push(format!(
+                "the images of {name:?} do not match the digest in its manifest"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Verifies each pack in `users`, and returns the digest of the images that each backup selects from them.
+async fn read_packs<'a>(
+    store: &Store,
+    collection: &str,
+    users: BTreeMap<PackName, Vec<(&'a BackupId, Selection)>>,
+    findings: &mut Findings,
+) -> Result<BTreeMap<&'a BackupId, ImageSetDigest>, CliError> {
+    let record_count = users.keys().map(|pack| u64::from(pack.count)).sum();
+    let bar = progress::bar(record_count, "verify").with_message(collection.to_owned());
+    let mut digests: BTreeMap<_, ImageSetDigest> = BTreeMap::new();
+    for (pack, selections) in users {
+        match pack::read_records(store, collection, &pack).await {
+            Ok(records) => {
+                for (id, selection) in selections {
+                    let digest = digests.entry(id).or_default();
+                    for record in selection.pick(&records) {
+                        digest.add(record.digest);
+                    }
+                }
+            }
+            Err(error) => {
+                let damage = describe_damage(error)?;
+                for (id, _) in selections {
+                    findings.entry(id.clone()).or_default().push(damage.clone());
+                }
+            }
+        }
+        bar.inc(pack.count.into());
+    }
+    bar.finish_and_clear();
+    Ok(digests)
+}
