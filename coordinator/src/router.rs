@@ -14,6 +14,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1::{CountGroupRequest, GetKeptCopiesRequest, Group, ListGroupRequest, SearchGroupRequest};
 
+use crate::access::Restrict;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::error::{SLOTS_MOVED_KEY, is_transient};
@@ -44,7 +45,7 @@ pub(crate) fn to_outcome_unknown(error: ApiError) -> ApiError {
 }
 
 /// A read that is sent to all shard groups. Each group reads only the slots that the request lists.
-pub(crate) trait ScatterRequest: NodeRequest {
+pub(crate) trait ScatterRequest: NodeRequest + Restrict {
     /// Returns a copy of the request that is addressed to `group`.
     fn for_group(&self, reader: &GroupReader<'_>, group: &Group) -> Self;
 
@@ -97,7 +98,8 @@ scatter_requests!(ListGroupRequest, CountGroupRequest, GetKeptCopiesRequest, Sea
 /// The response or error of each shard group.
 pub(crate) type GroupResults<T> = Vec<(GroupId, Result<T, ApiError>)>;
 
-/// Reads a collection from shard groups at a given consistency level.
+/// Reads a collection from shard groups at a given consistency level. If the caller has a namespace, every read is
+/// restricted to it.
 #[derive(Clone, Copy)]
 pub(crate) struct GroupReader<'a> {
     pub(crate) context: &'a Context,
@@ -107,12 +109,16 @@ pub(crate) struct GroupReader<'a> {
 
 impl GroupReader<'_> {
     /// Sends `request` to one group: to its leader, or to any replica if the consistency level allows it.
-    pub(crate) async fn send_to_group<R: NodeRequest>(
+    pub(crate) async fn send_to_group<R: NodeRequest + Restrict>(
         self,
         group: GroupId,
         budget: RetryBudget,
-        request: R,
+        mut request: R,
     ) -> Result<R::Response, ApiError> {
+        self.context
+            .caller
+            .restrict_read(self.collection.schema(), &mut request);
+
         let coordinator = &self.context.coordinator;
         let response = if self.read_consistency.needs_leader() {
             send_to_leader(&coordinator.cluster, group, budget.deadline, request).await?

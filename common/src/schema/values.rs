@@ -10,12 +10,13 @@ use omma_proto::internal::v1::{StoredField, StoredSchema};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, AttributesValue, FieldKind, TextLine, TextValue};
 use prost::Message;
+use prost::encoding::{DecodeContext, decode_key, skip_field};
 
 use super::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
 use crate::embeddings::Embeddings;
 use crate::file_attributes::{self, Attributes};
 use crate::ids::FieldId;
-use crate::limits::{MAX_EXTRACTED_TEXT_BYTES, MAX_TEXT_LINES};
+use crate::limits::{MAX_ATTRIBUTES, MAX_EXTRACTED_TEXT_BYTES, MAX_TEXT_LINES};
 
 /// The encoded values of one image, by field ID.
 pub type Values = BTreeMap<FieldId, Bytes>;
@@ -152,4 +153,21 @@ pub fn is_valid(field: &StoredField, value: &Bytes) -> bool {
         FieldKind::Bytes => true,
         FieldKind::Unspecified => false,
     }
+}
+
+/// Decodes a message, unless it has too many protobuf fields. The gRPC codec limits the number of protobuf fields in a
+/// request to bound its memory, but cannot see into this message, which arrives inside a `bytes` value.
+pub fn decode_bounded<M: Message + Default>(encoded: &[u8]) -> Option<M> {
+    const TOP_LEVEL_FIELD_LIMIT: usize = 4 * MAX_ATTRIBUTES;
+
+    // Skip one field at a time, and decode the message only if it ends before the limit is reached.
+    let mut rest = encoded;
+    for _ in 0..TOP_LEVEL_FIELD_LIMIT {
+        if rest.is_empty() {
+            return M::decode(encoded).ok();
+        }
+        let (number, wire_type) = decode_key(&mut rest).ok()?;
+        skip_field(wire_type, number, &mut rest, DecodeContext::default()).ok()?;
+    }
+    None
 }

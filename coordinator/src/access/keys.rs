@@ -4,13 +4,15 @@
 //! key. Unlike a password, such a secret cannot be guessed, so it needs no slow, salted hash.
 //!
 //! ```text
-//! # id   hash           roles       collections  expires               tenant, if any
+//! # id   hash           roles       collections  expires               tenant and namespace, if any
 //! alice  sha256:4f0c…   read,write  photos,shop  2027-06-30T00:00:00Z  acme
 //! ops    sha256:99a1…   admin       *            never
+//! bob    sha256:7be2…   read        shop         never                 namespace=seller1
 //! ```
 //!
 //! Several lines may have the same ID. To rotate a key, add the new one first and remove the old one later.
 
+use std::collections::HashMap;
 use std::path::Path;
 use std::time::SystemTime;
 
@@ -23,9 +25,11 @@ use subtle::ConstantTimeEq;
 
 use super::AccessError;
 use super::caller::{AllowedCollections, Caller, Role, parse_tenant};
+use super::namespace::Namespace;
 
 const KEY_PREFIX: &str = "omma.";
 const HASH_PREFIX: &str = "sha256:";
+const NAMESPACE_LABEL: &str = "namespace=";
 
 /// The error for invalid arguments to [`new_key`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -49,6 +53,18 @@ impl NewKey {
     pub fn with_tenant(self, tenant: &str) -> Result<Self, InvalidKey> {
         Ok(Self {
             line: format!("{} {}", self.line, parse_tenant(tenant).map_err(InvalidKey)?),
+            ..self
+        })
+    }
+
+    /// Confines the key to the images whose IDs begin with `name` and a slash. Must be called at most once.
+    ///
+    /// # Errors
+    /// Fails if the name is invalid.
+    pub fn with_namespace(self, name: &str) -> Result<Self, InvalidKey> {
+        Namespace::parse(name).map_err(InvalidKey)?;
+        Ok(Self {
+            line: format!("{} {NAMESPACE_LABEL}{name}", self.line),
             ..self
         })
     }
@@ -94,15 +110,14 @@ pub(super) fn is_api_key(credential: &str) -> bool {
 
 #[derive(Debug)]
 struct Entry {
-    id: String,
     hash: String,
     expires: Option<SystemTime>,
     caller: Caller,
 }
 
-/// The entries of an API key file.
+/// The entries of an API key file, by key ID.
 #[derive(Debug, Default)]
-pub(crate) struct Keys(Vec<Entry>);
+pub(crate) struct Keys(HashMap<String, Vec<Entry>>);
 
 impl Keys {
     pub(super) fn watch(path: &Path) -> Result<Reloadable<Self>, AccessError> {
@@ -119,17 +134,22 @@ impl Keys {
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        let mut entries = Vec::new();
-        for (i, line) in text.lines().enumerate() {
-            let columns: Vec<&str> = line.split('#').next().unwrap_or_default().split_whitespace().collect();
-            if !columns.is_empty() {
-                entries.push(parse_entry(&columns).map_err(|problem| {
-                    format!(
-                        "line {}: {problem}; a line is ID sha256:HASH ROLES COLLECTIONS EXPIRES [TENANT]",
-                        i + 1
-                    )
-                })?);
-            }
+        const LINE_FORMAT: &str = "ID sha256:HASH ROLES COLLECTIONS EXPIRES [TENANT] [namespace=NAME]";
+
+        let mut entries: HashMap<String, Vec<Entry>> = HashMap::new();
+        for (line_number, line) in (1..).zip(text.lines()) {
+            // A `#` inside a word starts no comment. Otherwise, `namespace=a#b` would grant the namespace `a`.
+            let columns: Vec<&str> = line
+                .split_whitespace()
+                .take_while(|word| !word.starts_with('#'))
+                .collect();
+            let Some(&id) = columns.first() else { continue };
+            let entry = parse_entry(&columns)
+                .map_err(|problem| format!("line {line_number}: {problem}; a line is {LINE_FORMAT}"))?;
+            entries
+                .entry(id.to_owned())
+                .or_insert_with(|| Vec::with_capacity(1))
+                .push(entry);
         }
         Ok(Self(entries))
     }
@@ -140,9 +160,9 @@ impl Keys {
         let key_hash = hash(key);
         let now = SystemTime::now();
         // IDs are not secret, but hashes must be compared in constant time.
-        let is_match = |entry: &&Entry| entry.id == id && bool::from(entry.hash.as_bytes().ct_eq(key_hash.as_bytes()));
+        let is_match = |entry: &&Entry| bool::from(entry.hash.as_bytes().ct_eq(key_hash.as_bytes()));
         // The last matching line wins, so that appending a line can change a key's expiry time or permissions.
-        let entry = self.0.iter().rfind(is_match)?;
+        let entry = self.0.get(id)?.iter().rfind(is_match)?;
         entry
             .expires
             .is_none_or(|expires| now < expires)
@@ -151,11 +171,10 @@ impl Keys {
 }
 
 fn parse_entry(columns: &[&str]) -> Result<Entry, String> {
-    // Five columns are required. The sixth, the tenant, is optional.
-    let Some((&[id, hash, roles, collections, expires], tenant @ ([] | [_]))) = columns.split_first_chunk() else {
-        return Err("it does not have five or six columns".to_owned());
+    let Some((&[id, hash, roles, collections, expires], optional_columns)) = columns.split_first_chunk() else {
+        return Err("it has fewer than five columns".to_owned());
     };
-    let tenant = tenant.first().copied().map(parse_tenant).transpose()?;
+    let (tenant, namespace) = parse_tenant_and_namespace(optional_columns)?;
     // Key IDs follow the same rules as collection names.
     check_collection_name(id).map_err(|problem| format!("the ID {id:?} {problem}"))?;
 
@@ -176,13 +195,23 @@ fn parse_entry(columns: &[&str]) -> Result<Entry, String> {
         roles,
         collections,
         tenant,
+        namespace,
     };
-    Ok(Entry {
-        id: id.to_owned(),
-        hash,
-        expires,
-        caller,
-    })
+    Ok(Entry { hash, expires, caller })
+}
+
+/// Parses the optional columns of a line, which may come in any order.
+fn parse_tenant_and_namespace(columns: &[&str]) -> Result<(Option<String>, Option<Namespace>), String> {
+    let mut tenant = None;
+    let mut namespace = None;
+    for column in columns {
+        match column.strip_prefix(NAMESPACE_LABEL) {
+            Some(name) if namespace.is_none() => namespace = Some(Namespace::parse(name)?),
+            None if tenant.is_none() => tenant = Some(parse_tenant(column)?),
+            _ => return Err("it has more than one tenant or namespace".to_owned()),
+        }
+    }
+    Ok((tenant, namespace))
 }
 
 #[cfg(test)]
@@ -247,6 +276,15 @@ mod tests {
     }
 
     #[test]
+    fn a_key_can_have_a_tenant_and_a_namespace() {
+        let new_key = key("a", None).with_tenant("acme").unwrap();
+        let new_key = new_key.with_namespace("seller1").unwrap();
+        let caller = Keys::parse(&new_key.line).unwrap().authenticate(&new_key.key).unwrap();
+        assert_eq!(caller.tenant.as_deref(), Some("acme"));
+        assert_eq!(caller.namespace.unwrap().name(), "seller1");
+    }
+
+    #[test]
     fn expired_keys_are_rejected() {
         let now = SystemTime::now();
         let expired_key = key("a", Some(now - Duration::from_secs(60)));
@@ -277,9 +315,16 @@ mod tests {
             assert!(Keys::parse(&columns[..column_count].join(" ")).is_err());
         }
         assert!(
-            ["A", "acme more"]
-                .iter()
-                .all(|rest| Keys::parse(&format!("{valid_line} {rest}")).is_err())
+            [
+                "A",
+                "acme more",
+                "namespace=",
+                "namespaces=a",
+                "namespace=a#b",
+                "namespace=a namespace=b"
+            ]
+            .iter()
+            .all(|rest| Keys::parse(&format!("{valid_line} {rest}")).is_err())
         );
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::{Body, HttpBody};
 use axum::extract::{FromRequestParts, Path};
-use axum::http::{Request, StatusCode};
+use axum::http::{HeaderValue, Request, StatusCode};
 use axum::routing::{MethodFilter, get, on};
 use omma_common::error::ApiError;
 use omma_common::serve::ConnectInfo;
@@ -20,6 +20,7 @@ use super::request::{RestRequest, RouteSchema};
 use super::response::{RestResult, json_response};
 use super::web_ui::WebUiConfig;
 use super::{assets, conditions, openapi};
+use crate::access::REST_ROUTE_HEADER;
 
 /// Builds the router for the REST API, the OpenAPI document and the web UI.
 pub(super) fn router(routes: &'static [Route], gateway: &Gateway, web_ui_config: WebUiConfig) -> Router {
@@ -80,6 +81,9 @@ async fn handle_request(
         return Err(ApiError::invalid_field("body", "is not allowed: this route takes no body").into());
     }
 
+    parts
+        .headers
+        .insert(REST_ROUTE_HEADER, HeaderValue::from_static(route.path));
     let connection = parts.extensions.remove::<ConnectInfo>();
     let rest_request = RestRequest {
         path,

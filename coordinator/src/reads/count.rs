@@ -13,7 +13,10 @@ use omma_proto::v1::attribute_value::Kind;
 
 use super::hidden;
 use super::missing::{MissingCounts, fields_used_by};
+use crate::cluster_map::Collection;
+use crate::context::Context;
 use crate::router::GroupReader;
+use crate::scatter::read_consistency::ReadConsistency;
 
 /// Counts the images that match `filter`, without computing any facets.
 pub(crate) async fn count_images(
@@ -119,6 +122,29 @@ pub(crate) async fn missing_counts(
         return Ok(BTreeMap::new());
     }
     Ok(count_images(reader, filter).await?.missing_counts)
+}
+
+/// Returns the definition of a collection with the number of images that the caller can read, in total and for each
+/// field.
+pub(crate) async fn describe_with_counts(
+    context: &Context,
+    collection: &Collection,
+) -> Result<pb::Collection, ApiError> {
+    let reader = GroupReader {
+        context,
+        collection,
+        read_consistency: &ReadConsistency::linearizable(),
+    };
+    let groups = reader.scatter_or_fail(&node::CountGroupRequest::default()).await?;
+    let image_count: u64 = groups.iter().map(|group| group.image_count).sum();
+
+    let mut description = collection.entry.clone();
+    description.image_count = Some(image_count);
+    for field in &mut description.fields {
+        let missing_counts = groups.iter().filter_map(|group| group.missing_counts.get(&field.id));
+        field.image_count = Some(image_count.saturating_sub(missing_counts.sum()));
+    }
+    Ok(description)
 }
 
 /// Sums the value counts of one attribute over all groups, and keeps the `max_values` most frequent values.

@@ -69,7 +69,7 @@ pub(super) async fn search(
         slots: group.slots.clone(),
         min_applied_index: read_consistency.min_applied_index(group.group_id),
     };
-    let request = map.prepare_request(&SearchGroupsRequest {
+    let mut request = SearchGroupsRequest {
         header: Some(collection.request_header(groups.first()?.group_id)),
         queries: request.queries.clone(),
         keyword_queries: request.keyword_queries.clone(),
@@ -77,7 +77,9 @@ pub(super) async fn search(
         field_ids: request.field_ids.clone(),
         client: context.client.0,
         groups: groups.iter().map(to_requested_group).collect(),
-    });
+    };
+    context.caller.restrict_read(collection.schema(), &mut request);
+    let request = map.prepare_request(&request);
 
     let started = Instant::now();
     let hedge = &context.coordinator.search_hedge;

@@ -159,9 +159,10 @@ impl Cluster {
     }
 
     fn connect(&self, address: &str) -> Result<Client> {
-        match &self.secrets {
-            Some(secrets) => Client::with_key(secrets.channel(address)?, secrets.key()),
-            None => Client::new(address),
+        match (&self.secrets, &self.options.api_key) {
+            (Some(secrets), _) => Client::with_key(secrets.channel(address)?, secrets.key()),
+            (None, Some(key)) => Client::with_key(crate::client::channel(address)?, key),
+            (None, None) => Client::new(address),
         }
     }
 

@@ -31,6 +31,8 @@ pub struct ClusterOptions {
     pub coordinator_flags: Vec<String>,
     /// Whether all ports use TLS, and clients need API keys.
     pub secured: bool,
+    /// The key with which the cluster's own clients authenticate, if a test sets `--api-keys` without TLS.
+    pub api_key: Option<String>,
 }
 
 impl ClusterOptions {
@@ -50,6 +52,7 @@ impl ClusterOptions {
             environment: Vec::new(),
             coordinator_flags: Vec::new(),
             secured: false,
+            api_key: None,
         }
     }
 

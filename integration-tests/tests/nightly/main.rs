@@ -9,6 +9,7 @@ mod gpu_feed;
 mod index_rate;
 mod job_share;
 mod leader_kills;
+mod namespaces;
 mod overload;
 mod probes;
 mod quality;

@@ -161,6 +161,11 @@ async fn fill(cluster: &Cluster, omma: &Omma, seed: u64, count: u64) -> Result<(
     let upserts = stream::iter(0..count / 250)
         .map(|index| client.store("c", (index * 250..index * 250 + 250).map(image).collect(), TIMEOUT));
     upserts.buffer_unordered(2).try_for_each(async |_| Ok(())).await?;
+    wait_until_idle(cluster).await
+}
+
+/// Waits until all images are indexed and the servers are idle.
+pub(crate) async fn wait_until_idle(cluster: &Cluster) -> Result<()> {
     let is_indexed = async |cluster: &Cluster, _| {
         let cpu_before = metric(cluster, "omma_process_cpu_seconds_total").await?;
         tokio::time::sleep(Duration::from_secs(5)).await;

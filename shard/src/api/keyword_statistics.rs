@@ -26,7 +26,10 @@ impl GroupRead {
             let (_snapshot, statistics) = self
                 .state
                 .snapshot_and_select(self.header.collection_uid, slots, |evaluator| {
-                    let readable = evaluator.select_readable(expiry.as_ref());
+                    let readable = match self.statistics_filter() {
+                        Some(filter) => Some(evaluator.select(&filter, expiry.as_ref())),
+                        None => evaluator.select_readable(expiry.as_ref()),
+                    };
                     evaluator.index.keyword_statistics(query, readable.as_ref())
                 })
                 .map_err(|error| self.to_api_error(error))?;

@@ -12,6 +12,7 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::Filter;
 
+use super::masked_fields;
 use super::read::{GroupRead, ResponseBudget, barrier_for_consistency};
 use super::shard_api::{BudgetedResult, ShardApi};
 use crate::images::slots::slot_set;
@@ -100,7 +101,7 @@ impl GroupRead {
             slots: Some(&slots),
         };
 
-        let missing_counts = self.missing_counts();
+        let missing_counts = self.missing_counts(&|_| false)?;
         let page = match &request.skipped_by {
             // List only the images for which a backfill job could not compute its field. The cursor is how far the job
             // has advanced in this group, and is 0 if it has not started.
@@ -115,6 +116,7 @@ impl GroupRead {
             missing_counts,
             ..page.map_err(|error| self.to_api_error(error))?
         };
+        masked_fields::check(&self.state, &self.header)?;
         self.respond(request.client, page)
     }
 
@@ -123,7 +125,7 @@ impl GroupRead {
         let filter = self.without_expired(request.filter);
         let slots = slot_set(&request.slots);
 
-        let missing_counts = self.missing_counts();
+        let missing_counts = self.missing_counts(&|_| true)?;
         let counts = self.state.count_by_period(
             self.header.collection_uid,
             filter.as_ref(),
@@ -135,6 +137,7 @@ impl GroupRead {
             missing_counts,
             ..counts.map_err(|error| self.to_api_error(error))?
         };
+        masked_fields::check(&self.state, &self.header)?;
         self.respond(request.client, counts)
     }
 }

@@ -6,18 +6,20 @@
 
 use std::sync::Arc;
 
+use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::fair::{Permits, QuotaGuard};
+use omma_common::filter::begins_with;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::telemetry;
 use omma_proto::internal::v1::GroupRequestHeader;
-use omma_proto::v1::Consistency;
+use omma_proto::v1::{Consistency, Filter};
 use prost::Message;
 use tracing::Instrument;
 
-use super::errors;
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
+use super::{errors, masked_fields};
 use crate::group::Barrier;
 use crate::group::state_machine::StateError;
 use crate::images::ImageState;
@@ -90,6 +92,7 @@ impl ShardApi {
             }
         }
 
+        masked_fields::check(&state, &header)?;
         Ok(ReadyReplica {
             state,
             header,
@@ -137,6 +140,12 @@ impl GroupRead {
             ));
         }
         Ok(())
+    }
+
+    /// Selects the images that the statistics in the response may cover, or returns `None` if they cover all images.
+    pub(super) fn statistics_filter(&self) -> Option<Filter> {
+        let prefix = &self.header.statistics_id_prefix;
+        (!prefix.is_empty()).then(|| begins_with(ID_ATTRIBUTE, prefix))
     }
 
     /// Charges the memory of a finished response to `client` until it is sent. A response of unbounded size must

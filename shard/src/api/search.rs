@@ -4,7 +4,6 @@
 //! Each image ID hashes to one of 4,096 *slots*, and each slot belongs to one shard group. A *read barrier* waits until
 //! the replica has applied enough of the Raft log for the requested consistency level.
 
-use std::collections::BTreeMap;
 use std::time::Instant;
 
 use omma_common::deadline::Deadline;
@@ -17,14 +16,14 @@ use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::{
     GroupHit, GroupHits, GroupQuery, Retriever, SearchGroupRequest, SearchGroupResponse, SlotRange,
 };
-use omma_proto::v1::Field;
 
+use super::masked_fields;
 use super::read::{GroupRead, ResponseBudget, barrier_for_consistency};
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
 use crate::group::state_machine::StateError;
+use crate::images::Expiry;
 use crate::images::recall::RecallSample;
 use crate::images::slots::slot_set;
-use crate::images::{Expiry, count_images_with_field};
 use crate::metrics::SEARCH_SECONDS;
 use crate::runtime::blocking;
 use crate::search::{self, SearchOptions};
@@ -72,7 +71,7 @@ impl GroupRead {
         let fields = &request.field_ids;
 
         let mut hits = Vec::new();
-        let missing_counts = self.missing_counts();
+        let missing_counts = self.missing_counts(&|field| searches_field(&request.queries, field))?;
         for (position, query) in request.queries.iter().enumerate() {
             self.check_deadline()?;
             let started_at = Instant::now();
@@ -92,11 +91,13 @@ impl GroupRead {
             hits.push(result);
         }
 
+        let keyword_statistics = self.keyword_statistics(&request.keyword_queries, slots.as_ref())?;
+        masked_fields::check(&self.state, &self.header)?;
         Ok(SearchGroupResponse {
             hits,
             applied_index: self.applied_index,
             missing_counts,
-            keyword_statistics: self.keyword_statistics(&request.keyword_queries, slots.as_ref())?,
+            keyword_statistics,
         })
     }
 
@@ -122,28 +123,6 @@ impl GroupRead {
             .map_err(|error| ApiError::invalid_field_with_reason(Reason::InvalidEmbedding, "queries", error))?;
         knn.embedding = vector::to_bytes(&embedding);
         Ok(())
-    }
-
-    /// Counts the images that lack a value for each user-defined field, omitting zeros.
-    ///
-    /// Call this before the read itself. Otherwise a backfill could finish between the read and the count, and an
-    /// incomplete result would look complete.
-    pub(super) fn missing_counts(&self) -> BTreeMap<FieldId, u64> {
-        let collection = self.state.collection(self.header.collection_uid).unwrap_or_default();
-        let count_missing = |field: &Field| {
-            (
-                field.id,
-                collection
-                    .image_count
-                    .saturating_sub(count_images_with_field(&collection, field.id)),
-            )
-        };
-        self.header
-            .fields
-            .iter()
-            .map(count_missing)
-            .filter(|(_, count)| *count > 0)
-            .collect()
     }
 
     /// Offers a query to the recall sampler, which repeats some queries with an exact search to measure the recall of
@@ -207,4 +186,10 @@ impl GroupRead {
             })
         });
     }
+}
+
+/// Whether one of `queries` searches the embeddings of `field`.
+fn searches_field(queries: &[GroupQuery], field: FieldId) -> bool {
+    let mut retrievers = queries.iter().flat_map(|query| &query.retrievers);
+    retrievers.any(|retriever| matches!(&retriever.kind, Some(Kind::Knn(knn)) if knn.field_id == field))
 }

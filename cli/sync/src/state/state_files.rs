@@ -175,7 +175,13 @@ pub(crate) fn previous_prefix(collection: &Collection, source: &Source, prefix: 
     let folder = source
         .common_folder()
         .or_else(|| source.location().filter(|_| source.has_complete_listing()))?;
-    let state_path = state_file_path(collection, &folder, prefix).filter(|state_path| !state_path.exists())?;
+    let state_path = state_file_path(collection, &folder, prefix)?;
+    if read_lines(&state_path).any(|line| IndexedFile::parse(&line).is_some()) {
+        return None;
+    }
+    // A run whose IDs were all rejected leaves an empty sync state. Only later runs take precedence over it.
+    let modification_time = |path: &Path| path.metadata().and_then(|metadata| metadata.modified()).ok();
+    let empty_run_time = modification_time(&state_path);
 
     // Returns `(folder depth, modification time, ID prefix)` if the sync state at `other_path` has a different prefix
     // and covers the source. That requires its folder to contain the source, or to have been moved to the source's
@@ -192,8 +198,8 @@ pub(crate) fn previous_prefix(collection: &Collection, source: &Source, prefix: 
             let old_state = SyncState::open(collection, Some(&old_folder), &old_prefix);
             (looks_moved_to(&old_state, &old_prefix, &folder), 0)
         };
-        let modified = other_path.metadata().and_then(|metadata| metadata.modified()).ok();
-        covers_source.then_some((depth, modified, old_prefix))
+        let modified = modification_time(&other_path);
+        (covers_source && modified >= empty_run_time).then_some((depth, modified, old_prefix))
     };
 
     // Prefer the nearest folder, and then the latest run.

@@ -3,6 +3,10 @@
 use std::collections::BinaryHeap;
 use std::sync::Arc;
 
+use omma_common::attribute_keys::ID_ATTRIBUTE;
+use omma_common::ids::NAMESPACE_DELIMITER;
+use roaring::RoaringBitmap;
+
 use super::{AttributeIndex, Selection};
 
 /// The number of rows per chunk.
@@ -79,7 +83,28 @@ impl Ids {
     }
 }
 
+/// Returns the start of an ID up to and including its first delimiter, which identifies a namespace or a top-level
+/// folder.
+pub(super) fn first_segment(id: &str) -> Option<&str> {
+    id.find(NAMESPACE_DELIMITER).map(|position| &id[..=position])
+}
+
 impl AttributeIndex {
+    /// Returns the rows whose IDs begin with `prefix`. The result may include removed rows. Only a prefix without a
+    /// complete [`first_segment`] needs a scan of all IDs.
+    pub(super) fn rows_with_id_prefix(&self, prefix: &str) -> RoaringBitmap {
+        let has_prefix = |id: &[u8]| id.starts_with(prefix.as_bytes());
+        let Some(segment) = first_segment(prefix) else {
+            return self.scan_ids(has_prefix);
+        };
+
+        let rows = self.query_column(ID_ATTRIBUTE, |column| column.texts.rows_equal_to(segment));
+        if segment == prefix {
+            return rows;
+        }
+        rows.iter().filter(|row| has_prefix(self.ids.get(*row))).collect()
+    }
+
     /// Returns the keys of the first `limit` selected records in ID order that satisfy `predicate`. This scans the
     /// whole selection. The selection may be older than the index; records that have since been compacted away are
     /// skipped.
@@ -113,7 +138,44 @@ impl AttributeIndex {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
+    use omma_common::filter::begins_with;
+    use parking_lot::RwLock;
+    use proptest::prelude::*;
+
     use super::*;
+    use crate::attributes::export;
+
+    proptest! {
+        #[test]
+        fn a_prefix_selects_the_same_ids_as_a_scan(
+            records in prop::collection::vec((1u64..60, "(c{200})?[ab/]{1,4}"), 0..60),
+            prefix in "(c{200})?[ab/]{1,3}",
+        ) {
+            // Keys arrive out of order, which renumbers the rows. A repeated key removes its record.
+            let mut index = AttributeIndex::default();
+            let mut model = BTreeMap::new();
+            for (key, id) in records {
+                if index.keys.row_of(key).is_some() {
+                    index.remove(key);
+                    model.remove(&key);
+                } else {
+                    index.add(key, &id, None, &BTreeMap::new());
+                    model.insert(key, id);
+                }
+            }
+            model.retain(|_, id| id.starts_with(&prefix));
+
+            let index = RwLock::new(index);
+            let mut checkpoint = Vec::new();
+            export(&index, &mut checkpoint).unwrap();
+            for index in [index.into_inner(), AttributeIndex::restore(&checkpoint[..]).unwrap()] {
+                let selection = index.select(&begins_with(ID_ATTRIBUTE, &prefix));
+                prop_assert!(selection.keys().eq(model.keys().copied()));
+            }
+        }
+    }
 
     #[test]
     fn each_row_keeps_its_id() {

@@ -177,7 +177,7 @@ impl AttributeIndex {
         self.len() == 0
     }
 
-    /// Returns the records that match `filter`. A condition on IDs scans all records.
+    /// Returns the records that match `filter`. A list of IDs needs a scan of all records.
     pub fn select(&self, filter: &Filter) -> Selection {
         self.to_selection(self.evaluate(filter, None) & &self.live_rows)
     }
@@ -291,7 +291,7 @@ impl AttributeIndex {
                 column.texts.words.rows_with_all_words(&words.text, &self.live_rows)
             }),
             Some(Condition::BeginsWith(prefix)) if prefix.attribute == ID_ATTRIBUTE => {
-                self.scan_ids(|id| id.starts_with(prefix.text.as_bytes()))
+                self.rows_with_id_prefix(&prefix.text)
             }
             Some(Condition::BeginsWith(prefix)) => {
                 self.query_column(&prefix.attribute, |column| column.texts.rows_with_prefix(&prefix.text))

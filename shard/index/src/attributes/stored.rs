@@ -23,7 +23,7 @@ use super::posting::PostingList;
 use super::{AttributeIndex, dense_row_map};
 
 /// The format version. An index with a different version is rebuilt from the records.
-const FORMAT_VERSION: u32 = 7;
+const FORMAT_VERSION: u32 = 8;
 /// The maximum number of rows, or of values of one type, in a chunk.
 const MAX_CHUNK_ITEMS: usize = if cfg!(test) { 50 } else { 1 << 16 };
 /// The maximum number of forward index entries in a chunk. Each can have several kilobytes.

@@ -11,6 +11,7 @@ use omma_text::Document;
 use roaring::RoaringBitmap;
 
 use super::dictionary::{Dictionary, union};
+use super::ids::first_segment;
 use super::keywords::WordIndex;
 
 /// The term dictionaries of one attribute.
@@ -60,8 +61,11 @@ impl TextIndex {
         self.words.remove(row, &Document::new(texts));
     }
 
-    /// Indexes only the words of an image ID, because whole IDs are stored separately.
+    /// Indexes the words and the [`first_segment`] of an image ID. Whole IDs are stored separately.
     pub(super) fn insert_id(&mut self, row: u32, id: &str) {
+        if let Some(segment) = first_segment(id) {
+            self.strings.insert(&dictionary_key(segment), row);
+        }
         self.words.insert(row, &Document::new(&[id]));
     }
 

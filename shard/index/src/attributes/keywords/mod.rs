@@ -20,6 +20,7 @@ use self::forward::ForwardIndex;
 pub use self::scores::KeywordScores;
 pub(super) use self::word_index::WordIndex;
 use super::bounds::Float;
+use super::dictionary::Rows;
 use super::posting::all_rows;
 use super::{AttributeIndex, Selection};
 
@@ -52,11 +53,16 @@ impl AttributeIndex {
             statistics.fallback_frequencies.push(fallback_frequency);
         }
 
-        // Few rows are outside the scope, so subtracting them is faster than counting the others.
-        let excluded = all_rows(self.keys.len()) - scope;
+        // If most rows are in the scope, subtracting the others is faster.
+        let row_count = self.keys.len();
+        let excluded = (2 * scope.len() > row_count as u64).then(|| all_rows(row_count) - scope);
+        let count_in_scope = |rows: Rows<'_>| match &excluded {
+            Some(excluded) => rows.len() - rows.intersection_len(excluded),
+            None => rows.intersection_len(scope),
+        };
         for attribute in &query.attributes {
             let words = self.columns.get(&attribute.name).map(|column| &column.texts.words);
-            let (texts, tokens) = words.map_or((0, 0), |words| words.count_texts_and_tokens(&excluded));
+            let (texts, tokens) = words.map_or((0, 0), |words| words.count_texts_and_tokens(count_in_scope));
             statistics.text_counts.push(texts);
             statistics.token_counts.push(tokens);
         }

@@ -67,12 +67,10 @@ impl WordIndex {
         rows.unwrap_or_default()
     }
 
-    /// Returns the number of rows that have text and are not `excluded`, and the total number of their tokens.
-    pub(super) fn count_texts_and_tokens(&self, excluded: &RoaringBitmap) -> (u64, u64) {
-        let count = |key: &[u8]| {
-            let rows = self.dictionary.get(key);
-            rows.map_or(0, |rows| rows.len() - rows.intersection_len(excluded))
-        };
+    /// Returns the number of rows that have text, and the total number of their tokens. `count_in_scope` returns how
+    /// many rows of a posting list to include.
+    pub(super) fn count_texts_and_tokens(&self, count_in_scope: impl Fn(Rows<'_>) -> u64) -> (u64, u64) {
+        let count = |key: &[u8]| self.dictionary.get(key).map_or(0, &count_in_scope);
         let texts = count(&HAS_TEXT_KEY);
         let additional_tokens: u64 = (0..u16::BITS as u8)
             .map(|bit| count(&[LENGTH_MARKER, bit]) << bit)

@@ -1,0 +1,147 @@
+//! Denies writes that would affect or reveal images outside the caller's namespace.
+
+use std::any::Any;
+
+use omma_common::error::ApiError;
+use omma_common::schema::values::decode_bounded;
+use omma_common::schema::{FieldView, Schema};
+use omma_proto::internal::v1::RenameToken;
+use omma_proto::v1 as pb;
+
+use super::Namespace;
+
+impl Namespace {
+    /// Checks the request message of any RPC that is not a read. The result never depends on stored images.
+    ///
+    /// # Errors
+    /// Fails with `PERMISSION_DENIED` if any part of the write is not allowed, or if its type is unknown here.
+    pub(crate) fn check_write(&self, request: &dyn Any) -> Result<(), ApiError> {
+        if let Some(request) = request.downcast_ref() {
+            self.check_upsert(request)
+        } else if let Some(request) = request.downcast_ref() {
+            self.check_ingest(request)
+        } else if let Some(request) = request.downcast_ref() {
+            self.check_update(request)
+        } else if let Some(request) = request.downcast_ref() {
+            self.check_delete(request)
+        } else {
+            Err(self.permission_error("they can only change images by ID"))
+        }
+    }
+
+    fn check_upsert(&self, request: &pb::UpsertImagesRequest) -> Result<(), ApiError> {
+        let pb::UpsertImagesRequest {
+            collection: _,
+            images,
+            request_id: _,
+        } = request;
+        images.iter().try_for_each(|image| self.check_image(image))
+    }
+
+    fn check_ingest(&self, request: &pb::IngestImagesRequest) -> Result<(), ApiError> {
+        let pb::IngestImagesRequest {
+            collection: _,
+            sequence: _,
+            images,
+            request_id: _,
+            collection_uid: _,
+        } = request;
+        images.iter().try_for_each(|image| self.check_image(image))
+    }
+
+    fn check_update(&self, request: &pb::UpdateAttributesRequest) -> Result<(), ApiError> {
+        let pb::UpdateAttributesRequest {
+            collection: _,
+            updates,
+            request_id: _,
+            collection_uid: _,
+        } = request;
+        updates.iter().try_for_each(|update| self.check_id(&update.id))
+    }
+
+    fn check_delete(&self, request: &pb::DeleteImagesRequest) -> Result<(), ApiError> {
+        let pb::DeleteImagesRequest {
+            collection: _,
+            ids,
+            request_id: _,
+            collection_uid: _,
+            if_match,
+            external_versions,
+        } = request;
+        let mut all_ids = ids.iter().chain(if_match.keys()).chain(external_versions.keys());
+        all_ids.try_for_each(|id| self.check_id(id))
+    }
+
+    fn check_image(&self, image: &pb::NewImage) -> Result<(), ApiError> {
+        let pb::NewImage {
+            id,
+            data: _,
+            attributes: _,
+            reencode: _,
+            if_match: _,
+            if_absent: _,
+            embeddings: _,
+            update_mask: _,
+            file_attributes: _,
+            find_duplicates,
+            boxes: _,
+            rename_token,
+            drop_content: _,
+            external_version: _,
+        } = image;
+        self.check_id(id)?;
+
+        if *find_duplicates {
+            return Err(self.permission_error("they cannot set find_duplicates, which searches the whole collection"));
+        }
+        if has_duplicate_state(rename_token) {
+            return Err(self.permission_error("a rename token must have been read with credentials of that namespace"));
+        }
+        Ok(())
+    }
+
+    fn check_id(&self, id: &str) -> Result<(), ApiError> {
+        if self.contains(id) {
+            return Ok(());
+        }
+        Err(self.permission_error(&format!("all image IDs must begin with {:?}", self.id_prefix)))
+    }
+}
+
+/// Whether a rename token links its image to other images. Tokens are not signed, so a client could forge one to join
+/// the duplicate group of another namespace. A malformed token is rejected later, by validation.
+fn has_duplicate_state(rename_token: &[u8]) -> bool {
+    let token: RenameToken = decode_bounded(rename_token).unwrap_or_default();
+    let mut built_in_fields = token.values.keys().filter_map(|id| Schema::default().get(*id));
+    built_in_fields.any(FieldView::depends_on_other_images)
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_common::schema::built_in::{DUPLICATE_MATCHES, DUPLICATES, FILE_ATTRIBUTES};
+    use prost::Message;
+
+    use super::*;
+
+    #[test]
+    fn an_unknown_write_is_denied() {
+        let request = pb::DeleteMatchingImagesRequest::default();
+        assert!(Namespace::parse("a").unwrap().check_write(&request).is_err());
+    }
+
+    #[test]
+    fn a_rename_token_cannot_carry_duplicate_state() {
+        for (field, is_allowed) in [(FILE_ATTRIBUTES, true), (DUPLICATES, false), (DUPLICATE_MATCHES, false)] {
+            let token = RenameToken {
+                values: [(field, vec![1].into())].into(),
+                ..Default::default()
+            };
+            let image = pb::NewImage {
+                id: "a/1".into(),
+                rename_token: token.encode_to_vec(),
+                ..Default::default()
+            };
+            assert_eq!(Namespace::parse("a").unwrap().check_image(&image).is_ok(), is_allowed);
+        }
+    }
+}
