@@ -43,6 +43,8 @@ bindAddress: 0.0.0.0  # @schema {enum: ["0.0.0.0", "[::]"]}
 coordinator:
   # Number of pods, unless autoscaling is on.
   replicas: 2  # @schema {minimum: 1}
+  # How long a deleted collection can be undeleted, up to 365d. With 0s, every deletion is permanent.
+  deletedCollectionRetention: 7d  # @schema {pattern: "^[0-9]+[smhd]$"}
   # HorizontalPodAutoscaler based on CPU utilization.
   autoscaling:
     # Enables autoscaling.
@@ -85,7 +87,7 @@ coordinator:
   nodeSelector: {}
   # Tolerations.
   tolerations: []
-  # Overrides the default affinity, which prefers to place the pods on different nodes.
+  # Affinity rules, in addition to a preference for different machines.
   affinity: {}
   # PodDisruptionBudget.
   podDisruptionBudget:
@@ -184,7 +186,9 @@ shard:
   nodeSelector: {}
   # Tolerations.
   tolerations: []
-  # Overrides the default affinity, which prefers to place the pods on different nodes.
+  # With required, each pod needs its own machine. With preferred, the failure of a shared one can stop the cluster.
+  antiAffinity: required  # @schema {enum: [required, preferred]}
+  # Further affinity rules, in addition to antiAffinity.
   affinity: {}
   # PodDisruptionBudget.
   podDisruptionBudget:
@@ -257,10 +261,10 @@ backup:
   # Cron schedule in UTC, such as "0 3 * * *". Backups are disabled if empty.
   schedule: ""  # @schema {pattern: "^(@.+|([^ ]+ +){4}[^ ]+)?$"}
   # Number of finished backups to keep.
-  keep: 7  # @schema {minimum: 1}
-  # Bucket for the backups, as s3://BUCKET/PREFIX.
-  bucket: ""  # @schema {pattern: "^(s3://.+)?$"}
-  # URL of the object store; Amazon S3 if empty. With http://, backups are transferred unencrypted.
+  keep: 30  # @schema {minimum: 1}
+  # Bucket for the backups, as s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX.
+  bucket: ""  # @schema {pattern: "^((s3|gs|az)://.+)?$"}
+  # URL of the object store; the cloud provider's if empty. With http://, backups are transferred unencrypted.
   endpoint: ""  # @schema {pattern: "^(https?://.+)?$"}
   # Secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION.
   existingSecret: ""
@@ -275,7 +279,7 @@ backup:
 cli:
   # Runs the toolbox: a pod with the admin key and access to the backups, for `kubectl exec`.
   toolbox: false
-  # Resource requests and limits. A backup needs 15 MiB of memory per shard group.
+  # Resource requests and limits. A backup needs up to 24 MiB of memory per shard group, and 56 bytes per image.
   resources: {requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 1Gi}}
   # Additional environment variables, such as https_proxy. They also apply to model downloads.
   extraEnv: []
@@ -331,16 +335,21 @@ tls:
 auth:
   # Enables authentication. Without it, anyone who reaches the public port has all permissions.
   enabled: true
-  # Secret with the file of API keys under `keys`, and a key for the chart's hooks and tests under `admin`. If empty, a hook
-  # generates it, and upgrades keep it.
+  # Secret with the file of API keys under `keys`, a key for the chart's hooks and tests under `admin`, and a key for
+  # scheduled backups under `backup`. If empty, a hook generates it, and upgrades keep it.
   existingSecret: ""
   # Accepts JWTs from an identity provider, in addition to API keys.
   jwt:
-    # Required `iss` claim. JWT authentication is disabled if empty.
+    # URL of the OIDC issuer, exactly as in the `iss` claim. JWT authentication is disabled if empty.
     issuer: ""
     # Required `aud` claim.
     audience: ""
-    # ConfigMap with the issuer's public keys in jwks.json. Coordinators reload it when it changes.
+    # Rules that map claims to permissions, such as {claim: groups, value: staff, roles: [read], collections: [shop]}. See
+    # docs/operations/sso.md. If empty, tokens need the claims `omma_roles` and `omma_collections`.
+    claimMapping: []
+    # ConfigMap with the issuer's certificate authority in ca.crt. If empty, the public authorities are trusted.
+    caConfigMap: ""
+    # ConfigMap with the issuer's public keys in jwks.json, instead of OIDC discovery. Coordinators reload it when it changes.
     jwksConfigMap: ""
 
 # NetworkPolicies, which restrict the shard nodes' port to this release's pods if the network plugin enforces them.
@@ -379,6 +388,8 @@ monitoring:
   prometheusRule:
     # Creates the alerts. Requires the Prometheus Operator CRDs.
     enabled: false
+    # URL at which Omma's repository can be browsed. It is prepended to the path in each alert's runbook_url.
+    runbookBaseUrl: ""
     # Labels that the operator selects by.
     labels: {}
   # Dashboards, as a ConfigMap for Grafana's sidecar.

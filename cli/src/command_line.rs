@@ -126,7 +126,9 @@ pub(crate) enum Command {
     Duplicates(duplicates::DuplicatesArgs),
     /// Run a local demo cluster: index images, search, kill a node, and keep searching
     Demo(demo::DemoArgs),
-    /// Show the status of nodes, models, shard groups and replicas
+    /// Show the cluster's health, nodes, models, shard groups and replicas
+    ///
+    /// Exits with 0 if the cluster is healthy, 4 if it is degraded, and 3 if it is unavailable.
     Status,
     /// List a collection's images, sorted by ID, time or an attribute
     List(list::ListArgs),

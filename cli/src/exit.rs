@@ -18,6 +18,7 @@ Exit codes:
   1    the request was rejected or failed, or at least one image or file failed
   2    invalid command line
   3    the cluster, an object store or the model hub is unavailable or timed out
+  4    the cluster is degraded (only `omma status`)
   130  interrupted";
 
 /// Why a command failed.
@@ -31,9 +32,12 @@ pub(crate) enum CliError {
     /// A backup folder or object store could not be accessed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// A server other than the cluster cannot be reached, or is not available.
+    /// The cluster reports that it is unavailable, or another server cannot be reached.
     #[error("{0}")]
     Unavailable(String),
+    /// `omma status` has found problems, but every group has a quorum.
+    #[error("the cluster is degraded")]
+    Degraded,
     /// Any other error, with a complete message.
     #[error("{0}")]
     Failed(String),
@@ -78,6 +82,7 @@ impl CliError {
             Self::Client(error) if is_unavailable(error) => 3,
             Self::Store(error) if error.is_unavailable() => 3,
             Self::Unavailable(_) => 3,
+            Self::Degraded => 4,
             // The client library has rejected an argument without asking the server, which is a usage error.
             Self::Client(error) if error.origin() == Origin::Client && error.code() == Code::InvalidArgument => 2,
             Self::Interrupted => 130,

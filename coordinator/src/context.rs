@@ -3,12 +3,14 @@
 //! The context also throttles clients that retry too early or send large invalid requests, by delaying their error
 //! responses. A [`RejectionCost`] is the penalty for one rejected request, from which the delay is computed.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::fair::QuotaGuard;
+use omma_common::serve::ConnectInfo;
 use omma_common::shutdown::Shutdown;
 use omma_proto::RpcStatus;
 use prost::Message;
@@ -69,6 +71,10 @@ pub(crate) struct Context {
     pub(crate) client: ClientId,
     /// A random number by which shard nodes recognize the writes of the same request or ingest stream.
     pub(crate) load_id: u64,
+    /// The client's network address, or that of its proxy.
+    pub(crate) address: Option<SocketAddr>,
+    /// When the request's message had been received, or its stream was opened.
+    pub(crate) started_at: Instant,
     pub(crate) deadline: Deadline,
     pub(crate) memory: RequestMemory,
     /// Counts the request against `--max-requests` until the last clone is dropped.
@@ -94,6 +100,8 @@ impl Context {
             caller,
             client,
             load_id: rand::random(),
+            address: request.extensions().get::<ConnectInfo>().map(|info| info.address),
+            started_at: Instant::now(),
             deadline,
             memory,
             _permit: permit,

@@ -179,6 +179,9 @@ fn was_never_sent(status: &Status) -> bool {
 /// moved, so that the caller knows to retry with a newer cluster map.
 pub(crate) const SLOTS_MOVED_KEY: &str = "slots_moved";
 
+/// A key in the metadata of a deletion's error. It is set if other shard groups may have applied their part.
+pub(crate) const PARTIALLY_APPLIED_KEY: &str = "partially_applied";
+
 /// Returns whether a retry of the failed request may succeed.
 ///
 /// If a retried write fails with a transient error, an earlier attempt may still have been applied. After a permanent
@@ -201,6 +204,15 @@ pub(crate) fn group_removed_error(group: GroupId) -> ApiError {
         Reason::SlotsMoved,
         format!("shard group {group} no longer exists: its images are in other groups"),
     )
+}
+
+/// Returns the reason of the error of one item in a batch.
+pub(crate) fn item_error_reason(error: &RpcStatus) -> Option<Reason> {
+    reason_of(&Status::with_details(
+        error.code.into(),
+        &error.message,
+        error.encode_to_vec().into(),
+    ))
 }
 
 #[cfg(test)]

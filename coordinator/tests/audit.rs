@@ -26,7 +26,7 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 /// The number of requests in one burst, which exceeds the audit log's rate limit for failures.
 const BURST_SIZE: u32 = 25;
-/// Used as image content, image ID and attribute. It must never appear in the log.
+/// Used as image content and as an attribute. It must never appear in the log.
 const SECRET: &str = "nobody-should-read-this";
 
 type Line = BTreeMap<String, String>;
@@ -78,7 +78,12 @@ async fn wait_for_lines(count: usize) -> Vec<String> {
             line.values().all(|value| !value.contains(SECRET) && value.len() < 100),
             "{line:?}"
         );
-        assert_eq!(line.len(), 6, "{line:?}");
+        let may_have_written = line["rpc"].ends_with("Images") && ["OK", "CANCELLED"].contains(&&*line["outcome"]);
+        assert_eq!(
+            line.get("ids").map(String::as_str),
+            may_have_written.then_some(r#"["cat"]"#),
+            "{line:?}"
+        );
         ["level", "who", "rpc", "collection", "outcome"]
             .map(|field| line[field].clone())
             .join(" ")
@@ -106,7 +111,7 @@ fn image(content: pb::new_image::Data) -> pb::NewImage {
         kind: Some(pb::attribute_value::Kind::StringValue(SECRET.into())),
     };
     pb::NewImage {
-        id: SECRET.into(),
+        id: "cat".into(),
         data: Some(content),
         attributes: [(SECRET.to_owned(), value)].into(),
         ..Default::default()
@@ -186,7 +191,7 @@ async fn each_request_is_logged_once_without_its_content() {
         .await
         .unwrap();
     let query = pb::Query {
-        target: Some(Target::ImageId(SECRET.into())),
+        target: Some(Target::ImageId("cat".into())),
         k: 1,
         ..Default::default()
     };
@@ -240,19 +245,46 @@ async fn each_request_is_logged_once_without_its_content() {
         ]
     );
 
-    streams_are_logged_by_collection(&channel, &header, unrestricted_header.as_deref().unwrap()).await;
+    all_deleted_ids_are_logged(&channel, &header).await;
+    streams_are_logged_by_message(&channel, &header, unrestricted_header.as_deref().unwrap()).await;
     cancelled_requests_are_logged(&cluster, &channel, &header).await;
     failure_logging_is_rate_limited(&channel, &header).await;
     rejection_logging_is_rate_limited(&mut searches, &header).await;
     let _ = std::fs::remove_file(file);
 }
 
-/// A stream logs one line for each collection that it wrote to, and one more if it fails on another collection.
-/// `unrestricted` is an authorization header with access to all collections.
-async fn streams_are_logged_by_collection(channel: &Channel, header: &str, unrestricted: &str) {
-    assert_eq!(ingest(channel, header, &["here", "", "here", "there"]).await, None);
-    let expected = ["here", "there"].map(|name| format!("INFO key:ann IngestImages {name} OK"));
-    assert_eq!(wait_for_sorted_lines(2).await, expected);
+/// The IDs of the largest possible request are spread over lines of bounded size.
+async fn all_deleted_ids_are_logged(channel: &Channel, header: &str) {
+    let ids: Vec<_> = (0..1000).map(|n| format!("{n:\"<256}")).collect();
+    let request = pb::DeleteImagesRequest {
+        collection: "here".into(),
+        ids: ids.clone(),
+        ..Default::default()
+    };
+    let mut images = ImageServiceClient::new(channel.clone());
+    images
+        .delete_images(with_authorization(request, Some(header)))
+        .await
+        .unwrap();
+
+    let mut logged_ids = Vec::new();
+    for (part, line) in (1..).zip(take_lines()) {
+        assert_eq!(
+            [&line["part"], &line["count"], &line["changed"]],
+            [&format!("{part}"), "1000", "0"]
+        );
+        assert!(line["ids"].len() < 16 << 10);
+        logged_ids.extend(serde_json::from_str::<Vec<String>>(&line["ids"]).unwrap());
+    }
+    assert_eq!(logged_ids, ids);
+}
+
+/// A stream logs one line for each message, and one more if it fails. `unrestricted` is an authorization header with
+/// access to all collections.
+async fn streams_are_logged_by_message(channel: &Channel, header: &str, unrestricted: &str) {
+    assert_eq!(ingest(channel, header, &["here", "", "there"]).await, None);
+    let expected = ["here", "here", "there"].map(|name| format!("INFO key:ann IngestImages {name} OK"));
+    assert_eq!(wait_for_sorted_lines(3).await, expected);
     assert_eq!(
         ingest(channel, header, &["here", "elsewhere"]).await,
         Some(Reason::PermissionDenied)
@@ -265,21 +297,13 @@ async fn streams_are_logged_by_collection(channel: &Channel, header: &str, unres
         ]
     );
 
-    let alternating: Vec<_> = ["here", "there"].into_iter().cycle().take(100).collect();
-    assert_eq!(ingest(channel, header, &alternating).await, None);
-    tokio::time::sleep(Duration::from_millis(100)).await;
-    assert_eq!(wait_for_sorted_lines(2).await, expected);
-
-    let names: Vec<String> = (0..30).map(|n| format!("nothing-{n}")).collect();
-    let names: Vec<&str> = names.iter().map(String::as_str).collect();
     assert_eq!(
-        ingest(channel, unrestricted, &names).await,
+        ingest(channel, unrestricted, &["nothing"]).await,
         Some(Reason::CollectionNotFound)
     );
-    let lines = wait_for_lines(1).await;
-    assert!(
-        matches!(&lines[..], [end] if end.ends_with("COLLECTION_NOT_FOUND")),
-        "{lines:?}"
+    assert_eq!(
+        wait_for_lines(2).await,
+        ["INFO key:bob IngestImages nothing COLLECTION_NOT_FOUND"; 2]
     );
 }
 

@@ -13,7 +13,7 @@ index_images() {
     tar -C "$images" -c . | k exec -i deployment/omma-toolbox -- sh -c 'mkdir /tmp/images && tar -C /tmp/images -x'
     toolbox omma index /tmp/images --collection try
     toolbox omma alias set tried -c try
-    toolbox omma status
+    eventually toolbox omma status
 }
 
 # http_request PATH [CURL_FLAGS]: sends a request to the HTTP port of the Service, and verifies its certificate.
@@ -96,7 +96,7 @@ roll_back() {
     wait_for_shards 4
 }
 
-finished_backups() { toolbox find /backups -mindepth 2 -maxdepth 2 -name manifest.json -printf '%h\n'; }
+finished_backups() { toolbox omma --json backup list /backups | jq -r '.backups[].backup'; }
 
 two_jobs_succeeded() {
     k get jobs --selector app.kubernetes.io/component=backup -o json |
@@ -123,7 +123,7 @@ restore_into_a_new_cluster() {
     h uninstall omma --cascade foreground --wait --timeout 5m
     k delete pvc --selector app.kubernetes.io/component=shard
     install_chart --set "models.default=$MODEL"
-    toolbox omma restore --from "$(finished_backups | sort | tail -1)"
+    toolbox omma restore --from /backups --backup "$(finished_backups | sort | tail -1)"
     expect "the digest of the restored images" "$before" "$(digests)"
     search_with_the_model
 }

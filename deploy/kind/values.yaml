@@ -5,5 +5,7 @@ shard:
   resources: {requests: {cpu: 100m, memory: 512Mi}}
   persistence: {size: 5Gi}
   minReadySeconds: 5
+  # The test scales to more shard pods than there are machines.
+  antiAffinity: preferred
 backup: {existingClaim: backups}
 cli: {toolbox: true}

@@ -99,9 +99,7 @@ tests:
               description: >-
                 The node found its stores damaged or its data directory empty, and rejoined as a new node. Its replicas are
                 being rebuilt from the other nodes.
-              runbook: >-
-                Unless the directory was emptied on purpose, check the log for the damage. The old data is in damaged-… next
-                to the new data. Check the disk before another node is affected.
+              runbook_url: docs/operations/runbooks.md#ommanoderejoinedempty
 
   - name: missing metrics raise an alert
     interval: 15s
@@ -381,3 +379,55 @@ tests:
           - {labels: '{alertname="OmmaHighErrorRate"}', value: 1}
           - {labels: '{alertname="OmmaQueueFull", instance="n1"}', value: 1}
           - {labels: '{alertname="OmmaQueueFull", instance="c1"}', value: 1}
+
+  - name: a zone with at least half of the voters is reported
+    interval: 1m
+    input_series:
+      - {series: 'omma_raft_voters{namespace="spread", group="1"}', values: 3x20}
+      - {series: 'omma_raft_zone_voters{namespace="spread", group="1", voter_zone="a"}', values: 1x20}
+      - {series: 'omma_raft_zone_voters{namespace="spread", group="1", voter_zone="b"}', values: 1x20}
+      - {series: 'omma_raft_zone_voters{namespace="spread", group="1", voter_zone="c"}', values: 1x20}
+      - {series: 'omma_raft_voters{namespace="uneven", group="1"}', values: 3x20}
+      - {series: 'omma_raft_zone_voters{namespace="uneven", group="1", voter_zone="a"}', values: 2x20}
+      - {series: 'omma_raft_zone_voters{namespace="uneven", group="1", voter_zone="b"}', values: 1x20}
+      - {series: 'omma_raft_voters{namespace="half", group="1"}', values: 4x20}
+      - {series: 'omma_raft_zone_voters{namespace="half", group="1", voter_zone="a"}', values: 1x20}
+      - {series: 'omma_raft_zone_voters{namespace="half", group="1", voter_zone="b"}', values: 2x20}
+      - {series: 'omma_raft_zone_voters{namespace="half", group="1", voter_zone="c"}', values: 1x20}
+      - {series: 'omma_raft_voters{namespace="no-zones", group="1"}', values: 3x20}
+      - {series: 'omma_raft_zone_voters{namespace="no-zones", group="1", voter_zone=""}', values: 3x20}
+      - {series: 'omma_raft_voters{namespace="one-node", group="1"}', values: 1x20}
+      - {series: 'omma_raft_zone_voters{namespace="one-node", group="1", voter_zone="a"}', values: 1x20}
+    promql_expr_test:
+      - expr: count by (alertname, namespace, voter_zone) (ALERTS{alertname="OmmaQuorumInOneZone", alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="OmmaQuorumInOneZone", namespace="uneven", voter_zone="a"}', value: 1}
+          - {labels: '{alertname="OmmaQuorumInOneZone", namespace="half", voter_zone="b"}', value: 1}
+
+  - name: a certificate raises one alert until it is renewed
+    interval: 1m
+    input_series:
+      - {series: 'omma_certificate_expiry_timestamp_seconds{instance="15-days"}', values: 1296000x20}
+      - {series: 'omma_certificate_expiry_timestamp_seconds{instance="13-days"}', values: 1123200x20}
+      - {series: 'omma_certificate_expiry_timestamp_seconds{instance="1-day"}', values: 86400x20}
+      - {series: 'omma_certificate_expiry_timestamp_seconds{instance="expired"}', values: 1x20}
+      - {series: 'omma_certificate_expiry_timestamp_seconds{instance="renewed"}', values: 86400x10 7776000x10}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertname=~"OmmaCertificate.*", alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="OmmaCertificateExpiresSoon", instance="13-days"}', value: 1}
+          - {labels: '{alertname="OmmaCertificateExpiryImminent", instance="1-day"}', value: 1}
+          - {labels: '{alertname="OmmaCertificateExpiryImminent", instance="expired"}', value: 1}
+
+  - name: only a lasting outage of the issuer raises an alert
+    interval: 1m
+    input_series:
+      - {series: 'omma_oidc_issuer_unavailable{instance="brief"}', values: 0x7 1x2}
+      - {series: 'omma_oidc_issuer_unavailable{instance="lasting"}', values: 1x10}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertname="OmmaIssuerUnavailable", alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="OmmaIssuerUnavailable", instance="lasting"}', value: 1}

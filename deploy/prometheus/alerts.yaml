@@ -1,4 +1,5 @@
-# Alert rules for Omma, each with a summary and a runbook. The metrics are described in docs/operations/monitoring.md.
+# Alert rules for Omma, whose metrics are described in docs/operations/monitoring.md. Each runbook_url is a path in
+# Omma's repository: prepend the URL at which your team browses it.
 #
 # Scrape the admin ports of a cluster's coordinators and shard nodes in a dedicated job. The rules aggregate by the
 # labels `cluster`, `namespace`, `service` and `job`, where present. Two Omma clusters must differ in at least one of
@@ -17,9 +18,7 @@ groups:
         annotations:
           summary: Prometheus has no metrics from any Omma process
           description: Without metrics, no other alert can fire.
-          runbook: >-
-            Check that the targets are configured, that the processes are running, and that Prometheus can reach the
-            admin ports 7710 and 7711 (see --admin-listen and the NetworkPolicies).
+          runbook_url: docs/operations/runbooks.md#ommametricsmissing
 
       - alert: OmmaProcessDown
         expr: up == 0 and on (cluster, job) group by (cluster, job) (last_over_time(omma_build_info[1d]))
@@ -31,9 +30,7 @@ groups:
           description: >-
             The process is down, crash-looping, or unreachable from Prometheus. The alert covers scrape jobs that had
             Omma targets in the last day.
-          runbook: >-
-            Check whether the process is running, and read its log. `omma status` shows whether other nodes can reach
-            it. A node that is offline for longer than --replace-after is replaced if another node is available.
+          runbook_url: docs/operations/runbooks.md#ommaprocessdown
 
       - alert: OmmaProcessRestarts
         expr: changes(omma_process_start_time_seconds[15m]) > 1
@@ -42,9 +39,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} was restarted {{ $value }} times in 15 minutes"
           description: The process keeps exiting or being killed.
-          runbook: >-
-            Check the log for the cause. If there is none, the process received SIGKILL: compare
-            omma_process_resident_memory_bytes with the container's memory limit, and check the liveness probe.
+          runbook_url: docs/operations/runbooks.md#ommaprocessrestarts
 
       - alert: OmmaGroupWithoutLeader
         expr: max by (cluster, namespace, service, job, group) (omma_raft_leader) == 0
@@ -54,10 +49,7 @@ groups:
         annotations:
           summary: Shard group {{ $labels.group }} has no leader with a majority
           description: Writes to the group and linearizable reads of it fail. Searches at consistency ANY still work.
-          runbook: >-
-            Find the shard nodes that are down (omma status), and restart a majority of the group's replicas. If they run,
-            look for a network partition between them. Group 0 is the metadata group: without it, collections cannot be
-            created or deleted.
+          runbook_url: docs/operations/runbooks.md#ommagroupwithoutleader
 
       - alert: OmmaReplicaStopped
         expr: min_over_time(omma_raft_running[15m]) == 0
@@ -68,9 +60,7 @@ groups:
           description: >-
             The replica could not read or write its log or state, so its process exits. The group continues with the
             other replicas. If the process exits before a scrape, OmmaProcessRestarts or OmmaProcessDown fires instead.
-          runbook: >-
-            Read the node's log. The usual cause is a full or failing disk: free some space. If a store is damaged, the
-            node moves it to a folder damaged-… next to the new data, and joins again as a new node.
+          runbook_url: docs/operations/runbooks.md#ommareplicastopped
 
       - alert: OmmaQuorumAtRisk
         expr: >-
@@ -84,7 +74,22 @@ groups:
           summary: Group {{ $labels.group }} cannot lose another replica
           description: >-
             Too many of its replicas are down: the loss of one more stops its writes.
-          runbook: Restore the missing shard nodes before you restart or drain any other node.
+          runbook_url: docs/operations/runbooks.md#ommaquorumatrisk
+
+      - alert: OmmaQuorumInOneZone
+        expr: >-
+          count by (cluster, namespace, service, job, voter_zone) (
+            min by (cluster, namespace, service, job, voter_zone, group) (
+              omma_raft_zone_voters{voter_zone!=""} / ignoring (voter_zone) group_left () (omma_raft_voters > 1)
+            ) >= 0.5
+          )
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} groups would lose their quorum if zone {{ $labels.voter_zone }} failed"
+          description: At least half of their voters are in that zone.
+          runbook_url: docs/operations/runbooks.md#ommaquoruminonezone
 
       - alert: OmmaReplicaMissing
         expr: >-
@@ -98,8 +103,7 @@ groups:
           description: >-
             A shard node is down, or is missing from the Prometheus targets, for example because its pod cannot be
             scheduled.
-          runbook: >-
-            omma status shows which nodes are unreachable. If all are reachable, a target is missing in Prometheus.
+          runbook_url: docs/operations/runbooks.md#ommareplicamissing
 
       - alert: OmmaCoordinatorWithoutMap
         expr: omma_cluster_map_known == 0
@@ -109,9 +113,7 @@ groups:
         annotations:
           summary: The coordinator {{ $labels.instance }} has no cluster map
           description: It rejects every request with CLUSTER_FORMING.
-          runbook: >-
-            Check its --shard-nodes, and whether it can reach them. Check whether the cluster is formed: the log of the shard
-            nodes names the peers that they wait for.
+          runbook_url: docs/operations/runbooks.md#ommacoordinatorwithoutmap
 
       - alert: OmmaCoordinatorDisconnected
         expr: omma_cluster_map_age_seconds > 15
@@ -121,9 +123,27 @@ groups:
         annotations:
           summary: The coordinator {{ $labels.instance }} has not reached any shard node for {{ $value | humanizeDuration }}
           description: Its cluster map is stale, and most requests are probably failing.
-          runbook: >-
-            If this affects all coordinators, the shard nodes are down. If it affects one, check its network: NetworkPolicy,
-            DNS, or its machine.
+          runbook_url: docs/operations/runbooks.md#ommacoordinatordisconnected
+
+      - alert: OmmaCertificateExpiresSoon
+        expr: omma_certificate_expiry_timestamp_seconds - time() < 14 * 86400 >= 2 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
+          description: After it has expired, new connections fail.
+          runbook_url: docs/operations/runbooks.md#ommacertificateexpiressoon
+
+      - alert: OmmaCertificateExpiryImminent
+        expr: omma_certificate_expiry_timestamp_seconds - time() < 2 * 86400
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired, or expires within two days
+          description: After it has expired, new connections fail.
+          runbook_url: docs/operations/runbooks.md#ommacertificateexpiryimminent
 
       - alert: OmmaHighErrorRate
         expr: >-
@@ -137,9 +157,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of {{ $labels.rpc }} fail"
           description: Counts server errors only, not invalid requests or rejections due to overload.
-          runbook: >-
-            omma_rpc_errors_total has the reasons: GROUP_UNAVAILABLE and NODE_UNREACHABLE mean that nodes are down. For
-            INTERNAL and DATA_LOSS see the nodes' logs.
+          runbook_url: docs/operations/runbooks.md#ommahigherrorrate
 
   - name: omma-integrity
     rules:
@@ -155,10 +173,7 @@ groups:
           description: >-
             The replicas had different digests at the same applied index in the last ten minutes. This should never
             happen, so investigate even if the replica has since been rebuilt.
-          runbook: >-
-            Search the logs of all replicas for DIFFERS: it names the index, and the replica that differs from the majority.
-            With three replicas, that one is rebuilt automatically. With two, nothing shows which one is wrong: compare both
-            with a backup before you delete either. Keep the data folders for a bug report.
+          runbook_url: docs/operations/runbooks.md#ommareplicadiverged
 
       - alert: OmmaReplicaRebuilt
         expr: increase(omma_replicas_rebuilt_total[15m]) > 0
@@ -167,9 +182,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has rebuilt a damaged replica from the others"
           description: No data is lost. The disk did not return what was written.
-          runbook: >-
-            Its log names the group and the damage. Check the disk and the kernel's log. If it happens again, move the node
-            to another machine.
+          runbook_url: docs/operations/runbooks.md#ommareplicarebuilt
 
       - alert: OmmaNodeRejoinedEmpty
         # A recreated pod keeps its name, but not its address.
@@ -188,9 +201,7 @@ groups:
           description: >-
             The node found its stores damaged or its data directory empty, and rejoined as a new node. Its replicas are
             being rebuilt from the other nodes.
-          runbook: >-
-            Unless the directory was emptied on purpose, check the log for the damage. The old data is in damaged-… next
-            to the new data. Check the disk before another node is affected.
+          runbook_url: docs/operations/runbooks.md#ommanoderejoinedempty
 
       - alert: OmmaRecallLow
         expr: >-
@@ -203,10 +214,7 @@ groups:
         annotations:
           summary: Search recall has dropped to {{ $value | humanizePercentage }}
           description: Measured by repeating a sample of the queries as exact searches.
-          runbook: >-
-            `omma collection show -c NAME` shows the target and measured recall, and `omma collection recall`
-            measures it again. Raise the target with `omma collection update -c NAME --target-recall`. Searches with an
-            accuracy below 1 also lower this metric.
+          runbook_url: docs/operations/runbooks.md#ommarecalllow
 
   - name: omma-saturation
     rules:
@@ -221,9 +229,7 @@ groups:
             Free space is below --min-free-disk. The node transfers leadership to nodes with more space. If there are
             none, new images are rejected. Below half of the threshold it stops writing checkpoints, and below a quarter
             it pauses all writes.
-          runbook: >-
-            Enlarge the disk (in Kubernetes see "Larger disks" in docs/operations/kubernetes-upgrades.md), delete images, or add shard nodes to
-            move replicas to.
+          runbook_url: docs/operations/runbooks.md#ommadiskfull
 
       - alert: OmmaMemoryFull
         expr: omma_memory_free_bytes == 0
@@ -235,8 +241,7 @@ groups:
           description: >-
             The node is near the memory limit of its container or machine. All shard groups with a replica on it reject new
             images; searches and deletions continue.
-          runbook: >-
-            Add memory or shard nodes, or delete collections. `omma status` shows the memory use of each collection.
+          runbook_url: docs/operations/runbooks.md#ommamemoryfull
 
       - alert: OmmaDiskFillingUp
         expr: >-
@@ -250,7 +255,7 @@ groups:
           description: >-
             Free space is below twice --min-free-disk, or below 15% of the space available to Omma. Checkpoints and
             replica moves need additional space.
-          runbook: Enlarge the disk or add shard nodes, before new images are rejected.
+          runbook_url: docs/operations/runbooks.md#ommadiskfillingup
 
       - alert: OmmaQueueFull
         expr: >-
@@ -262,11 +267,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is rejecting requests: its queue {{ $labels.queue }} is full"
           description: Clients get RESOURCE_EXHAUSTED and should slow down.
-          runbook: >-
-            encoder: add shard nodes or a GPU. proposals, unindexed: images arrive faster than the disks or the indexes
-            can take them; slow down the ingest. reads: add shard nodes. responses: request fewer hits or attributes at a
-            time, or raise --memory-limit-mib. disk: see OmmaDiskFull. requests: add coordinators. memory: add
-            coordinators, or raise --request-memory-mib.
+          runbook_url: docs/operations/runbooks.md#ommaqueuefull
 
       - alert: OmmaUnindexedImagesHigh
         expr: omma_index_unindexed_images > 50000
@@ -277,7 +278,7 @@ groups:
           summary: "{{ $value }} images of group {{ $labels.group }} are not indexed yet on {{ $labels.instance }}"
           description: >-
             They are searched exactly, so none is missed. But searches slow down, and at --max-unindexed writes are rejected.
-          runbook: Slow down the ingest, or give the node more cores.
+          runbook_url: docs/operations/runbooks.md#ommaunindexedimageshigh
 
       - alert: OmmaFollowerLagging
         expr: omma_raft_follower_lag_entries > 4000
@@ -287,7 +288,7 @@ groups:
         annotations:
           summary: Node {{ $labels.peer }} is {{ $value }} log entries behind in group {{ $labels.group }}
           description: If it falls behind by more than --keep-logs, it needs a full snapshot.
-          runbook: Check that the node is running, and check its disk (omma_log_fsync_seconds), CPU and network.
+          runbook_url: docs/operations/runbooks.md#ommafollowerlagging
 
       - alert: OmmaFsyncSlow
         expr: histogram_quantile(0.99, rate(omma_log_fsync_seconds_bucket[5m])) > 0.25
@@ -297,7 +298,7 @@ groups:
         annotations:
           summary: The p99 fsync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}
           description: Every acknowledged write waits for a majority's fsync.
-          runbook: Move the data folder to a faster disk, or find out what else uses this one.
+          runbook_url: docs/operations/runbooks.md#ommafsyncslow
 
       - alert: OmmaEventLoopSlow
         expr: histogram_quantile(0.99, rate(omma_event_loop_delay_seconds_bucket[5m])) > 0.25
@@ -307,7 +308,7 @@ groups:
         annotations:
           summary: The event loop of {{ $labels.instance }} is delayed by {{ $value | humanizeDuration }}
           description: Heartbeats are late, which can cause elections.
-          runbook: Raise the CPU limit, or move the process. If it has enough CPU, report a bug and attach its metrics.
+          runbook_url: docs/operations/runbooks.md#ommaeventloopslow
 
       - alert: OmmaJobFailed
         expr: max by (cluster, namespace, service, job, kind) (omma_jobs{state="failed"}) > 0
@@ -317,8 +318,7 @@ groups:
         annotations:
           summary: "{{ $value }} {{ $labels.kind }} jobs have failed"
           description: The jobs made no progress for too long, and remain incomplete until they are resumed.
-          runbook: >-
-            `omma jobs` shows the error. Fix the cause and run `omma jobs resume`, or run `omma jobs cancel`.
+          runbook_url: docs/operations/runbooks.md#ommajobfailed
 
       - alert: OmmaJobStuck
         expr: max by (cluster, namespace, service, job, kind) (omma_job_stalled_seconds) > 120
@@ -328,8 +328,7 @@ groups:
         annotations:
           summary: A {{ $labels.kind }} job has made no progress for {{ $value | humanizeDuration }}
           description: The job keeps retrying, and fails after --job-progress-deadline.
-          runbook: >-
-            `omma jobs` shows the last error. If there is none, the nodes are overloaded, or a slot move is stuck.
+          runbook_url: docs/operations/runbooks.md#ommajobstuck
 
       - alert: OmmaConfigReloadFailed
         expr: omma_config_reload_failed_since_seconds > 0
@@ -341,9 +340,19 @@ groups:
           description: >-
             The files are missing or invalid, so the previous configuration remains in effect. Removed keys are still
             accepted, and the old certificate may expire.
-          runbook: >-
-            The log names the files and the error. Corrections take effect within two seconds. If a key must be revoked
-            immediately, stop the process: it does not start with invalid files.
+          runbook_url: docs/operations/runbooks.md#ommaconfigreloadfailed
+
+      - alert: OmmaIssuerUnavailable
+        expr: omma_oidc_issuer_unavailable > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot fetch the keys of the OIDC issuer"
+          description: >-
+            Tokens are verified with cached keys, which a restart of the coordinator would discard. Tokens with a new key
+            fail, and withdrawn keys are still accepted.
+          runbook_url: docs/operations/runbooks.md#ommaissuerunavailable
 
       - alert: OmmaOpenFiles
         expr: omma_process_open_files / omma_process_max_open_files > 0.8
@@ -353,4 +362,4 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
           description: At the limit, the process cannot accept connections or open files.
-          runbook: Raise the limit, and look for clients that keep opening connections.
+          runbook_url: docs/operations/runbooks.md#ommaopenfiles

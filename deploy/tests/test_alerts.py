@@ -52,7 +52,20 @@ def test_every_alert_has_a_runbook():
     groups = find_object(render(MONITORED | OFFLINE), "PrometheusRule", "omma")["spec"]["groups"]
     for rule in (rule for group in groups for rule in group["rules"]):
         assert rule["labels"]["severity"] in ("critical", "warning"), rule["alert"]
-        assert {"summary", "description", "runbook"} == rule["annotations"].keys(), rule["alert"]
+        assert {"summary", "description", "runbook_url"} == rule["annotations"].keys(), rule["alert"]
+        page, anchor = rule["annotations"]["runbook_url"].split("#")
+        headings = re.findall(r"^##+ (.+)", (ROOT / page).read_text(), re.MULTILINE)
+        assert anchor in [heading.lower().replace(" ", "-") for heading in headings], rule["alert"]
+
+    runbooks = re.findall(r"^### (Omma\w+)\n\n[^#]", (ROOT / "docs/operations/runbooks.md").read_text(), re.MULTILINE)
+    assert sorted(runbooks) == sorted(rule["alert"] for group in groups for rule in group["rules"])
+
+
+def test_the_base_url_applies_to_every_runbook():
+    monitoring = MONITORED["monitoring"] | {"prometheusRule": {"enabled": True, "runbookBaseUrl": "https://git.example.com/omma/"}}
+    groups = find_object(render(OFFLINE | {"monitoring": monitoring}), "PrometheusRule", "omma")["spec"]["groups"]
+    urls = [rule["annotations"]["runbook_url"] for group in groups for rule in group["rules"]]
+    assert {url.partition("/docs/")[0] for url in urls} == {"https://git.example.com/omma"}
 
 
 def test_the_dashboard_shows_one_cluster():
@@ -69,6 +82,15 @@ def test_the_dashboard_shows_one_cluster():
     for name in CLUSTER_LABELS:
         assert not variables[name]["includeAll"] and not variables[name]["multi"], name
     assert all(f'{label}=\"${label}\"' in variables["instance"]["query"] for label in CLUSTER_LABELS)
+
+
+def test_promtool_accepts_the_dashboard_queries(tmp_path):
+    panels = json.loads((ROOT / "deploy" / "grafana" / "omma.json").read_text())["panels"]
+    queries = [target["expr"].replace("$__rate_interval", "5m") for panel in panels for target in panel.get("targets", [])]
+    rules = [{"record": f"query_{n}", "expr": query} for n, query in enumerate(queries)]
+    (tmp_path / "rules.yaml").write_text(yaml.safe_dump({"groups": [{"name": "dashboard", "rules": rules}]}))
+    result = subprocess.run(["promtool", "check", "rules", "rules.yaml"], cwd=tmp_path, capture_output=True, text=True)
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
 def release_alerts(values: dict) -> list[dict]:

@@ -187,13 +187,35 @@ def test_gpus():
     assert "tolerations" not in pod_template(shard())["spec"]
 
 
+def test_shard_pods_share_a_machine_only_on_request():
+    required = "requiredDuringSchedulingIgnoredDuringExecution"
+    own_machine = {"topologyKey": "kubernetes.io/hostname", "labelSelector": shard()["spec"]["selector"]}
+    assert pod_template(shard())["spec"]["affinity"] == {"podAntiAffinity": {required: [own_machine]}}
+
+    custom = {"nodeAffinity": {required: {"nodeSelectorTerms": []}}, "podAntiAffinity": {required: [{"topologyKey": "rack"}]}}
+    merged = pod_template(shard({"shard": {"affinity": custom}}))["spec"]["affinity"]
+    assert merged == custom | {"podAntiAffinity": {required: [{"topologyKey": "rack"}, own_machine]}}
+
+    for obj in (coordinator(), shard({"shard": {"antiAffinity": "preferred"}})):
+        rule = {"weight": 100, "podAffinityTerm": own_machine | {"labelSelector": obj["spec"]["selector"]}}
+        assert pod_template(obj)["spec"]["affinity"] == {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [rule]}}
+
+
+def test_clients_can_reach_each_ready_coordinator():
+    objects = render({"tls": {"source": "certManager"}, "coordinator": {"service": {"type": "LoadBalancer", "port": 443}}})
+    service = find_object(objects, "Service", "omma-headless")["spec"]
+    assert service["clusterIP"] == "None" and not {"type", "publishNotReadyAddresses"} & service.keys()
+    assert service["selector"] == coordinator()["spec"]["selector"]["matchLabels"]
+    container_ports = {port["name"]: port["containerPort"] for port in pod_template(coordinator())["spec"]["containers"][0]["ports"]}
+    assert [port["port"] for port in service["ports"]] == [container_ports["grpc"]]
+    assert "omma-headless.search.svc" in find_object(objects, "Certificate", "omma-public")["spec"]["dnsNames"]
+
+
 def test_pods_spread_by_default():
     for obj in (coordinator(), shard()):
         spec = pod_template(obj)["spec"]
         [spread] = spec["topologySpreadConstraints"]
         assert spread["topologyKey"] == "topology.kubernetes.io/zone" and spread["whenUnsatisfiable"] == "ScheduleAnyway"
-        [anti_affinity] = spec["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"]
-        assert anti_affinity["podAffinityTerm"]["topologyKey"] == "kubernetes.io/hostname"
     zone = container_env(shard())["OMMA_ZONE"]["fieldRef"]["fieldPath"]
     assert zone == "metadata.labels['topology.kubernetes.io/zone']"
 

@@ -106,9 +106,10 @@ def test_generated_certificates_have_names_and_kinds(hook, tmp_path):
 def test_the_secret_has_the_key_file_and_the_keys(hook):
     assert hook.run().returncode == 0
     assert hook.files("omma-api-keys") == {
-        "keys": "admin sha256:abc read,write,admin *\nreader sha256:abc read *\n",
+        "keys": "admin sha256:abc read,write,admin *\nreader sha256:abc read *\nbackup sha256:abc backup *\n",
         "admin": "omma_admin_secret",
         "reader": "omma_reader_secret",
+        "backup": "omma_backup_secret",
     }
 
 
@@ -202,6 +203,12 @@ def test_the_last_pods_are_drained_first(tmp_path):
 def test_pods_that_stay_or_are_drained_are_skipped(tmp_path):
     result, drained = scale(tmp_path, [node(0), node(1), node(2), node(3, "drained")], "drain", range(3, 1000000))
     assert result.returncode == 0 and drained == []
+
+
+@pytest.mark.parametrize(("exit_code", "expected"), [(4, ["omma-shard-3"]), (3, [])], ids=["degraded", "unavailable"])
+def test_draining_needs_a_quorum_but_not_full_health(tmp_path, exit_code, expected):
+    result, drained = scale(tmp_path, [node(3)], "drain", range(3, 4), status=f"cat {tmp_path}/status.json; exit {exit_code}")
+    assert drained == expected and (result.returncode == 0) == bool(expected)
 
 
 def test_a_failed_drain_stops_the_upgrade(tmp_path):

@@ -1,5 +1,6 @@
 """Checks how the chart fits into a platform: proxies, tokens, labels, sidecars, OpenShift and Helm 3."""
 
+import json
 import os
 
 import pytest
@@ -32,6 +33,21 @@ def test_jwks_is_mounted_without_a_subpath():
     coordinator = find_object(render(EXPOSED), "Deployment", "omma-coordinator")
     [mount] = [m for m in pod_template(coordinator)["spec"]["containers"][0]["volumeMounts"] if m["name"] == "jwks"]
     assert container_env(coordinator)["OMMA_JWT_JWKS"] == mount["mountPath"] + "/jwks.json" and "subPath" not in mount
+
+
+def test_only_coordinators_reach_the_oidc_issuer():
+    rules = [{"claim": "groups", "value": "staff", "roles": ["read"], "collections": ["*"]}]
+    jwt = {"issuer": "https://id.example.com:8443/realm", "audience": "omma", "caConfigMap": "ca", "claimMapping": rules}
+    objects = render({"auth": {"jwt": jwt}})
+    coordinator = find_object(objects, "Deployment", "omma-coordinator")
+    env = container_env(coordinator)
+    [mount] = [m for m in pod_template(coordinator)["spec"]["containers"][0]["volumeMounts"] if m["name"] == "issuer-ca"]
+    assert env["OMMA_JWT_ISSUER_CA"] == mount["mountPath"] + "/ca.crt"
+    assert json.loads(env["OMMA_JWT_CLAIM_MAPPING"]) == rules and "OMMA_JWT_JWKS" not in env
+
+    to_issuer = {"ports": [{"protocol": "TCP", "port": 8443}]}
+    assert to_issuer in find_object(objects, "NetworkPolicy", "omma-coordinator")["spec"]["egress"]
+    assert to_issuer not in find_object(objects, "NetworkPolicy", "omma-shard")["spec"]["egress"]
 
 
 def test_log_filter_is_only_set_on_request():

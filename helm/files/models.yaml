@@ -4,3 +4,4 @@ siglip2: {int8: 740, float: 2027, megabytes: 1535}
 siglip2-160: {int8: 740, float: 2027, megabytes: 1535}
 clip-b32: {int8: 390, float: 1362, megabytes: 607}
 dinov2-small: {int8: 112, float: 301, megabytes: 88}
+owlvit: {int8: 378, float: 1367, megabytes: 615}

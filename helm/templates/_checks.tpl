@@ -75,9 +75,15 @@
 {{- if and .Values.auth.enabled (not $tls.enabled) -}}
 {{- fail "auth.enabled without tls.enabled would send API keys in plain text. Turn TLS on, or both off." -}}
 {{- end -}}
-{{- $jwt := values .Values.auth.jwt | compact -}}
-{{- if and $jwt (or (lt (len $jwt) 3) (not .Values.auth.enabled)) -}}
-{{- fail "auth.jwt needs issuer, audience and jwksConfigMap, and auth.enabled." -}}
+{{- $jwt := .Values.auth.jwt -}}
+{{- if and (values $jwt | compact) (not (and $jwt.issuer $jwt.audience .Values.auth.enabled)) -}}
+{{- fail "auth.jwt needs issuer and audience, and auth.enabled." -}}
+{{- end -}}
+{{- if and $jwt.issuer (not $jwt.jwksConfigMap) (not (hasPrefix "https://" $jwt.issuer)) -}}
+{{- fail "auth.jwt.issuer must be an https:// URL for OIDC discovery. Correct it, or set auth.jwt.jwksConfigMap." -}}
+{{- end -}}
+{{- if and $jwt.caConfigMap $jwt.jwksConfigMap -}}
+{{- fail "auth.jwt.caConfigMap is for OIDC discovery, which auth.jwt.jwksConfigMap turns off. Remove one of them." -}}
 {{- end -}}
 {{- if and $tls.enabled (ne $tls.source "generated") -}}
 {{- range $name := include "omma.certificateComponents" . | splitList " " -}}
@@ -89,6 +95,9 @@
 {{- end -}}
 {{- if and .Values.auth.enabled .Values.auth.existingSecret -}}
 {{- include "omma.checkSecret" (dict "root" . "secret" .Values.auth.existingSecret "keys" (list "keys" "admin")) -}}
+{{- if .Values.backup.schedule -}}
+{{- include "omma.checkSecret" (dict "root" . "secret" .Values.auth.existingSecret "keys" (list "backup")) -}}
+{{- end -}}
 {{- end -}}
 {{- if and $tls.enabled (eq $tls.source "certManager") $tls.certManager.issuer -}}
 {{- include "omma.checkIssuer" . -}}

@@ -11,6 +11,7 @@
 {{- end -}}
 
 {{- define "omma.coordinator" -}}{{ include "omma.fullname" . }}-coordinator{{- end -}}
+{{- define "omma.headless" -}}{{ include "omma.fullname" . }}-headless{{- end -}}
 {{- define "omma.shard" -}}{{ include "omma.fullname" . }}-shard{{- end -}}
 {{- define "omma.encoder" -}}{{ include "omma.fullname" . }}-encoder{{- end -}}
 {{- define "omma.backup" -}}{{ include "omma.fullname" . }}-backup{{- end -}}

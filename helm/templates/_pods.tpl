@@ -56,19 +56,16 @@ capabilities:
 {{/* Spreads the pods of a server: (dict "root" . "component" "shard" "values" .Values.shard). */}}
 {{- define "omma.scheduling" -}}
 {{- $selector := include "omma.selector" . -}}
+{{- /* The chart's rule is added to the user's affinity, so that a node affinity cannot turn it off by accident. */ -}}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (fromYaml $selector)) -}}
+{{- $mode := ternary (.values.antiAffinity | default "required") "preferred" (eq .component "shard") -}}
+{{- if eq $mode "preferred" -}}{{- $term = dict "weight" 100 "podAffinityTerm" $term -}}{{- end -}}
+{{- $key := printf "%sDuringSchedulingIgnoredDuringExecution" $mode -}}
+{{- $affinity := deepCopy (.values.affinity | default dict) -}}
+{{- $rules := $affinity.podAntiAffinity | default dict -}}
+{{- $_ := set $rules $key (append (get $rules $key | default list) $term) -}}
 affinity:
-{{- if .values.affinity }}
-  {{- toYaml .values.affinity | nindent 2 }}
-{{- else }}
-  podAntiAffinity:
-    preferredDuringSchedulingIgnoredDuringExecution:
-      - weight: 100
-        podAffinityTerm:
-          topologyKey: kubernetes.io/hostname
-          labelSelector:
-            matchLabels:
-              {{- $selector | nindent 14 }}
-{{- end }}
+  {{- set $affinity "podAntiAffinity" $rules | toYaml | nindent 2 }}
 {{- if .root.Values.zoneSpread.enabled }}
 topologySpreadConstraints:
   - maxSkew: 1

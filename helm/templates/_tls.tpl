@@ -6,9 +6,11 @@
 {{- end -}}
 
 {{- define "omma.publicNames" -}}
-{{- $name := include "omma.fullname" . -}}
-{{- $namespace := .Release.Namespace -}}
-{{- $names := list $name (printf "%s.%s" $name $namespace) (include "omma.serviceName" .) (printf "%s.cluster.local" (include "omma.serviceName" .)) -}}
+{{- $names := list -}}
+{{- range list (include "omma.fullname" .) (include "omma.headless" .) -}}
+{{- $qualified := printf "%s.%s" . $.Release.Namespace -}}
+{{- $names = concat $names (list . $qualified (printf "%s.svc" $qualified) (printf "%s.svc.cluster.local" $qualified)) -}}
+{{- end -}}
 {{- if include "omma.usesChartCa" . -}}{{- $names = append $names "localhost" -}}{{- end -}}
 {{- toYaml (concat $names .Values.tls.extraNames | uniq) -}}
 {{- end -}}

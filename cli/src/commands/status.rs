@@ -1,18 +1,20 @@
-//! `omma status`: shows nodes, models and shard groups.
+//! `omma status`: shows the cluster's health, zones, nodes, models and shard groups.
 //!
 //! A shard group is a Raft group that owns some of the slots into which image IDs are hashed. Shard nodes host its
 //! replicas. Encoder nodes store nothing, and only compute embeddings.
 //!
-//! A vector space identifies a model together with its preprocessing. Embeddings are only comparable within one vector
-//! space. The epoch is the version of the cluster's topology, and a move transfers a replica to another node, or slots
-//! to another group.
+//! The epoch is the version of the cluster's topology, and a move transfers a replica to another node, or slots to
+//! another group.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use indicatif::DecimalBytes;
 use omma_client::Omma;
-use omma_client::proto::{GetClusterStatusResponse, GroupStatus, ModelStatus, NodeState, NodeStatus, SyncState};
+use omma_client::proto::{
+    ClusterHealth, GetClusterStatusResponse, GroupStatus, HealthState, ModelStatus, NodeState, NodeStatus, ReplicaRole,
+    SyncState,
+};
 use omma_common::models::name_in_cluster;
 
 use super::Context;
@@ -30,20 +32,28 @@ const COLLECTIONS_TIMEOUT: Duration = Duration::from_secs(1);
 const DIGEST_PREFIX_BYTES: usize = 6;
 /// The ID of the Raft group that stores the cluster's metadata.
 const METADATA_GROUP_ID: u32 = 0;
-/// The `leader_node_id` of a group without a leader.
-const NO_LEADER: u64 = 0;
 
 pub(crate) async fn run(context: &Context) -> Result<(), CliError> {
     let omma = context.connect().await?;
     let status = omma.status().await?;
+    let state = status.health.as_ref().map(ClusterHealth::state).unwrap_or_default();
     let collections = if context.output.json {
         String::new()
     } else {
         collection_table(&omma.with_timeout(COLLECTIONS_TIMEOUT)).await
     };
-    context
+    let printed = context
         .output
-        .print_result(|| serde_json::json!(status), || render_text(&status) + &collections)
+        .print_result(|| serde_json::json!(status), || render_text(&status) + &collections);
+
+    // The health comes first, because a closed pipe would otherwise turn the exit code into 0.
+    match state {
+        HealthState::Healthy => printed,
+        HealthState::Degraded => Err(CliError::Degraded),
+        HealthState::Unavailable | HealthState::Unspecified => {
+            Err(CliError::Unavailable("the cluster is unavailable".into()))
+        }
+    }
 }
 
 /// Renders the first few collections with their fields. Anything that cannot be fetched in time is omitted.
@@ -67,12 +77,12 @@ async fn collection_table(omma: &Omma) -> String {
 
 fn render_text(status: &GetClusterStatusResponse) -> String {
     format!(
-        "Cluster {}, epoch {}, coordinator {}\n{}{}{}\n{}\n{}{}",
+        "{}\nCluster {}, epoch {}, coordinator {}\n{}{}\n{}\n{}{}",
+        status.health.as_ref().map(health_summary).unwrap_or_default(),
         status.cluster_id,
         status.epoch,
         status.version,
-        wrong_model_warnings(status),
-        text_encoder_warning(&status.nodes),
+        zone_summary(&status.nodes),
         if status.moves_paused {
             "Moves are paused. Run `omma cluster resume` to continue.\n"
         } else {
@@ -84,33 +94,39 @@ fn render_text(status: &GetClusterStatusResponse) -> String {
     )
 }
 
-/// Returns a warning line for each node whose default model differs from the cluster's.
-fn wrong_model_warnings(status: &GetClusterStatusResponse) -> String {
-    let line = |node: &NodeStatus| {
-        let node_space = node.encoder.as_ref()?.vector_space.as_ref()?;
-        let advice = "start it with the cluster's --model";
-        (node_space != status.vector_space.as_ref()?).then(|| {
-            format!(
-                "WRONG MODEL: {} has the vector space {}; {advice}\n",
-                node.address, node_space.id
-            )
-        })
-    };
-    status.nodes.iter().filter_map(line).collect()
+fn health_summary(health: &ClusterHealth) -> String {
+    let mut text = format!("Health: {}\n", describe_health(health.state()));
+    text.extend(health.problems.iter().map(|problem| format!("  {problem}\n")));
+    text.extend(health.warnings.iter().map(|warning| format!("  Warning: {warning}\n")));
+    text
 }
 
-/// Returns a warning if the nodes' text encoders differ, because the results of a text query then depend
-/// on which node embeds the text.
-fn text_encoder_warning(nodes: &[NodeStatus]) -> String {
-    let encoders = nodes.iter().filter_map(|node| node.encoder.as_ref());
-    let names: BTreeSet<&str> = encoders
-        .map(|encoder| encoder.text_encoder.as_str())
-        .filter(|name| !name.is_empty())
-        .collect();
-    match names.into_iter().collect::<Vec<_>>().as_slice() {
-        [] | [_] => String::new(),
-        names => format!("The text encoders of the nodes differ: {}\n", names.join(", ")),
+fn describe_health(state: HealthState) -> &'static str {
+    match state {
+        HealthState::Healthy => "healthy",
+        HealthState::Degraded => "DEGRADED",
+        HealthState::Unavailable => "UNAVAILABLE",
+        HealthState::Unspecified => "UNKNOWN",
     }
+}
+
+/// Returns a line with the number of reachable nodes in each zone, or nothing if no node has a zone.
+fn zone_summary(nodes: &[NodeStatus]) -> String {
+    if nodes.iter().all(|node| node.zone.is_empty()) {
+        return String::new();
+    }
+
+    let mut nodes_by_zone: BTreeMap<&str, Vec<&NodeStatus>> = BTreeMap::new();
+    for node in nodes.iter().filter(|node| node.state() != NodeState::Replaced) {
+        let zone = if node.zone.is_empty() { "no zone" } else { &node.zone };
+        nodes_by_zone.entry(zone).or_default().push(node);
+    }
+    let mut zones = Vec::new();
+    for (zone, nodes) in nodes_by_zone {
+        let up_count = nodes.iter().filter(|node| node.reachable).count();
+        zones.push(format!("{zone} ({up_count} of {} up)", nodes.len()));
+    }
+    format!("Zones: {}\n", zones.join(", "))
 }
 
 fn node_table(status: &GetClusterStatusResponse) -> String {
@@ -259,8 +275,10 @@ fn group_table(status: &GetClusterStatusResponse) -> String {
     let mut table = Table::new(&[
         Column::left("group"),
         Column::right("slots"),
+        Column::left("health"),
         Column::left("replicas"),
         Column::left("replica"),
+        Column::left("zone"),
         Column::left("role"),
         Column::right("applied"),
         Column::right("images"),
@@ -275,13 +293,20 @@ fn group_table(status: &GetClusterStatusResponse) -> String {
             group.group_id.to_string()
         };
         // These cells only appear in the group's first row: `mem::take` leaves empty strings for the following rows.
-        let mut group_cells = [name, group.slot_count.to_string(), describe_sync_state(group)];
+        let mut group_cells = [
+            name,
+            group.slot_count.to_string(),
+            describe_health(group.health()).into(),
+            describe_sync_state(group),
+        ];
         for replica in &group.replicas {
             let mut row = Vec::from(std::mem::take(&mut group_cells));
             row.push(node_address(status, replica.node_id));
+            let node = status.nodes.iter().find(|node| node.node_id == replica.node_id);
+            row.push(node.map(|node| node.zone.clone()).unwrap_or_default());
             if replica.reachable {
                 row.extend([
-                    json::enum_name(replica.role()),
+                    describe_role(group, replica.role()),
                     format_thousands(replica.applied_index),
                     format_thousands(replica.image_count),
                     format_thousands(replica.graph_count),
@@ -299,9 +324,17 @@ fn group_table(status: &GetClusterStatusResponse) -> String {
     table.without_empty_columns().render()
 }
 
+/// Formats a replica's role. A leader that has lost its quorum keeps its Raft role, but can commit nothing.
+fn describe_role(group: &GroupStatus, role: ReplicaRole) -> String {
+    match (role, group.health()) {
+        (ReplicaRole::Leader, HealthState::Unavailable) => "former leader".into(),
+        _ => json::enum_name(role),
+    }
+}
+
 fn describe_sync_state(group: &GroupStatus) -> String {
     match json::enum_name(group.sync_state()).as_str() {
-        _ if group.leader_node_id == NO_LEADER => "NO LEADER".into(),
+        _ if group.health() == HealthState::Unavailable => "NO LEADER".into(),
         "diverged" => "DIVERGED".into(),
         other => other.replace('_', " "),
     }
@@ -329,7 +362,7 @@ fn short_id(node_id: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use omma_client::proto::{EncoderStatus, ReplicaRole, ReplicaStatus, VectorSpace};
+    use omma_client::proto::ReplicaStatus;
 
     use super::*;
 
@@ -357,23 +390,19 @@ mod tests {
         };
         let leaderless = GroupStatus {
             group_id: 2,
+            health: HealthState::Unavailable.into(),
             replicas: vec![ReplicaStatus::default()],
             ..Default::default()
         };
 
-        let space = |id: &str| {
-            Some(VectorSpace {
-                id: id.into(),
-                dimension: 2,
-            })
-        };
         let status = GetClusterStatusResponse {
-            vector_space: space("ours"),
+            health: Some(ClusterHealth {
+                state: HealthState::Unavailable.into(),
+                problems: vec!["A problem.".into()],
+                warnings: vec!["A risk.".into()],
+            }),
             nodes: vec![NodeStatus {
-                encoder: Some(EncoderStatus {
-                    vector_space: space("other"),
-                    ..Default::default()
-                }),
+                zone: "west".into(),
                 models: vec![ModelStatus {
                     name: "big".into(),
                     error: "no memory".into(),
@@ -390,11 +419,15 @@ mod tests {
         };
         let text = render_text(&status);
 
+        assert!(
+            text.starts_with("Health: UNAVAILABLE\n  A problem.\n  Warning: A risk.\n"),
+            "{text}"
+        );
         for part in [
             "DIVERGED",
             "NO LEADER",
             "NOT LOADED: no memory",
-            "WRONG MODEL: a:1",
+            "Zones: west (1 of 1 up)",
             "unreachable",
             "a:1",
             "1,200",

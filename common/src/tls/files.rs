@@ -69,9 +69,12 @@ impl PublicTls {
             .with_safe_default_protocol_versions()
             .map_err(invalid_file(&self.cert))?
             .with_no_client_auth()
-            .with_single_cert(chain, key);
+            .with_single_cert(chain.clone(), key);
         let mut config = config.map_err(invalid_file(&self.cert))?;
         config.alpn_protocols = alpn();
+
+        #[cfg(feature = "server")]
+        super::expiry::record("public", &chain);
         Ok(config)
     }
 }
@@ -120,11 +123,16 @@ impl PeerTls {
             .with_custom_certificate_verifier(Arc::new(
                 ShardServerVerifier::new(roots).map_err(invalid_file(&self.ca))?,
             ))
-            .with_client_auth_cert(certificates, key)
+            .with_client_auth_cert(certificates.clone(), key)
             .map_err(invalid_file(&self.cert))?;
         client.alpn_protocols = alpn();
         client.resumption = Resumption::disabled();
 
+        #[cfg(feature = "server")]
+        {
+            super::expiry::record("peer_ca", &load_certificates(&self.ca)?);
+            super::expiry::record("peer", &certificates);
+        }
         Ok(PeerConfigs {
             server: Arc::new(server),
             client: Arc::new(client),

@@ -7,6 +7,8 @@
 #[cfg(feature = "server")]
 pub mod args;
 mod dial;
+#[cfg(feature = "server")]
+mod expiry;
 mod files;
 #[cfg(feature = "certs")]
 pub mod issue;

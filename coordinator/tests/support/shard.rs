@@ -376,6 +376,8 @@ impl ShardService for FakeNode {
                 ..Default::default()
             }),
             slot_move: None,
+            voter_node_ids: state.metadata.nodes.iter().map(|node| node.node_id).collect(),
+            is_active_leader: state.leaders[&group_id].0 == self.id,
         });
 
         let mut counts: BTreeMap<(u32, u64), u64> = BTreeMap::new();
@@ -402,7 +404,6 @@ impl ShardService for FakeNode {
             ..Default::default()
         };
         Ok(Response::new(node::GetNodeStatusResponse {
-            encoder_nodes: Vec::new(),
             node: Some(pb::NodeStatus {
                 node_id: self.id,
                 encoder: Some(encoder),
@@ -410,6 +411,7 @@ impl ShardService for FakeNode {
             }),
             replicas: replicas.collect(),
             collections: collections.collect(),
+            ..Default::default()
         }))
     }
 }

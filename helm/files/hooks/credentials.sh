@@ -108,17 +108,19 @@ if [ "$MAKE_TLS" = true ]; then
     set +f
 fi
 
-# `keys` holds the hashed keys for the coordinators. `admin` is the key for the chart's pods and the first user, and
-# `reader` is a read-only key.
+# `keys` holds the hashed keys for the coordinators. `admin` is the key for the chart's hooks and the first user,
+# `reader` is a read-only key, and `backup` is the key for scheduled backups.
 if [ "$MAKE_KEYS" = true ]; then
     if fetch_secret "$NAME-api-keys"; then
         echo "secret $NAME-api-keys exists"
     else
         omma --json keys new admin --roles read,write,admin --collections '*' > admin.json
         omma --json keys new reader --roles read --collections '*' > reader.json
-        jq -r .line admin.json reader.json > "keys"
+        omma --json keys new backup --roles backup --collections '*' > backup.json
+        jq -r .line admin.json reader.json backup.json > "keys"
         jq -j .key admin.json > "admin"
         jq -j .key reader.json > "reader"
-        create_secret "$NAME-api-keys" Opaque keys=keys admin=admin reader=reader
+        jq -j .key backup.json > "backup"
+        create_secret "$NAME-api-keys" Opaque keys=keys admin=admin reader=reader backup=backup
     fi
 fi

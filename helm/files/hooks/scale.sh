@@ -19,7 +19,8 @@ if [ "$ACTION" = undrain ]; then
     esac
     [ "$FROM" -lt "$BELOW" ] || { echo "undrain: hooks have drained none of these pods"; exit 0; }
 fi
-omma --json status > "$work/status"
+# Exit code 4 means that the cluster is degraded. It can still move replicas, for example off a node that is down.
+omma --json status > "$work/status" || [ $? = 4 ]
 jq -r --arg pods "$PODS" --argjson from "$FROM" --argjson below "$BELOW" --arg action "$ACTION" '
     [.nodes[] | select(.state != "replaced")
         | .ordinal = (.address | capture("^" + $pods + "-(?<n>[0-9]+)[.]").n | tonumber)]

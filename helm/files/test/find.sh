@@ -2,7 +2,7 @@
 # Stores the images of /images in a temporary collection, and checks that a search with one of them finds it.
 set -eu
 collection=helm-test-$(date +%s)
-trap 'omma collection delete -c "$collection" --yes > /dev/null' EXIT
+trap 'omma collection delete -c "$collection" --purge --yes > /dev/null' EXIT
 
 omma index /images --collection "$collection"
 found=$(omma --json search /images/rings.png --collection "$collection" -k 1 | jq -r '.hits[0].id')

@@ -23,20 +23,25 @@ securityContext:
 {{- end }}
 {{- end -}}
 
-{{/* Environment, mounts and volumes with access to the API. */}}
-{{- define "omma.cliEnv" -}}
+{{/* Environment with one of the keys in the Secret of API keys: (dict "root" . "key" NAME). */}}
+{{- define "omma.cliEnvWithKey" -}}
 - name: OMMA_ENDPOINT
-  value: {{ include "omma.endpoint" . }}
-{{- if .Values.tls.enabled }}
+  value: {{ include "omma.endpoint" .root }}
+{{- if .root.Values.tls.enabled }}
 - name: OMMA_CA
   value: /etc/omma/tls-public/ca.crt
 {{- end }}
-{{- if .Values.auth.enabled }}
+{{- if .root.Values.auth.enabled }}
 - name: OMMA_API_KEY
   valueFrom:
-    secretKeyRef: {name: {{ include "omma.keysSecret" . }}, key: admin}
+    secretKeyRef: {name: {{ include "omma.keysSecret" .root }}, key: {{ .key }}}
 {{- end }}
-{{ include "omma.cliBaseEnv" . }}
+{{ include "omma.cliBaseEnv" .root }}
+{{- end -}}
+
+{{/* Environment, mounts and volumes with admin access to the API. */}}
+{{- define "omma.cliEnv" -}}
+{{- include "omma.cliEnvWithKey" (dict "root" . "key" "admin") -}}
 {{- end -}}
 
 {{- define "omma.cliMounts" -}}

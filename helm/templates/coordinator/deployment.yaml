@@ -45,6 +45,8 @@ spec:
             # One name for all shard nodes, so that scaling does not restart coordinators.
             - name: OMMA_SHARD_NODES
               value: {{ include "omma.shard" . }}.{{ .Release.Namespace }}.svc:7701
+            - name: OMMA_DELETED_COLLECTION_RETENTION
+              value: {{ $values.deletedCollectionRetention | quote }}
             {{- if .Values.tls.enabled }}
             - name: OMMA_TLS_CERT
               value: /etc/omma/tls-public/tls.crt
@@ -60,6 +62,16 @@ spec:
               value: {{ $jwt.issuer | quote }}
             - name: OMMA_JWT_AUDIENCE
               value: {{ $jwt.audience | quote }}
+            {{- end }}
+            {{- with $jwt.claimMapping }}
+            - name: OMMA_JWT_CLAIM_MAPPING
+              value: {{ toJson . | quote }}
+            {{- end }}
+            {{- if $jwt.caConfigMap }}
+            - name: OMMA_JWT_ISSUER_CA
+              value: /etc/omma/issuer-ca/ca.crt
+            {{- end }}
+            {{- if $jwt.jwksConfigMap }}
             - name: OMMA_JWT_JWKS
               value: /etc/omma/jwks/jwks.json
             {{- end }}
@@ -99,7 +111,10 @@ spec:
             {{- if .Values.auth.enabled }}
             - {name: api-keys, mountPath: /etc/omma/api-keys, readOnly: true}
             {{- end }}
-            {{- if $jwt.issuer }}
+            {{- if $jwt.caConfigMap }}
+            - {name: issuer-ca, mountPath: /etc/omma/issuer-ca, readOnly: true}
+            {{- end }}
+            {{- if $jwt.jwksConfigMap }}
             - {name: jwks, mountPath: /etc/omma/jwks, readOnly: true}
             {{- end }}
             - {name: tmp, mountPath: /tmp}
@@ -128,7 +143,11 @@ spec:
             secretName: {{ include "omma.keysSecret" . }}
             items: [{key: keys, path: keys}]
         {{- end }}
-        {{- if $jwt.issuer }}
+        {{- if $jwt.caConfigMap }}
+        - name: issuer-ca
+          configMap: {name: {{ $jwt.caConfigMap }}}
+        {{- end }}
+        {{- if $jwt.jwksConfigMap }}
         - name: jwks
           configMap: {name: {{ $jwt.jwksConfigMap }}}
         {{- end }}

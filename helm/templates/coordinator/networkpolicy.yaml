@@ -29,4 +29,7 @@ spec:
     {{- include "omma.metricsIngress" (dict "root" . "port" 7710) | nindent 4 }}
   egress:
     {{- include "omma.egress" . | nindent 4 }}
+    {{- if and .Values.auth.jwt.issuer (not .Values.auth.jwt.jwksConfigMap) }}
+    {{- include "omma.egressToUrl" .Values.auth.jwt.issuer | nindent 4 }}
+    {{- end }}
 {{- end }}

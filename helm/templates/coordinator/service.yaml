@@ -24,3 +24,21 @@ spec:
       targetPort: http
       appProtocol: {{ include "omma.scheme" . }}
     {{- end }}
+---
+# Resolves to the address of every ready coordinator, for gRPC clients that balance their requests themselves.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "omma.headless" . }}
+  labels:
+    {{- include "omma.labels" $context | nindent 4 }}
+spec:
+  clusterIP: None
+  selector:
+    {{- include "omma.selector" $context | nindent 4 }}
+  ports:
+    # Clients connect directly to the pods, so coordinator.service.port does not apply.
+    - name: grpc
+      port: 7700
+      targetPort: grpc
+      appProtocol: {{ ternary "https" "kubernetes.io/h2c" .Values.tls.enabled }}

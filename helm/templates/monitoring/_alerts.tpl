@@ -11,9 +11,7 @@
         summary: "Only {{ "{{ $value }}" }} of {{ .Values.shard.replicas }} shard nodes of {{ include "omma.fullname" . }} have metrics"
         description: >-
           The others are not scheduled, are not running, have not joined the cluster, or cannot be reached by Prometheus.
-        runbook: >-
-          Run kubectl --namespace {{ .Release.Namespace }} get pods, and describe the pods that are not ready: they may
-          lack resources, disks or images. If a pod is running, its log shows what it is waiting for.
+        runbook_url: docs/operations/runbooks.md#ommashardnodesmissing
     - alert: OmmaCoordinatorsMissing
       expr: (count(omma_cluster_map_known{{ $selector }}) or vector(0)) < {{ include "omma.minCoordinators" . }}
       for: 10m
@@ -21,8 +19,7 @@
       annotations:
         summary: "Only {{ "{{ $value }}" }} of {{ include "omma.minCoordinators" . }} coordinators of {{ include "omma.fullname" . }} have metrics"
         description: The others are not scheduled, are not running, or cannot be reached by Prometheus.
-        runbook: >-
-          Run kubectl --namespace {{ .Release.Namespace }} get pods, and describe the pods that are not ready.
+        runbook_url: docs/operations/runbooks.md#ommacoordinatorsmissing
     - alert: OmmaContainerRestarted
       expr: changes(omma_process_start_time_seconds{{ $selector }}[15m]) > 0
       labels: {severity: warning}
@@ -31,9 +28,7 @@
         description: >-
           The process exited or was killed in the last 15 minutes. Upgrades and evictions do not trigger this alert,
           because they create new pods.
-        runbook: >-
-          Run kubectl --namespace {{ .Release.Namespace }} describe pod to see the reason. For OOMKilled, add memory.
-          For exit code 1, read the log with --previous. A failed liveness probe means that the process hung.
+        runbook_url: docs/operations/runbooks.md#ommacontainerrestarted
 {{- end -}}
 
 {{/*
@@ -52,7 +47,5 @@ If the CronJob has never succeeded, its creation time is used. The alert also fi
       annotations:
         summary: No backup of {{ include "omma.fullname" . }} has finished for {{ .Values.backup.maxAgeHours }} hours
         description: Its jobs fail or do not start, or Prometheus has no metrics of the CronJob from kube-state-metrics.
-        runbook: >-
-          Run kubectl --namespace {{ .Release.Namespace }} describe cronjob {{ include "omma.backup" . }}, and read the log of
-          its last job. Older backups are kept until a new one has finished.
+        runbook_url: docs/operations/runbooks.md#ommabackuptooold
 {{- end -}}

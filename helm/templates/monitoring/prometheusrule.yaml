@@ -13,14 +13,22 @@ metadata:
     {{- with .labels }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
+{{- $groups := (fromYaml $alerts).groups }}
+{{- if $.Values.monitoring.serviceMonitor.enabled }}
+{{- $groups = concat $groups (include "omma.releaseAlerts" $ | fromYamlArray) }}
+{{- end }}
+{{- if $.Values.backup.schedule }}
+{{- $groups = concat $groups (include "omma.backupAlerts" $ | fromYamlArray) }}
+{{- end }}
+{{- with $base := trimSuffix "/" .runbookBaseUrl }}
+{{- range $groups }}
+{{- range .rules }}
+{{- $_ := set .annotations "runbook_url" (printf "%s/%s" $base .annotations.runbook_url) }}
+{{- end }}
+{{- end }}
+{{- end }}
 spec:
   groups:
-    {{- toYaml (fromYaml $alerts).groups | nindent 4 }}
-    {{- if $.Values.monitoring.serviceMonitor.enabled }}
-    {{- include "omma.releaseAlerts" $ | nindent 4 }}
-    {{- end }}
-    {{- if $.Values.backup.schedule }}
-    {{- include "omma.backupAlerts" $ | nindent 4 }}
-    {{- end }}
+    {{- toYaml $groups | nindent 4 }}
 {{- end }}
 {{- end }}

@@ -17,8 +17,11 @@ use tokio::time::Instant;
 
 const DIMENSION: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Metrics that are missing until their first event.
-const LAZY_METRICS: &[&str] = &["omma_checkpoint_age_seconds"];
+/// Metrics that are missing until their first event, or without TLS.
+const LAZY_METRICS: &[&str] = &[
+    "omma_certificate_expiry_timestamp_seconds",
+    "omma_checkpoint_age_seconds",
+];
 
 /// Waits until `check` succeeds.
 pub(crate) async fn until<T>(description: &str, check: impl AsyncFn() -> Result<T>) -> Result<T> {
@@ -181,7 +184,9 @@ fn check_logs(cluster: &Cluster, searches: usize) -> Result<()> {
 
     for line in log.lines().filter(|line| line.starts_with('{')) {
         let line: serde_json::Value = serde_json::from_str(line)?;
-        if let Some(rpc) = line["fields"]["rpc"].as_str() {
+        if let Some(rpc) = line["fields"]["rpc"].as_str()
+            && line["target"] != "slow_query"
+        {
             *lines_per_rpc.entry(rpc.to_owned()).or_default() += 1;
         }
     }

@@ -1,5 +1,6 @@
 //! The health probes and metrics that this node serves on its admin port.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -78,6 +79,7 @@ impl HealthSource for Node {
         let replicas = self.replicas.raft_replicas();
         for replica in &replicas {
             scrape_raft(out, replica, self.cluster.node_id);
+            scrape_voter_zones(out, replica, &self.cluster.metadata.current());
         }
         for LocalReplica { raft, state, .. } in self.replicas.shard_replicas() {
             scrape_images(out, &raft.group().to_string(), &state);
@@ -247,6 +249,30 @@ fn scrape_raft(out: &mut Scrape, replica: &Replica, node_id: NodeId) {
             help,
             &labels,
             state.last_log_index.saturating_sub(match_index) as f64,
+        );
+    }
+}
+
+fn scrape_voter_zones(out: &mut Scrape, replica: &Replica, metadata: &Metadata) {
+    let state = replica.status();
+    let mut voter_counts: BTreeMap<&str, u32> = BTreeMap::new();
+    for node in metadata
+        .nodes
+        .iter()
+        .filter(|node| state.voters.contains(&node.node_id))
+    {
+        *voter_counts.entry(&node.zone).or_default() += 1;
+    }
+
+    let group = state.group.to_string();
+    for (zone, count) in voter_counts {
+        // The label is not named `zone`, because many Prometheus setups add that label to every target.
+        let labels = [("group", group.as_str()), ("voter_zone", zone)];
+        out.gauge(
+            "omma_raft_zone_voters",
+            "Voters of the group in one zone.",
+            &labels,
+            count.into(),
         );
     }
 }

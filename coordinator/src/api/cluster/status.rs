@@ -12,6 +12,7 @@ use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_proto::internal::v1::{GetNodeStatusRequest, GetNodeStatusResponse, Node};
 use omma_proto::v1::{Collection, EncoderNodeStatus, GroupStatus, NodeStatus, ReplicaStatus, SyncState};
 
+use super::health::GroupHealth;
 use crate::cluster_map::map::slot_count;
 use crate::cluster_map::{ClusterCache, ClusterMap};
 
@@ -37,7 +38,9 @@ pub(crate) async fn fetch_node_statuses(
             .send(deadline, GetNodeStatusRequest { collection_uid })
             .await
             .ok()?;
-        Some((id, response))
+        // A node that has lost its data returns at the same address under a new ID. The old node is still gone.
+        let is_same_node = response.node.as_ref().is_none_or(|node| node.node_id == id);
+        is_same_node.then_some((id, response))
     });
     join_all(pending).await.into_iter().flatten().collect()
 }
@@ -106,6 +109,7 @@ fn group_status(map: &ClusterMap, responses: &NodeStatuses, group_id: GroupId) -
         term,
         slot_count: map.groups.get(&group_id).map_or(0, |group| slot_count(&group.slots)),
         sync_state: sync_state(&replicas) as i32,
+        health: GroupHealth::new(map, responses, group_id).state().into(),
         replicas,
     }
 }
@@ -292,7 +296,7 @@ mod tests {
                 term,
                 leader_node_id,
                 status,
-                slot_move: None,
+                ..Default::default()
             }],
             collections: vec![node::ReplicaCollectionStats {
                 group_id: 1,
@@ -304,7 +308,7 @@ mod tests {
                 memory_bytes: 400 * images,
                 recalls: Default::default(),
             }],
-            encoder_nodes: Vec::new(),
+            ..Default::default()
         }
     }
 

@@ -8,6 +8,7 @@ pub(super) mod model_files;
 pub(super) mod propose;
 pub(super) mod rejections;
 pub(super) mod request_id;
+mod slow_query;
 pub(super) mod table;
 pub(crate) mod transport_errors;
 pub(super) mod unary;

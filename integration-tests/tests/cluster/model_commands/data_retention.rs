@@ -102,7 +102,7 @@ async fn a_model_lost_on_all_nodes_can_be_uploaded_again() -> Result<()> {
     std::fs::remove_dir_all(home.folder.join("data/models"))?;
     home.server.start()?;
     wait_for_log(&home.server, "a model is not loaded").await?;
-    home.expect_success("status", "upload it again with `omma model add`")?;
+    home.expect_failure("status", "upload it again with `omma model add`")?;
     home.expect_success("model add tiny/dinov2", "dinov2")?;
     let started_at = tokio::time::Instant::now();
     while !home.run("search pictures/1.jpg")?.0 {

@@ -1,16 +1,15 @@
 //! Checks and measures the messages of an ingest stream, and classifies the errors of their images.
 
 use bytes::Bytes;
-use omma_common::error::{ApiError, Reason, reason_of};
+use omma_common::error::{ApiError, Reason};
 use omma_common::ingest_batch::embedding_bytes;
 use omma_common::limits::MAX_UPSERT_IMAGES;
 use omma_proto::v1::new_image::Data;
 use omma_proto::{RpcStatus, v1 as pb};
 use prost::Message;
-use tonic::Status;
 
-use crate::access::may_have_taken_effect;
 use crate::cluster_map::cache::unknown_collection;
+use crate::error::item_error_reason;
 use crate::validate;
 
 /// Checks the number of images. The limit is not configurable, because client libraries fill their batches up to it.
@@ -20,20 +19,7 @@ pub(super) fn check_image_count(message: &pb::IngestImagesRequest) -> Result<(),
 
 /// Returns the error that ends the stream if an image was rejected because its collection does not exist.
 pub(super) fn missing_collection_error(error: &RpcStatus, collection: &str) -> Option<ApiError> {
-    (reason(error) == Some(Reason::CollectionNotFound)).then(|| unknown_collection(collection))
-}
-
-/// Returns the reason of `error` if the image may have been stored despite it.
-pub(super) fn unknown_outcome_reason(error: &RpcStatus) -> Option<Reason> {
-    reason(error).filter(|reason| may_have_taken_effect(*reason))
-}
-
-fn reason(error: &RpcStatus) -> Option<Reason> {
-    reason_of(&Status::with_details(
-        error.code.into(),
-        &error.message,
-        error.encode_to_vec().into(),
-    ))
+    (item_error_reason(error) == Some(Reason::CollectionNotFound)).then(|| unknown_collection(collection))
 }
 
 /// Copies the image files out of the stream's read buffer. Otherwise, even a small file would keep the whole buffer
@@ -109,10 +95,8 @@ mod tests {
         let error = |error: ApiError| error.to_rpc_status();
         let invalid_id = error(ApiError::invalid_field("image.id", "is odd"));
         assert_eq!(invalid_id.code, tonic::Code::InvalidArgument as i32);
-        assert!(missing_collection_error(&invalid_id, "c").is_none() && unknown_outcome_reason(&invalid_id).is_none());
+        assert!(missing_collection_error(&invalid_id, "c").is_none());
         let not_found = missing_collection_error(&error(unknown_collection("c")), "c").unwrap();
         assert_eq!(not_found.reason, Reason::CollectionNotFound);
-        let unknown_outcome = error(ApiError::new(Reason::OutcomeUnknown, "its leader is gone"));
-        assert_eq!(unknown_outcome_reason(&unknown_outcome), Some(Reason::OutcomeUnknown));
     }
 }

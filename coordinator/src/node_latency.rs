@@ -1,0 +1,43 @@
+//! Tracks how long one query has waited for shard nodes, for the slow-query log.
+//!
+//! The tracker is a task-local, so that it covers retries and hedged requests without being passed to each of them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+tokio::task_local! {
+    /// The tracker of the query that the current task serves.
+    pub(crate) static NODE_LATENCY: Arc<Mutex<NodeLatency>>;
+}
+
+/// The requests that one query has sent to shard nodes.
+#[derive(Debug, Default)]
+pub(crate) struct NodeLatency {
+    pub(crate) request_count: u64,
+    pub(crate) slowest: Option<TimedRequest>,
+}
+
+/// A request to a shard node that has completed or was abandoned.
+#[derive(Debug)]
+pub(crate) struct TimedRequest {
+    pub(crate) address: String,
+    pub(crate) rpc: &'static str,
+    pub(crate) latency: Duration,
+}
+
+/// Adds a request to the current query's tracker. Does nothing outside a query.
+pub(crate) fn record(address: &str, rpc: &'static str, latency: Duration) {
+    let _ = NODE_LATENCY.try_with(|tracker| {
+        let mut tracker = tracker.lock();
+        tracker.request_count += 1;
+        if tracker.slowest.as_ref().is_none_or(|slowest| latency > slowest.latency) {
+            tracker.slowest = Some(TimedRequest {
+                address: address.to_owned(),
+                rpc,
+                latency,
+            });
+        }
+    });
+}
