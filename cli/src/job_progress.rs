@@ -283,6 +283,11 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
         _ if field.is_ocr_text() => {
             format!("The recognized text is now searchable, and available to filters as {field_name}.")
         }
+        _ if field.is_objects() => {
+            format!(
+                "You can now filter by {field_name} (the labels in an image) and {field_name}.LABEL (their counts)."
+            )
+        }
         _ if field.is_scalar() => format!("You can now filter and sort by {field_name}."),
         _ if !field.attributes.is_empty() => format!("You can now filter and sort by {}.", field.attributes.join(", ")),
         _ if field.is_regions() => "Image queries now also find and locate objects inside images.".to_owned(),

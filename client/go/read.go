@@ -19,6 +19,8 @@ type Image struct {
 	Fields Attributes
 	// Lines has the text that OCR found in the image, in reading order.
 	Lines []*ommav1.TextLine
+	// Objects has the objects that the collection's detector has found, the most confident first.
+	Objects []*DetectedObject
 	// ContentDigest is the BLAKE3-256 digest of the image file, or empty if the image was stored as an embedding.
 	ContentDigest []byte
 	// ETag changes whenever the content or the attributes change.
@@ -57,6 +59,7 @@ func decodeImage(image *ommav1.Image) Image {
 		FileAttributes:  DecodeAttributes(image.GetFileAttributes()),
 		Fields:          DecodeAttributes(image.GetFields()),
 		Lines:           image.GetLines(),
+		Objects:         image.GetObjects(),
 		ContentDigest:   image.GetContentDigest(),
 		ETag:            image.GetEtag(),
 		ExternalVersion: image.ExternalVersion,

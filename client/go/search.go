@@ -24,6 +24,8 @@ type Page struct {
 	Fields []string
 	// ParsedQuery is nil unless the query text has a negation, or a date that [Query.ParseDates] turned into a filter.
 	ParsedQuery *ommav1.ParsedQuery
+	// Objects has the objects in the query image, with their own hits. It requires [Query.Objects], and the first page.
+	Objects []ObjectHits
 	// UnknownWords are outside the model's vocabulary, and match no hit as keywords.
 	UnknownWords []string
 	// Failures lists the shard groups whose hits are missing. It is always empty without [Query.AllowPartial].
@@ -80,6 +82,7 @@ func decodePage(responses []*ommav1.SearchResponse) Page {
 		Total:        decodeTotal(first.Total),
 		Facets:       mapSlice(first.Facets, decodeFacet),
 		Fields:       first.Fields,
+		Objects:      mapSlice(first.Objects, decodeObjectHits),
 		ParsedQuery:  first.ParsedQuery,
 		UnknownWords: first.UnknownWords,
 		Warnings:     decodeWarnings(first),

@@ -3,7 +3,9 @@
 
 use bytes::Bytes;
 use omma_proto::v1::query::Target;
-use omma_proto::v1::{BoundingBox, Embedding, Filter, GroupBy, Query, WeightedField, WeightedTarget, weighted_target};
+use omma_proto::v1::{
+    BoundingBox, Embedding, Filter, GroupBy, ObjectQuery, Query, WeightedField, WeightedTarget, weighted_target,
+};
 
 /// The value of `Query::min_relevance` that keeps only good matches. Relevance is a calibrated score, so the same
 /// threshold works for different models.
@@ -76,6 +78,19 @@ pub fn targets(targets: impl IntoIterator<Item = (weighted_target::Target, f32)>
 pub fn with_box(query: Query, region: BoundingBox) -> Query {
     Query {
         r#box: Some(region),
+        ..query
+    }
+}
+
+/// Also searches for each object in the query image. The results are in `SearchResponse::objects`. Without `labels`,
+/// the labels of the collection's detector apply.
+pub fn with_objects(query: Query, labels: &[&str]) -> Query {
+    let objects = ObjectQuery {
+        labels: labels.iter().map(|label| (*label).to_owned()).collect(),
+        ..ObjectQuery::default()
+    };
+    Query {
+        objects: Some(Box::new(objects)),
         ..query
     }
 }

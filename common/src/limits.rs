@@ -52,6 +52,12 @@ pub const MAX_SUBSCRIPTION_BYTES: usize = 6 << 20;
 pub const MAX_BOXES: usize = 16;
 /// The maximum number of regions or crops that are embedded per image and field.
 pub const MAX_REGIONS: usize = 24;
+/// The maximum number of labels that a detector looks for at once.
+pub const MAX_OBJECT_LABELS: usize = 100;
+/// The maximum number of objects that are detected in one image.
+pub const MAX_OBJECTS: usize = 100;
+/// The maximum number of objects in a query image that are searched for.
+pub const MAX_QUERY_OBJECTS: usize = 16;
 /// The maximum number of models in a cluster.
 pub const MAX_MODELS: usize = 32;
 /// The maximum number of subscriptions in a cluster.

@@ -51,8 +51,8 @@ pub const SIGLIP2: RecommendedModel = RecommendedModel {
     input_size: None,
 };
 
-/// The recommended models. Those with a text encoder come first, in order of quality.
-pub const RECOMMENDED: [RecommendedModel; 4] = [
+/// The recommended models. Embedding models with a text encoder come first, in order of quality.
+pub const RECOMMENDED: [RecommendedModel; 5] = [
     SIGLIP2,
     RecommendedModel {
         name: "siglip2-160",
@@ -78,6 +78,16 @@ pub const RECOMMENDED: [RecommendedModel; 4] = [
         license: "Apache-2.0",
         purpose: "search by image only",
         megabytes: 88,
+        is_benchmarked: true,
+        input_size: None,
+    },
+    RecommendedModel {
+        name: "owlvit",
+        repository: "google/owlvit-base-patch32",
+        commit: "cbc355fb364588351c5d51c7f74465e8e7ec6f72",
+        license: "Apache-2.0",
+        purpose: "object detection",
+        megabytes: 615,
         is_benchmarked: true,
         input_size: None,
     },
@@ -145,7 +155,9 @@ pub fn is_safe_segment(name: &str) -> bool {
 }
 
 /// The ID prefix of the vector spaces of embedding models.
-const EMBEDDING_MODEL_PREFIX: &str = "omma-enc-";
+pub const EMBEDDING_MODEL_PREFIX: &str = "omma-enc-";
+/// The ID prefix of the vector spaces of object detectors, in which they compare boxes with labels.
+pub const DETECTOR_PREFIX: &str = "omma-det-";
 /// The suffix that turns the ID of a model's base vector space into the ID of its [`uncropped_space`].
 const UNCROPPED_SUFFIX: &str = "-whole";
 
@@ -186,6 +198,19 @@ pub fn is_ocr_model(model: &Model) -> bool {
         .vector_space
         .as_ref()
         .is_some_and(|space| space.id.starts_with(OCR_PREFIX))
+}
+
+/// Whether `model` is an object detector rather than an embedding model.
+pub fn is_detector(model: &Model) -> bool {
+    model
+        .vector_space
+        .as_ref()
+        .is_some_and(|space| space.id.starts_with(DETECTOR_PREFIX))
+}
+
+/// Whether `model` embeds images, as opposed to recognizing text or detecting objects.
+pub fn is_embedding_model(model: &Model) -> bool {
+    !is_ocr_model(model) && !is_detector(model)
 }
 
 /// Whether `model` computes the embeddings of `space`.

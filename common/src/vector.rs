@@ -7,11 +7,11 @@ use bytes::Bytes;
 #[error("{0}")]
 pub struct InvalidVector(pub(crate) String);
 
-/// Scales `vector` to unit L2 norm, in place.
+/// Checks the length and the components of `vector`.
 ///
 /// # Errors
-/// Fails if the vector does not have `dimension` components, contains NaN or infinity, or has a norm of (almost) zero.
-pub fn normalize(vector: &mut [f32], dimension: usize) -> Result<(), InvalidVector> {
+/// Fails if the vector does not have `dimension` components, or contains NaN or infinity.
+pub fn check(vector: &[f32], dimension: usize) -> Result<(), InvalidVector> {
     if vector.len() != dimension {
         let actual = vector.len();
         return Err(InvalidVector(format!(
@@ -25,6 +25,15 @@ pub fn normalize(vector: &mut [f32], dimension: usize) -> Result<(), InvalidVect
             vector[position]
         )));
     }
+    Ok(())
+}
+
+/// Scales `vector` to unit L2 norm, in place.
+///
+/// # Errors
+/// Fails if the vector does not pass [`check`], or has a norm of (almost) zero.
+pub fn normalize(vector: &mut [f32], dimension: usize) -> Result<(), InvalidVector> {
+    check(vector, dimension)?;
 
     // Computed in f64, so that neither large nor tiny components lose precision.
     let norm = vector.iter().map(|&x| f64::from(x) * f64::from(x)).sum::<f64>().sqrt();

@@ -34,7 +34,7 @@ def add_products(home, numbers):
 def add_tiny_models(home):
     """Adds tiny test models. Omma prefers a local folder with a model's name to downloading that model."""
     scores = {"unrelated": 0.0, "match_threshold": 0.5}
-    for name, tiny in {"siglip2": "siglip", "dinov2-small": "dinov2"}.items():
+    for name, tiny in {"siglip2": "siglip", "dinov2-small": "dinov2", "owlvit": "owlvit"}.items():
         shutil.copytree(TINY_MODELS / tiny, home / name)
         (home / name / "calibration.json").write_text(json.dumps({"images": scores, "texts": scores}))
 

@@ -17,7 +17,7 @@ use crate::table::{Column, Table};
 use crate::text::format_thousands;
 
 const OTHER_MODELS_HINT: &str =
-    "For other variants of SigLIP, SigLIP 2, CLIP or DINOv2, use the repository name, OWNER/NAME";
+    "For other variants of SigLIP, SigLIP 2, CLIP, DINOv2 or OWL-ViT, use the repository name, OWNER/NAME";
 
 /// The time after which `omma model list` gives up on the cluster, and only lists the recommended models.
 const CLUSTER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -55,8 +55,8 @@ pub(crate) enum ModelCommand {
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct GetArgs {
-    /// A name from `omma model list` (such as siglip2), or the repository of any SigLIP, SigLIP 2, CLIP or DINOv2 model
-    /// (such as facebook/dinov2-base).
+    /// A name from `omma model list` (such as siglip2), or the repository of any SigLIP, SigLIP 2, CLIP, DINOv2 or
+    /// OWL-ViT model (such as facebook/dinov2-base).
     name: String,
     /// Folder to download the model to, which must not exist yet. Defaults to a folder in the cache.
     #[arg(long, value_name = "FOLDER")]

@@ -48,7 +48,12 @@ pub(super) fn select_model_files(
     let mut paths = vec![CONFIG_FILE, "preprocessor_config.json"];
     // A model with a text encoder also needs its tokenizer.
     if serde_json::from_str::<Value>(config).is_ok_and(|config| config.get("text_config").is_some()) {
-        paths.extend(["tokenizer_config.json", "tokenizer.json"]);
+        paths.push("tokenizer_config.json");
+        if find_file(listing, "tokenizer.json").is_err() && find_file(listing, "vocab.json").is_ok() {
+            paths.extend(["vocab.json", "merges.txt"]);
+        } else {
+            paths.push("tokenizer.json");
+        }
     }
     let weight_paths = index.map(weight_files).transpose()?;
     match &weight_paths {

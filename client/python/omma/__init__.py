@@ -19,6 +19,7 @@ from omma._boosts import Boost, FilterBoost, TimeDecay, ValueBoost, ValueDecay
 from omma._facets import Facet
 from omma._filters import Condition, Filter, where
 from omma._images import ImageInput
+from omma._objects import ObjectQuery
 from omma._queries import Fields, Query, WeightedTarget
 from omma._settings import Consistency
 from omma._sources import Source
@@ -69,6 +70,7 @@ __all__ = [
     "Images",
     "Job",
     "Jobs",
+    "ObjectQuery",
     "OmmaError",
     "Query",
     "Report",

@@ -19,6 +19,7 @@ RECOMMENDED_MODELS = {
     "siglip2": "google/siglip2-base-patch16-224",
     "clip-b32": "laion/CLIP-ViT-B-32-laion2B-s34B-b79K",
     "dinov2-small": "facebook/dinov2-small",
+    "owlvit": "google/owlvit-base-patch32",
 }
 _OCR_REPOSITORY = "PaddlePaddle/ocr"
 CHUNK_BYTES = 4 << 20
@@ -26,6 +27,7 @@ _MAX_FILES = 64
 # The names of the files that Omma reads. No other files are uploaded.
 _MODEL_FILE_PATTERN = re.compile(
     r"(calibration|config|config_sentence_transformers|preprocess_cfg|preprocessor_config|tokenizer|tokenizer_config)\.json"
+    r"|vocab\.json|merges\.txt"
     r"|model(-\d+-of-\d+)?\.safetensors(\.index\.json)?"
     r"|(model|(text|vision)_model(_fp16)?|text_model_quantized|(image|text)_encoder)\.onnx([._]data\w*)?"
 )

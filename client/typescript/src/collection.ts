@@ -164,7 +164,7 @@ export class Collection {
    * Returns a page of `k` hits, by default best first. The page has fewer hits if it is `truncated` at 4 MiB. To get
    * the next page, repeat the query with `next_page_token` as `page_token`. The token is empty on the last page.
    *
-   * Only the first page has the `total` and the `facets`.
+   * Only the first page has the `total`, the `facets` and the `objects`.
    */
   async search(query: Query, options?: ReadOptions): Promise<Schemas["SearchResponse"]> {
     return responseBody(

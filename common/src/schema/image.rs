@@ -18,6 +18,7 @@ use super::values::{self, Values};
 use super::{FieldView, Schema};
 use crate::file_attributes::Attributes;
 use crate::ids::FieldId;
+use crate::objects;
 
 const MICROS_PER_SECOND: i64 = 1_000_000;
 
@@ -75,6 +76,7 @@ impl ImageSelection {
             file_attributes,
             fields: scalar_field_values(schema, values),
             lines,
+            objects: objects::all(schema, values),
             embeddings,
             thumbnail: values.get(&THUMBNAIL).map(|jpeg| jpeg.to_vec()).unwrap_or_default(),
             rename_token,

@@ -222,6 +222,12 @@ fn describe_field(field: FieldView) -> String {
         properties.push("prefilter".to_owned());
     }
     properties.extend_from_slice(field.class_names());
+    if let Some(settings) = &field.objects {
+        properties.push(format!("min_score {}", settings.min_score()));
+    }
+    if let Some(objects) = field.objects_field() {
+        properties.push(format!("from {}", objects.name));
+    }
     if let Some(settings) = &field.mislabeled {
         properties.push(settings.label_attribute.clone());
     }

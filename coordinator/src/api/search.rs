@@ -49,33 +49,31 @@ pub(super) async fn search_one(
     // Pagination is stateless: a later page repeats the search, and excludes the hits that the client's token lists.
     let token = PageToken::first_page(&request.collection, &collection, query)
         .resume(&request.page_token, &context.coordinator.limits)?;
-    let plan = Box::pin(plan_page(reader, options, query, &token)).await?;
+    let plan = Box::pin(search::plan_page(reader, options, query, &token)).await?;
     let result = search::execute(reader, &[plan], options)
         .await?
         .pop()
         .unwrap_or_default();
 
     let mut remaining_bytes = MAX_PAGE_BYTES;
-    let response = Box::pin(result.into_page(reader, options, token, &mut remaining_bytes)).await?;
+    let mut response = Box::pin(result.into_page(reader, options, token.clone(), &mut remaining_bytes)).await?;
+    if query.objects.is_some() && request.page_token.is_empty() {
+        Box::pin(search::objects::add_to_response(
+            reader,
+            options,
+            query,
+            &token,
+            remaining_bytes,
+            &mut response,
+        ))
+        .await?;
+    }
+
     let timings = response.timings.unwrap_or_default();
     for (histogram, duration) in [(&FAN_OUT_SECONDS, timings.fan_out), (&MERGE_SECONDS, timings.merge)] {
         histogram.observe_duration(duration.unwrap_or_default().try_into().unwrap_or_default());
     }
     Ok(response)
-}
-
-/// Plans the page of a search that starts at `token`.
-async fn plan_page(
-    reader: GroupReader<'_>,
-    options: SearchOptions<'_>,
-    query: &pb::Query,
-    token: &PageToken,
-) -> Result<Plan, ApiError> {
-    let inputs = QueryInputs::new(reader, "query", query)?;
-    let statistics = StatisticsSource::new([&inputs], options).resume(token.keyword_statistics.as_deref());
-    let mut plan = search::plan(reader, "query", query, &inputs, &statistics).await?;
-    plan.start_at(token);
-    Ok(plan)
 }
 
 pub(super) async fn batch_search(
@@ -189,6 +187,10 @@ async fn plan_all(
 
     let plan = |i: usize| async move {
         let inputs = all_inputs[i].as_ref().map_err(ApiError::clone)?;
+        if queries[i].objects.is_some() {
+            let problem = "cannot be used in a batch: send this query alone";
+            return Err(ApiError::invalid_field(format!("{}.objects", path(i)), problem));
+        }
         let mut plan = search::plan(reader, &path(i), &queries[i], inputs, statistics)
             .await
             .map_err(ApiError::retryable_if_timed_out)?;

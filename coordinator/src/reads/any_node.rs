@@ -22,10 +22,21 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// its response. `check` also receives the node's address.
 ///
 /// `task` is a verb phrase that describes the request in error messages, such as "encode the text".
-pub(crate) async fn send<R: NodeRequest, T>(
+pub(crate) fn send<R: NodeRequest, T>(
     context: &Context,
     task: &str,
     request: R,
+    check: impl Fn(&str, R::Response) -> Result<T, ApiError>,
+) -> impl Future<Output = Result<T, ApiError>> {
+    send_with_stall_timeout(context, task, request, STALL_TIMEOUT, check)
+}
+
+/// Like [`send`], for a request that can take longer than [`STALL_TIMEOUT`] on a healthy node.
+pub(crate) async fn send_with_stall_timeout<R: NodeRequest, T>(
+    context: &Context,
+    task: &str,
+    request: R,
+    stall_timeout: Duration,
     check: impl Fn(&str, R::Response) -> Result<T, ApiError>,
 ) -> Result<T, ApiError> {
     let cluster = context.cluster();
@@ -66,7 +77,7 @@ pub(crate) async fn send<R: NodeRequest, T>(
                 let last_tried_node = &nodes[nodes.len() - untried_count - 1];
                 let completed_count = || last_tried_node.completed_any_node_requests.load(Ordering::Relaxed);
                 let previous_count = completed_count();
-                match tokio::time::timeout(STALL_TIMEOUT, attempts.next()).await {
+                match tokio::time::timeout(stall_timeout, attempts.next()).await {
                     Ok(outcome) => break outcome,
                     // The node has completed other requests, so it is busy rather than frozen. Keep waiting.
                     Err(_) if completed_count() != previous_count => {}

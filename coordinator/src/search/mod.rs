@@ -9,6 +9,8 @@
 //!    hits. `result_set` adds totals, facets and sorting. `report` tracks which groups have failed, and `steps` the
 //!    work for `Query.explain`.
 //! 3. `response` and `page` build the response, and `token` encodes the position of the next page.
+//!
+//! `objects` adds a plan for each object in a query image.
 
 mod boosts;
 mod combine;
@@ -20,6 +22,7 @@ mod hybrid;
 mod inputs;
 mod keywords;
 mod merge;
+pub(crate) mod objects;
 mod options;
 mod page;
 mod plan;
@@ -43,7 +46,7 @@ pub(crate) use self::executor::execute;
 pub(crate) use self::inputs::QueryInputs;
 pub(crate) use self::options::SearchOptions;
 pub(crate) use self::plan::Plan;
-pub(crate) use self::planner::{plan, plan_semantic_only};
+pub(crate) use self::planner::{plan, plan_page, plan_semantic_only};
 pub(crate) use self::recommend::recommend;
 pub(crate) use self::relevance::relevance;
 pub(crate) use self::stages::Threshold;

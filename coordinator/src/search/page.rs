@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use omma_common::error::ApiError;
+use omma_common::objects;
 use omma_common::schema::built_in::THUMBNAIL;
 use omma_common::schema::image::scalar_field_values;
 use omma_common::schema::values::{Values, user_and_file_attributes};
@@ -83,6 +84,11 @@ impl PlanResult {
                 hit.attributes = options.select_attributes(attributes);
                 hit.file_attributes = options.select_attributes(file_attributes);
                 hit.fields = options.select_attributes(scalar_field_values(reader.collection.schema(), values));
+                for field in reader.collection.schema().user_fields() {
+                    if field.is_objects() && hit.fields.contains_key(&field.name) {
+                        hit.objects.extend(objects::decode(values, field.id));
+                    }
+                }
 
                 page_bytes += pages::encoded_size(hit);
                 if page_bytes <= *remaining_bytes {

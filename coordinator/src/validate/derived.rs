@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use omma_common::error::ApiError;
 use omma_common::limits::{
-    MAX_ATTRIBUTE_NAME_BYTES, MAX_ATTRIBUTES, MAX_CLASS_NAME_BYTES, MAX_CLASS_NAMES, MAX_PROJECTION_INPUT_DIMENSION,
+    MAX_ATTRIBUTE_NAME_BYTES, MAX_CLASS_NAME_BYTES, MAX_CLASS_NAMES, MAX_PROJECTION_INPUT_DIMENSION,
 };
 use omma_common::schema::{FieldView, Schema, source};
 use omma_proto::internal::v1::FieldSource;
@@ -126,7 +126,7 @@ pub(super) fn check_name_sizes(path: &str, requested_field: &Field) -> Result<()
     check_list(
         "attributes",
         &requested_field.attributes,
-        MAX_ATTRIBUTES,
+        MAX_CLASS_NAMES,
         MAX_ATTRIBUTE_NAME_BYTES,
     )?;
     bytes_at_most(
@@ -135,6 +135,18 @@ pub(super) fn check_name_sizes(path: &str, requested_field: &Field) -> Result<()
         "attribute name bytes",
         MAX_ATTRIBUTE_NAME_BYTES,
     )
+}
+
+/// Checks that the names in the list at `list_path` are distinct and printable.
+pub(super) fn check_class_names(list_path: &str, names: &[String]) -> Result<(), ApiError> {
+    let mut seen_names = BTreeSet::new();
+    for name in names {
+        if name.trim().is_empty() || name.contains(char::is_control) || !seen_names.insert(name) {
+            let problem = format!("has {name:?}, which is empty, appears twice, or contains a control character");
+            return Err(ApiError::invalid_field(list_path, problem));
+        }
+    }
+    Ok(())
 }
 
 /// Checks the settings of a tags or map field apart from its weights, which may not have been computed yet. Returns the
@@ -152,13 +164,7 @@ pub(crate) fn check_tags_or_map_settings<'a>(
     } else {
         "map.cluster_names"
     };
-    let mut seen_names = BTreeSet::new();
-    for name in requested_field.class_names() {
-        if name.trim().is_empty() || name.contains(char::is_control) || !seen_names.insert(name) {
-            let problem = format!("has {name:?}, which is empty, appears twice, or contains a control character");
-            return Err(ApiError::invalid_field(format!("{path}{names_path}"), problem));
-        }
-    }
+    check_class_names(&format!("{path}{names_path}"), requested_field.class_names())?;
 
     let input = resolve_input(path, requested_field, schema)?;
     if input.dimension() > MAX_PROJECTION_INPUT_DIMENSION {

@@ -14,12 +14,14 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
 use omma_common::ids::{InvalidName, check_request_id};
 use omma_common::limits::{MAX_COLLECTION_NAME_BYTES, MAX_DIMENSION};
-use omma_common::models::{is_ocr_model, is_uncropped_space, strip_uncropped_suffix, uncropped_space};
+use omma_common::models::{
+    is_embedding_model, is_ocr_model, is_uncropped_space, strip_uncropped_suffix, uncropped_space,
+};
 use omma_common::schema::{FieldView, Schema, built_in, source};
 use omma_proto::internal::v1::{FieldSource, Origin};
 use omma_proto::v1::{self as pb, Field, FieldKind, FieldState, Model, VectorSpace};
 
-use super::{derived, map_name_error, projection, query_sample, resource_name};
+use super::{derived, map_name_error, objects, projection, query_sample, resource_name};
 
 /// The default name of a field whose embeddings the client supplies.
 const DEFAULT_NAME: &str = "default";
@@ -70,6 +72,9 @@ pub(crate) fn new_field(path: &str, requested: Field, context: FieldContext) -> 
     for attribute in &mut field.attributes {
         *attribute = format!("{}.{attribute}", field.name);
     }
+    if let Some(settings) = &field.objects {
+        field.attributes = omma_common::objects::attribute_names(&field.name, &settings.labels);
+    }
     check_name(
         &format!("{path}name"),
         schema.view(&field),
@@ -92,6 +97,12 @@ fn check_syntax(path: &str, requested: &Field) -> Result<(), ApiError> {
     }
     if let Some(space) = &requested.vector_space {
         vector_space(&format!("{path}vector_space"), space)?;
+    }
+    if let Some(settings) = &requested.objects {
+        objects::check_settings(&format!("{path}objects"), &settings.labels, settings.min_score)?;
+    }
+    if let Some(settings) = &requested.regions {
+        resource_name(&format!("{path}regions.objects_field"), &settings.objects_field)?;
     }
     projection::check_weight_sizes(path, requested)?;
     derived::check_name_sizes(path, requested)
@@ -118,7 +129,14 @@ fn resolve_source(path: &str, requested: Field, context: FieldContext) -> Result
         ));
     }
 
+    let has_detector = objects::names_detector(&requested, context.models);
     match requested.source.as_str() {
+        source::OBJECTS => objects::define_field(path, requested, context.models),
+        "" if has_detector => objects::define_field(path, requested, context.models),
+        _ if has_detector => Err(ApiError::invalid_field(
+            format!("{path}model"),
+            "is an object detector, which computes no embeddings: omit the source",
+        )),
         source::PROJECTION => projection::define_field(path, requested, schema),
         "" if requested.projection.is_some() => projection::define_field(path, requested, schema),
         "" | source::MODEL | source::CLIENT_SUPPLIED => vector_field(path, requested, context.models),
@@ -152,6 +170,8 @@ pub(super) fn check_settings_match_source(path: &str, requested: &Field, source:
     let settings = [
         ("projection", requested.projection.is_some()),
         ("ocr", requested.ocr.is_some()),
+        ("objects", requested.objects.is_some()),
+        ("regions", requested.regions.is_some()),
         ("tags", requested.tags.is_some()),
         ("map", requested.map.is_some()),
         ("mislabeled", requested.mislabeled.is_some()),
@@ -223,7 +243,7 @@ fn find_model<'a>(path: &str, requested: &Field, models: &'a [Model]) -> Result<
                     .as_ref()
                     .is_some_and(|model_space| model_space.id == strip_uncropped_suffix(&space.id))
             };
-            models.iter().filter(|model| !is_ocr_model(model)).find(has_space)
+            models.iter().filter(|model| is_embedding_model(model)).find(has_space)
         }
         (name, _) => Some(models.iter().find(|model| model.name == name).ok_or_else(|| {
             let problem =
@@ -278,8 +298,16 @@ fn regions_field(path: &str, requested: Field, schema: Schema) -> Result<Field, 
         .find(is_requested);
     let problem = "must be a field with a matching model: add that field first";
     let input = input.ok_or_else(|| ApiError::invalid_field(format!("{path}input"), problem))?;
+
+    if requested.regions.is_some() && schema.view(&requested).objects_field().is_none() {
+        return Err(ApiError::invalid_field(
+            format!("{path}regions.objects_field"),
+            "must be a field of detected objects: add one with `omma collection add-model owlvit --labels …`",
+        ));
+    }
     Ok(Field {
         kind: FieldKind::MultiVector.into(),
+        regions: requested.regions,
         source: requested.source,
         input: input.name.clone(),
         model: input.model.clone(),

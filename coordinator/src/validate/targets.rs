@@ -7,7 +7,7 @@ use omma_common::limits::MAX_TARGETS;
 use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 
-use super::{bytes_at_most, image_file, image_id, list_length};
+use super::{bytes_at_most, image_file, image_id, list_length, objects};
 use crate::config::Limits;
 
 /// The maximum length of query text that the text encoder accepts.
@@ -29,6 +29,7 @@ pub(crate) struct QueryTarget {
 /// Validates the targets of a query, except for the checks that need the collection's schema. A query that sets
 /// `target` instead of `targets` yields a list with a single target. The list is empty if the query has only keywords.
 pub(crate) fn targets(path: &str, query: &pb::Query, limits: &Limits) -> Result<Vec<QueryTarget>, ApiError> {
+    objects::check_query(path, query)?;
     if !query.keywords.is_empty() {
         query_text(&format!("{path}.keywords"), &query.keywords)?;
         if query.target.is_none() && query.targets.is_empty() && query.r#box.is_none() {

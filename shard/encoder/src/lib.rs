@@ -13,7 +13,7 @@
 //! | `inference` | ONNX Runtime sessions on CPUs and GPUs |
 //! | `text` | Text embeddings |
 //! | `model`, `loaded` | Reading a model's files, and holding its sessions |
-//! | `transformer` | Building ONNX graphs from safetensors checkpoints |
+//! | `transformer` | Building ONNX graphs from safetensors checkpoints, and object detection |
 //! | `offload` | Running a model on another node |
 //! | `comparer` | Geometric verification of thumbnails, which also runs in a sandbox |
 //!
@@ -95,6 +95,7 @@ pub use pipeline::{EncodedImage, EncoderCounters};
 pub use prepare::crop_mode::CropMode;
 pub use prepare::single_color::is_single_color;
 pub use text::words::{MAX_TEXT_BYTES, TextEmbedding, common_words};
+pub use transformer::detector::ObjectSelector;
 pub use transformer::{Precision, check_architecture};
 
 const DEFAULT_MAX_QUEUED_BYTES: usize = 16 * DEFAULT_MAX_IMAGE_BYTES;

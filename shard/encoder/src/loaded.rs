@@ -183,10 +183,10 @@ impl LoadedModel {
             Speed::measure(gpu.as_mut(), preprocessing.output_len(), self_test.max_batch_size).ok()
         });
         let speed = speed_on_gpu.unwrap_or(speed_on_cpu);
-        let dimension = dimension as usize;
         let setup = ModelSetup {
             preprocessing,
-            dimension,
+            output_len: reference.embedding.len(),
+            is_detector: model.object_dimension().is_some(),
             max_batch,
             runs_on_cpu,
             threads,
@@ -371,6 +371,12 @@ fn open_encoders(
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         // Without a separate text encoder, the image encoder's graph may accept text as well.
         let text_encoder = text_encoder.or_else(|| open_text(!first_session.text_inputs.is_empty()));
+        if model.object_dimension().is_some()
+            && let Some(Err(error)) = text_encoder
+        {
+            // An embedding model can still search by image, but a detector is useless without its labels.
+            return Err(unusable_model(&model.name, error));
+        }
         Ok((
             first_session,
             dimension,

@@ -162,7 +162,8 @@ impl Model {
             Err(missing_graph_error) => {
                 let transformer = Transformer::open(directory).map_err(|error| unusable_model(&name, error))?;
                 let transformer = transformer.ok_or(missing_graph_error)?;
-                let preprocessing = layout::read_preprocessing(directory)?;
+                let mut preprocessing = layout::read_preprocessing(directory)?;
+                preprocessing.matches_pillow = transformer.object_dimension().is_some();
                 let (width, height) = preprocessing.output_size().unwrap_or_default();
                 (
                     OnnxGraph::Safetensors(transformer, Modality::Image(width, height)),
@@ -183,6 +184,14 @@ impl Model {
     /// Whether the model is a transformer whose graph is built from a safetensors checkpoint.
     pub(super) fn is_transformer(&self) -> bool {
         matches!(self.graph, OnnxGraph::Safetensors(..))
+    }
+
+    /// Returns the dimension of a detector's object embeddings, or `None` if the model is not a detector.
+    pub(super) fn object_dimension(&self) -> Option<usize> {
+        match &self.graph {
+            OnnxGraph::Safetensors(transformer, _) => transformer.object_dimension(),
+            OnnxGraph::Bytes(_) | OnnxGraph::File(_) => None,
+        }
     }
 
     /// Whether this is the built-in model, or a copy of it.
@@ -217,7 +226,12 @@ impl Model {
         if let Some(projection) = &self.projection {
             hasher.update(projection.digest.as_bytes());
         }
-        format!("omma-enc-{}", &hasher.finalize().to_hex()[..16])
+
+        let prefix = match self.object_dimension() {
+            Some(_) => models::DETECTOR_PREFIX,
+            None => models::EMBEDDING_MODEL_PREFIX,
+        };
+        format!("{prefix}{}", &hasher.finalize().to_hex()[..16])
     }
 }
 

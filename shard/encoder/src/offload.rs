@@ -26,7 +26,7 @@ const MIN_SECONDS_PER_IMAGE: f64 = 1e-6;
 /// A test image and its local embedding, which a remote encoder must reproduce.
 pub(crate) struct ReferenceEmbedding {
     pixels: Bytes,
-    embedding: Vec<f32>,
+    pub embedding: Vec<f32>,
 }
 
 impl ReferenceEmbedding {
@@ -137,7 +137,7 @@ impl LoadedModel {
 }
 
 impl Encoder {
-    /// Runs `model` for another node. Returns an embedding of unit length.
+    /// Runs `model` for another node. Returns an embedding of unit length, or a detector's predictions.
     ///
     /// # Errors
     /// Fails like [`Encoder::encode`], or if the pixels do not match the model's input size.

@@ -3,6 +3,7 @@
 
 pub(crate) mod crop_mode;
 pub(crate) mod decoder;
+mod exact_resize;
 pub(crate) mod named_colors;
 pub(crate) mod preprocess;
 pub(crate) mod single_color;

@@ -1,9 +1,11 @@
 //! Builds ONNX graphs in memory from safetensors checkpoints, so that transformers run without an ONNX export.
 //!
 //! `config` identifies the architecture, and `safetensors` reads the weights. `vision` and `text` assemble the two
-//! encoders from `layers`, and `graph` serializes the result.
+//! encoders from `layers`, and `graph` serializes the result. `detector` has everything that is specific to object
+//! detection.
 
 mod config;
+pub(crate) mod detector;
 mod graph;
 mod layers;
 mod onnx;
@@ -48,11 +50,14 @@ impl Transformer {
     /// # Errors
     /// Fails if the architecture is unknown, or a file is missing or damaged.
     pub(crate) fn open(folder: &Path) -> Result<Option<Arc<Self>>, BoxError> {
-        let Some(tensors) = Tensors::open(folder)? else {
+        let Some(mut tensors) = Tensors::open(folder)? else {
             return Ok(None);
         };
         let path = folder.join("config.json");
         let config = Config::parse(&std::fs::read_to_string(&path).map_err(read_error(&path))?)?;
+        if config.architecture == Architecture::OwlVit {
+            tensors.strip_prefix(detector::BACKBONE_PREFIX);
+        }
         Ok(Some(Arc::new(Self { config, tensors })))
     }
 

@@ -28,8 +28,9 @@ use crate::offload::link::RemoteEncoderLink;
 
 /// The maximum number of tasks in the send queue of one remote encoder.
 const MAX_QUEUED_TASKS: usize = 512;
-/// The maximum size of a message from a remote encoder, which holds one embedding or the status of all its models.
-pub(super) const MAX_ENCODER_MESSAGE_BYTES: usize = 64 << 10;
+/// The maximum size of a message from a remote encoder. The largest one holds a detector's predictions for an image:
+/// 1.2 MB for OWL-ViT B/32, and 11 MB for L/14.
+pub(super) const MAX_ENCODER_MESSAGE_BYTES: usize = 12 << 20;
 
 pub(super) struct OffloadApi {
     node: Arc<Node>,

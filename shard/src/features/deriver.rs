@@ -22,10 +22,11 @@ use omma_common::schema::values::{self, Values};
 use omma_common::vector::to_bytes;
 use omma_encoder::{EncodedImage, Flow, RgbImage};
 use omma_proto::attributes::float;
-use omma_proto::internal::v1::{EncodeImageRequest, GroupHit, GroupRequestHeader, ImageParts};
+use omma_proto::internal::v1::{EncodeImageRequest, EncodeImageResponse, GroupHit, GroupRequestHeader, ImageParts};
 use omma_proto::v1::{AttributeValue, BoundingBox, FieldKind, Filter};
 
 use crate::cluster::remote_collection::{RemoteCollection, Requester};
+use crate::inference::decode_embeddings;
 use crate::node::Node;
 
 /// An entry in the registry of field sources.
@@ -101,9 +102,9 @@ pub(crate) type ValueFuture<'a> = BoxFuture<'a, Result<Bytes, ApiError>>;
 pub(crate) trait Deriver: Sync {
     fn input(&self) -> Input;
 
-    /// Returns which crops of the image the field's model embeds, or `None` if the field has no embedding model.
-    /// Knowing this in advance lets a write decode the image once for all models.
-    fn parts(&self) -> Option<ImageParts> {
+    /// Returns which crops of the image the field's model embeds, or `None` if the field has no embedding model or
+    /// the crops depend on another field. Knowing them in advance lets a write decode the image once for all models.
+    fn parts(&self, _field: FieldView) -> Option<ImageParts> {
         None
     }
 
@@ -270,13 +271,31 @@ impl<'a> ImageContext<'a> {
         file_attributes::boxes(&values::decode_attributes(&self.values, FILE_ATTRIBUTES).attributes)
     }
 
-    /// Embeds `parts` of the image with the model of `field`, and returns the encoded value. Unless the embeddings
-    /// were already computed after decoding, the model may run on another node.
-    pub(crate) async fn embed(&self, field: FieldView<'_>, parts: ImageParts) -> Result<Bytes, ApiError> {
+    /// Embeds `parts` of the image with the model of `field`, unless that was already done after decoding. Returns the
+    /// encoded value. `boxes` are the regions, if they are not a grid.
+    pub(crate) async fn embed(
+        &self,
+        field: FieldView<'_>,
+        parts: ImageParts,
+        boxes: Vec<BoundingBox>,
+    ) -> Result<Bytes, ApiError> {
         if let Some(embeddings) = self.embeddings.get(&field.id) {
             return Ok(embeddings.to_value());
         }
 
+        let request = EncodeImageRequest {
+            vector_space_id: field.space_id().to_owned(),
+            parts: parts.into(),
+            boxes,
+            ..EncodeImageRequest::default()
+        };
+        let response = self.run_model(request).await?;
+        Ok(decode_embeddings(response)?.to_value())
+    }
+
+    /// Runs the model that `request` selects on the image file, or on the thumbnail in a job. The model may run on
+    /// another node.
+    pub(crate) async fn run_model(&self, request: EncodeImageRequest) -> Result<EncodeImageResponse, ApiError> {
         let content = if self.content.is_empty() {
             self.thumbnail()
         } else {
@@ -284,18 +303,17 @@ impl<'a> ImageContext<'a> {
         };
         let request = EncodeImageRequest {
             content: content.clone(),
-            vector_space_id: field.space_id().to_owned(),
-            parts: parts.into(),
-            boxes: self.boxes(),
             client: self.flow.tenant,
             background: self.stored_image.is_some(),
-            ..EncodeImageRequest::default()
+            is_write: !self.flow.is_urgent,
+            ..request
         };
-        Ok(self
-            .node
-            .inference
-            .encode_anywhere(request, self.deadline)
-            .await?
-            .to_value())
+
+        let inference = &self.node.inference;
+        if !request.background && self.node.models.get(&request.vector_space_id).is_some() {
+            inference.encode_image(request, self.deadline).await
+        } else {
+            inference.encode_anywhere(request, self.deadline).await
+        }
     }
 }

@@ -276,12 +276,12 @@ impl<'a> RecordBuilder<'a> {
         })?;
 
         // Collect the embedding models that this node has loaded, so that they can all share one decoded image.
-        // `deriver.parts()` says which crops of the image the model embeds. It is `None` if there is no such model.
+        // `deriver.parts()` says which crops of the image the model embeds. It is `None` if they are not known yet.
         let find_local_model = |(field, deriver): &FieldTask| {
-            let model = self
-                .node
-                .models
-                .get_for_image_parts(field.space_id(), deriver.parts()?, &context.boxes())?;
+            let model =
+                self.node
+                    .models
+                    .get_for_image_parts(field.space_id(), deriver.parts(*field)?, &context.boxes())?;
             Some((field.id, model))
         };
         let (field_ids, models): (Vec<_>, Vec<_>) = tasks.iter().filter_map(find_local_model).unzip();

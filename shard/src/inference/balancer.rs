@@ -5,7 +5,6 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
-use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason, reason_of};
 use omma_common::ids::NodeId;
 use omma_common::retry::Backoff;
@@ -94,7 +93,7 @@ impl Inference {
         &self,
         request: EncodeImageRequest,
         deadline: Deadline,
-    ) -> Result<Embeddings, ApiError> {
+    ) -> Result<EncodeImageResponse, ApiError> {
         let mut backoff = Backoff::for_internal_rpcs();
         let mut failure_count = 0;
         loop {
@@ -104,11 +103,7 @@ impl Inference {
             let error = match self.encode_on_node(node, request.clone(), deadline).await {
                 Err(error) if error.reason.code() != Code::InvalidArgument => error,
                 // Either the request succeeded, or the image is invalid and a retry would not help.
-                response => {
-                    let embeddings = Embeddings::from_message(&response?.embeddings.unwrap_or_default());
-                    return embeddings
-                        .map_err(|problem| ApiError::new(Reason::Internal, format!("an embedding {problem}")));
-                }
+                response => return response,
             };
             drop(in_flight);
 

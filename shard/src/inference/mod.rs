@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use omma_common::boxes;
 use omma_common::deadline::Deadline;
+use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
-use omma_encoder::{Comparer, Encoder, Flow};
+use omma_encoder::{Comparer, EncodedImage, Encoder, EncoderConfig, Flow, LoadedModel};
 use omma_proto::internal::v1::{EncodeImageRequest, EncodeImageResponse};
 
 use self::balancer::LoadBalancer;
@@ -17,6 +18,7 @@ use crate::cluster::Cluster;
 use crate::metrics::REJECTED;
 use crate::models::Models;
 use crate::offload::link::EncoderNodes;
+use crate::runtime::blocking;
 
 /// The components that decode, embed and compare images.
 pub(crate) struct Inference {
@@ -48,7 +50,7 @@ impl Inference {
         })
     }
 
-    /// Embeds an image with one of this node's models.
+    /// Embeds an image with one of this node's models, or detects the objects in it.
     pub(crate) async fn encode_image(
         &self,
         request: EncodeImageRequest,
@@ -64,48 +66,60 @@ impl Inference {
             .models
             .get_for_image_parts(&request.vector_space_id, request.parts(), &request.boxes)
             .ok_or_else(|| self.model_not_loaded(&request.vector_space_id))?;
-        let EncodeImageRequest {
-            content,
-            client,
-            background,
-            crop,
-            thumbnail,
-            ..
-        } = request;
-
-        let quantize = false;
-        if background {
-            let embeddings = self
-                .encoder
-                .encode_in_background(content, &model, client, deadline)
-                .await?;
-            return Ok(EncodeImageResponse {
-                embeddings: Some(embeddings.to_message(quantize)),
-                ..Default::default()
-            });
+        if model.is_detector() != request.objects.is_some() {
+            return Err(ApiError::invalid_field(
+                "objects",
+                "must be set if and only if the model is a detector",
+            ));
         }
 
-        let models = [model];
-        // The flow tells the encoder's fair queue whose request this is, and which priority it has.
-        let flow = Flow {
-            tenant: client,
-            is_urgent: true,
-        };
-        let encoded = self
-            .encoder
-            .encode_cropped(content, crop, &models, flow, deadline, thumbnail)
-            .await
-            .inspect_err(count_rejection)?;
-        Ok(EncodeImageResponse {
-            embeddings: encoded
-                .embeddings
-                .first()
-                .map(|embeddings| embeddings.to_message(quantize)),
+        let mut encoded = self.run_model(&model, &request, deadline).await?;
+        let output = encoded.embeddings.pop().unwrap_or_default();
+        let mut response = EncodeImageResponse {
             thumbnail: encoded.thumbnail,
             decode_micros: encoded.decode_time.as_micros() as u64,
             queue_micros: encoded.queue_time.as_micros() as u64,
             inference_micros: encoded.inference_time.as_micros() as u64,
-        })
+            ..EncodeImageResponse::default()
+        };
+        if let Some(settings) = request.objects {
+            let selector = model.object_selector(settings, request.client, deadline).await?;
+            response.objects = blocking(move || selector.select(&output.whole_image)).await;
+        } else {
+            response.embeddings = Some(output.to_message(/* is_quantized */ false));
+        }
+        Ok(response)
+    }
+
+    /// Decodes the image of `request` and runs `model` on it, with the request's priority.
+    async fn run_model(
+        &self,
+        model: &LoadedModel,
+        request: &EncodeImageRequest,
+        deadline: Deadline,
+    ) -> Result<EncodedImage, ApiError> {
+        let content = request.content.clone();
+        if request.background {
+            let embeddings = self
+                .encoder
+                .encode_in_background(content, model, request.client, deadline)
+                .await?;
+            return Ok(EncodedImage {
+                embeddings: vec![embeddings],
+                ..EncodedImage::default()
+            });
+        }
+
+        // The flow tells the encoder's fair queue whose request this is, and which priority it has.
+        let flow = Flow {
+            tenant: request.client,
+            is_urgent: !request.is_write,
+        };
+        let models = std::slice::from_ref(model);
+        self.encoder
+            .encode_cropped(content, request.crop, models, flow, deadline, request.thumbnail)
+            .await
+            .inspect_err(count_rejection)
     }
 
     /// Returns an error that explains why this node does not have the model of a vector space.
@@ -121,6 +135,22 @@ impl Inference {
             }
         }
     }
+}
+
+/// Starts a shard node's encoder, whose default model embeds the images of new collections. Blocks.
+pub(crate) fn start_encoder(config: EncoderConfig) -> Result<Encoder, ApiError> {
+    let encoder = Encoder::start(config)?;
+    if encoder.default_model().is_detector() {
+        let message = "--model must be an embedding model: add a detector with `omma collection add-model` instead";
+        return Err(ApiError::new(Reason::UnusableModel, message));
+    }
+    Ok(encoder)
+}
+
+/// Unpacks the embeddings that a node has computed.
+pub(crate) fn decode_embeddings(response: EncodeImageResponse) -> Result<Embeddings, ApiError> {
+    Embeddings::from_message(&response.embeddings.unwrap_or_default())
+        .map_err(|problem| ApiError::new(Reason::Internal, format!("an embedding {problem}")))
 }
 
 /// Increments the rejection counter if `error` means that the encoder is overloaded.

@@ -140,6 +140,10 @@ impl JobStep<'_> {
             BACKWARD_PASS_DONE => self.progress.cursor,
             backward_position => backward_position,
         };
+        // The boxes of regions are either among the file attributes, or in a field of detected objects.
+        let mut fields = vec![FILE_ATTRIBUTES];
+        fields.extend(field.objects_field().map(|objects| objects.id));
+
         BackfillScan {
             missing_field: field.id,
             // The scan skips and counts the images that lack the required field. A text field (OCR) cannot be
@@ -150,7 +154,7 @@ impl JobStep<'_> {
             } else {
                 field.computed_from().map_or(THUMBNAIL, |input| input.id)
             }),
-            fields: vec![FILE_ATTRIBUTES],
+            fields,
             cursor,
             max_doc: DocId::MAX,
             // Every image ID maps to a hash slot. Scan only the hash slots that this step covers.
@@ -167,11 +171,9 @@ impl JobStep<'_> {
 
     /// Returns the number of images to process concurrently, which is enough to keep all nodes busy.
     fn concurrency(&self, field: FieldView) -> usize {
-        let model_capacity = self
-            .node
-            .models
-            .get(field.space_id())
-            .map_or(0, |model| model.job_concurrency());
+        let models = &self.node.models;
+        let space_id = models.registered_space_id(&field.model).unwrap_or_default();
+        let model_capacity = models.get(&space_id).map_or(0, |model| model.job_concurrency());
         // Allow at least two images per CPU core in the cluster, assuming that all nodes have this node's core count.
         model_capacity
             .clamp(1, MAX_IN_FLIGHT)

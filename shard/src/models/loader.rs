@@ -37,6 +37,7 @@ const MIB: u64 = 1 << 20;
 /// A model that is ready to run.
 #[derive(Clone)]
 pub(super) enum RunnableModel {
+    /// A model that embeds images, or a detector, which embeds the objects in them.
     Embedding(LoadedModel),
     Ocr(Arc<OcrEngine>),
 }

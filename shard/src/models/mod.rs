@@ -120,6 +120,20 @@ impl Models {
             .map(|model| model.with_crop_mode(crop_mode))
     }
 
+    /// Returns the ID of the vector space of the registered model with this name.
+    ///
+    /// # Errors
+    /// `MODEL_NOT_READY` if this node's copy of the metadata lacks the model.
+    pub(crate) fn registered_space_id(&self, name: &str) -> Result<String, ApiError> {
+        let metadata = self.metadata();
+        let model = metadata.models.iter().find(|model| model.name == name);
+        let Some(space) = model.and_then(|model| model.vector_space.as_ref()) else {
+            let message = format!("the node {} does not know the model {name} yet", self.loader.address);
+            return Err(ApiError::new(Reason::ModelNotReady, message));
+        };
+        Ok(space.id.clone())
+    }
+
     /// Returns the registered OCR model with this name, if it is loaded.
     pub(crate) fn ocr_engine(&self, name: &str) -> Option<Arc<OcrEngine>> {
         let metadata = self.metadata();

@@ -17,6 +17,7 @@ use omma_proto::internal::v1::run_tasks_request::Message;
 use omma_proto::internal::v1::{EncoderModel, EncoderReport, RunTasksRequest, RunTasksResponse, TaskResult};
 use omma_proto::v1::EncoderNodeStatus;
 use parking_lot::Mutex;
+use prost::Message as _;
 use tokio::sync::mpsc::{Sender, UnboundedSender, unbounded_channel};
 use tokio::time::{MissedTickBehavior, sleep_until};
 use tonic::{Status, Streaming};
@@ -32,6 +33,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The stream is closed if the remote encoder has more unfinished tasks than this.
 const MAX_PENDING_TASKS: usize = 2048;
+/// The maximum size of a report, which is kept in memory and becomes part of the cluster status.
+const MAX_REPORT_BYTES: usize = 64 << 10;
 
 /// The connected encoder nodes, keyed by a random session ID.
 pub(crate) type EncoderNodes = Mutex<BTreeMap<u64, EncoderNodeStatus>>;
@@ -100,6 +103,9 @@ impl RemoteEncoderLink<'_> {
                 message = messages.message() => {
                     last_message_at = Instant::now();
                     match message?.map(|request| request.message) {
+                        Some(Some(Message::Report(report))) if report.encoded_len() > MAX_REPORT_BYTES => {
+                            return Err(ApiError::new(Reason::MessageTooLarge, "the status report is too large").into());
+                        }
                         Some(Some(Message::Report(report))) => session.handle_report(report),
                         Some(Some(Message::Result(result))) => session.handle_result(result)?,
                         Some(None) => {}

@@ -15,10 +15,12 @@ use std::path::PathBuf;
 
 use clap::Args;
 use omma_client::Omma;
-use omma_client::proto::{Collection, Field, MapSettings, MislabeledSettings, OcrSettings, TagSettings, VectorSpace};
+use omma_client::proto::{
+    Collection, Field, MapSettings, MislabeledSettings, ObjectSettings, OcrSettings, TagSettings, VectorSpace,
+};
 use omma_common::ids::check_collection_name;
 use omma_common::limits::MAX_VECTOR_FIELDS;
-use omma_common::models::{is_ocr_model, name_in_cluster, uncropped_space};
+use omma_common::models::{is_embedding_model, name_in_cluster, uncropped_space};
 use omma_common::schema::Schema;
 use serde_json::json;
 
@@ -55,6 +57,19 @@ pub(crate) struct AddModelArgs {
     /// small text such as license plates.
     #[arg(long, conflicts_with_all = ["background", "as_published"])]
     prefilter: bool,
+    /// For a detector such as owlvit: the objects to detect, such as "person,car,traffic light". The field is named
+    /// `objects` by default.
+    #[arg(
+        long,
+        value_name = "LABEL,…",
+        value_delimiter = ',',
+        required_if_eq("model", "owlvit"),
+        conflicts_with_all = ["as_published", "prefilter", "query_sample"]
+    )]
+    labels: Vec<String>,
+    /// For a detector: the minimum score of an object, from 0 to 1. Defaults to 0.2.
+    #[arg(long, value_name = "SCORE", requires = "labels", value_parser = float_in_range(0.0, 1.0))]
+    min_score: Option<f32>,
     #[arg(long, value_name = "FILE", help = query_sample::HELP)]
     query_sample: Option<PathBuf>,
     /// Return as soon as the job has started. Use `omma jobs` to check its progress.
@@ -136,8 +151,10 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
 
     let model = model_upload::ensure_model(omma, &args.model, args.name.as_deref()).await?;
     let query_sample = query_sample::read(args.query_sample.as_deref(), model.vector_space.as_ref())?;
-    if is_ocr_model(&model) {
+    let objects = object_settings(&args.labels, args.min_score);
+    if !is_embedding_model(&model) || objects.is_some() {
         let field = Field {
+            objects,
             name: args.name.unwrap_or_default(),
             model: model.name,
             background: args.background,
@@ -237,7 +254,7 @@ fn check_can_add_model(collection: &Collection, args: &AddModelArgs) -> Result<(
         .count();
     // Adding a model that the collection already uses may just resume its backfill, which needs no new field.
     let is_new_model = collection.fields.iter().all(|field| field.model != model);
-    if vector_field_count >= MAX_VECTOR_FIELDS && is_new_model {
+    if vector_field_count >= MAX_VECTOR_FIELDS && is_new_model && args.labels.is_empty() {
         return Err(format!(
             "{name} has {MAX_VECTOR_FIELDS} fields with embeddings, and cannot have more: drop one first"
         ));
@@ -316,6 +333,16 @@ fn tag_settings(names: &[String], min_score: Option<f32>) -> Option<Box<TagSetti
         names: trim_all(names),
         min_score,
         embeddings: None,
+    }))
+}
+
+fn object_settings(labels: &[String], min_score: Option<f32>) -> Option<Box<ObjectSettings>> {
+    if labels.is_empty() {
+        return None;
+    }
+    Some(Box::new(ObjectSettings {
+        labels: trim_all(labels),
+        min_score,
     }))
 }
 

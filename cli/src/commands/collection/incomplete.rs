@@ -67,7 +67,15 @@ fn resume_advice(collection: &str, field: FieldView, jobs: &[Job]) -> Option<Str
 
 /// Returns the command that adds `field` again, which starts a job for the images that lack it.
 fn add_command(collection: &str, field: FieldView) -> String {
-    let (subcommand, arguments) = if field.is_ocr_text() || (field.is_vector() && field.has_model()) {
+    if let Some(objects) = field.objects_field() {
+        let mode = if field.background { "background" } else { "on" };
+        return format!(
+            "omma collection update -c {collection} --regions {mode} --regions-from {}",
+            objects.name
+        );
+    }
+
+    let (subcommand, arguments) = if field.uses_recognition_model() || (field.is_vector() && field.has_model()) {
         ("add-model", add_model_arguments(field))
     } else {
         ("add-field", add_field_arguments(field))
@@ -87,6 +95,11 @@ fn add_model_arguments(field: FieldView) -> String {
     if field.has_ocr_prefilter() {
         arguments.push("--prefilter");
     }
+    let object_arguments = field.objects.as_ref().map(|settings| {
+        let quoted_labels = settings.labels.join(",").replace('\'', r"'\''");
+        format!("--labels '{quoted_labels}' --min-score {}", settings.min_score())
+    });
+    arguments.extend(object_arguments.as_deref());
     arguments.join(" ")
 }
 

@@ -3,7 +3,7 @@
 
 use clap::ValueEnum;
 use omma_client::Omma;
-use omma_client::proto::{Collection, Field};
+use omma_client::proto::{Collection, Field, RegionSettings};
 use omma_common::schema::{Schema, source};
 use serde_json::json;
 
@@ -36,12 +36,14 @@ impl RegionsMode {
     }
 }
 
-/// Adds a regions field for the default model, or drops all regions fields if `mode` is `Off`.
+/// Adds a regions field for the default model, or drops all regions fields if `mode` is `Off`. The regions are the
+/// objects in `objects_field`, or else a grid.
 pub(super) async fn set_mode(
     context: &Context,
     omma: &Omma,
     mut collection: Collection,
     mode: RegionsMode,
+    objects_field: Option<String>,
     no_wait: bool,
 ) -> Result<(), CliError> {
     if mode == RegionsMode::Off {
@@ -55,16 +57,23 @@ pub(super) async fn set_mode(
         return context.output.print_result(|| json!(collection), || text);
     }
 
+    let field = Field {
+        regions: objects_field.map(|objects_field| Box::new(RegionSettings { objects_field })),
+        ..mode.to_field()
+    };
+
     // Find the default model's regions field, if any. The default field may be derived from another field, as a learned
     // projection is. `base_field` then returns the underlying field, which holds the model's own embeddings.
     let existing_field = Schema::from(&collection)
         .default_field()
         .and_then(|default| default.base_field().regions_field());
-    if existing_field.is_some_and(|existing_field| existing_field.background != mode.to_field().background) {
+    if existing_field
+        .is_some_and(|existing| existing.background != field.background || existing.regions != field.regions)
+    {
         let name = &collection.name;
         return Err(CliError::Failed(format!(
             "{name} already has regions with a different setting: turn them off first"
         )));
     }
-    add_computed_field(context, omma, &collection.name, mode.to_field(), no_wait).await
+    add_computed_field(context, omma, &collection.name, field, no_wait).await
 }

@@ -188,7 +188,7 @@ fn describe_producer(field: FieldView) -> String {
         // A learned projection of another field's embeddings.
         Some(input) if field.is_vector() => format!("(learned from {})", input.name),
         Some(input) => format!("({} of {})", field.source, input.name),
-        None if field.has_model() => field.model.clone(),
+        None if field.has_model() || (field.is_objects() && field.is_computed()) => field.model.clone(),
         None if field.is_computed() => format!("({})", field.source),
         // Clients supply the values.
         None => "(supplied)".into(),
@@ -218,7 +218,11 @@ fn describe_state(field: FieldView, collection: &Collection, incomplete_fields: 
     } else {
         ""
     };
-    let regions = if field.is_regions() { ", regions" } else { "" };
+    let regions = match field.objects_field() {
+        Some(objects) => format!(", regions from {}", objects.name),
+        None if field.is_regions() => ", regions".to_owned(),
+        None => String::new(),
+    };
     let prefilter = if field.has_ocr_prefilter() { ", prefilter" } else { "" };
     let query_sample = field.query_sample.as_ref().map_or("", |_| ", query sample");
     format!("{state}{regions}{prefilter}{query_sample}{background}{default}")

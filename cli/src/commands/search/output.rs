@@ -2,7 +2,7 @@
 
 use omma_client::proto::{SearchResponse, SearchTimings};
 
-use super::{explanation, result_set};
+use super::{explanation, objects, result_set};
 use crate::commands::{missing_counts, parsed_query};
 use crate::text::{duration_from_proto, format_duration};
 
@@ -11,6 +11,7 @@ pub(super) fn render_text(response: &SearchResponse, body: String, advice: Optio
     let mut out = body;
     out.push_str(&result_set::render(response));
     out.push_str(&explanation::render(response));
+    out.push_str(&objects::render(&response.objects));
 
     if !response.unknown_words.is_empty() {
         let words = response.unknown_words.join(", ");

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_FIELDS;
-use omma_common::models::uncropped_space;
+use omma_common::models::{is_embedding_model, uncropped_space};
 use omma_common::schema::{Schema, source};
 use omma_proto::internal::v1::FieldSource;
 use omma_proto::v1 as pb;
@@ -27,7 +27,7 @@ impl FieldResolver {
         let mut sources = Vec::new();
         if fields
             .iter()
-            .any(|field| !field.source.is_empty() || uses_ocr_model(&map, field))
+            .any(|field| !field.source.is_empty() || uses_recognition_model(&map, field))
         {
             let _permit = context
                 .coordinator
@@ -59,10 +59,10 @@ impl FieldResolver {
     }
 }
 
-fn uses_ocr_model(map: &ClusterMap, field: &pb::Field) -> bool {
+fn uses_recognition_model(map: &ClusterMap, field: &pb::Field) -> bool {
     map.models
         .iter()
-        .any(|model| model.name == field.model && omma_common::models::is_ocr_model(model))
+        .any(|model| model.name == field.model && !is_embedding_model(model))
 }
 
 /// Checks that the caller may assign a collection to `tenant`. The collection then counts against that tenant's quotas.
@@ -117,10 +117,10 @@ pub(crate) async fn resolve_collection(
         .enumerate()
         .map(|(index, field)| (format!("{path}fields[{index}]."), field))
         .collect();
-    // A field that names no source holds embeddings too, unless its model is an OCR model.
+    // A field that names no source holds embeddings too, unless its model is an OCR model or a detector.
     let is_vector = |field: &pb::Field| {
         ["", source::MODEL, source::CLIENT_SUPPLIED].contains(&field.source.as_str())
-            && !uses_ocr_model(&resolver.map, field)
+            && !uses_recognition_model(&resolver.map, field)
     };
     if !requested_fields.iter().any(|(_, field)| is_vector(field)) {
         let no_model_error = || {

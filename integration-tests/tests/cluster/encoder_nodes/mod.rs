@@ -1,5 +1,6 @@
 //! Tests offloading inference to other nodes, with simulated GPUs.
 
+mod detector;
 mod faults;
 
 use std::sync::atomic::{AtomicBool, Ordering};

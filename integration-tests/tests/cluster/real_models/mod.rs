@@ -1,6 +1,8 @@
 //! Fetches real models from the hub, and compares a server's embeddings with those of `transformers`, which `make.py`
 //! has stored. The tests only run on request, because they download.
 
+mod detector;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -25,9 +27,8 @@ async fn hub_serves(model: &str) -> Result<bool> {
     Ok(curl.status.success())
 }
 
-/// Starts a server with `model`, stores the photos and checks their embeddings. Returns `None` if the hub lacks the
-/// model.
-async fn serve(model: &str, precision: &str, min_cosine: f32) -> Result<Option<(Cluster, Omma)>> {
+/// Downloads `model` into the cache. Returns `false` if the hub lacks it.
+async fn download(model: &str) -> Result<bool> {
     let fetch = tokio::process::Command::new(binary("omma")?)
         .args(["model", "get", model])
         .output()
@@ -36,6 +37,14 @@ async fn serve(model: &str, precision: &str, min_cosine: f32) -> Result<Option<(
         let stderr = String::from_utf8_lossy(&fetch.stderr);
         ensure!(!hub_serves(model).await?, "{stderr}");
         omma_test_support::skip("hub");
+    }
+    Ok(fetch.status.success())
+}
+
+/// Starts a server with `model`, stores the photos and checks their embeddings. Returns `None` if the hub lacks the
+/// model.
+async fn serve(model: &str, precision: &str, min_cosine: f32) -> Result<Option<(Cluster, Omma)>> {
+    if !download(model).await? {
         return Ok(None);
     }
 

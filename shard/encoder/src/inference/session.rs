@@ -33,6 +33,8 @@ pub(crate) struct ImageSession {
     pub embedding_output: EmbeddingOutput,
     /// A matrix that reduces the embeddings to fewer dimensions, if the model has one.
     projection: Option<Arc<Projection>>,
+    /// For a detector, the dimension of the object embeddings within its output.
+    object_dimension: Option<usize>,
     /// Channels, height, width of one image.
     pub shape: [usize; 3],
 }
@@ -73,6 +75,7 @@ impl ImageSession {
             text_inputs,
             embedding_output,
             projection,
+            object_dimension: model.object_dimension(),
             shape,
         })
     }
@@ -84,7 +87,7 @@ impl ImageSession {
         if !embedding.iter().all(|number| number.is_finite()) {
             return Err("its output for a plain image is infinite or not a number".into());
         }
-        let dimension = embedding.len();
+        let dimension = self.object_dimension.unwrap_or(embedding.len());
         match u32::try_from(dimension) {
             Ok(dimension) if (1..=MAX_DIMENSION).contains(&dimension) => {
                 self.check_distinguishes_images(&embedding).map(|()| dimension)

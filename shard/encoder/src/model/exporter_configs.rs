@@ -69,6 +69,7 @@ pub(crate) fn parse_open_clip(json: &str) -> Result<Preprocessing, String> {
         factor: 1.0 / 255.0,
         mean: file.mean,
         std: file.std,
+        matches_pillow: false,
     })
 }
 
@@ -82,6 +83,7 @@ pub(crate) fn parse_uform(json: &str) -> Option<Result<Preprocessing, String>> {
         factor: 1.0 / 255.0,
         mean: image.normalization_means,
         std: image.normalization_deviations,
+        matches_pillow: false,
     }))
 }
 

@@ -11,15 +11,17 @@ use crate::error::unusable_model;
 use crate::transformer::weight_files;
 
 /// Configuration files, which may be in the model's folder or in the folders of its text encoder.
-const CONFIG_FILES: [&str; 8] = [
+const CONFIG_FILES: [&str; 10] = [
     "1_Pooling/config.json",
     "calibration.json",
     "config.json",
     "config_sentence_transformers.json",
+    "merges.txt",
     "preprocessor_config.json",
     "tokenizer.json",
     "tokenizer_config.json",
     "visual/preprocess_cfg.json",
+    "vocab.json",
 ];
 
 /// Returns the paths of all files that the encoder reads for the model. Each path has `folder` as its prefix. These

@@ -33,6 +33,8 @@ struct ConfigFile {
 #[serde(untagged)]
 enum Size {
     Number(u32),
+    /// Height and width.
+    Pair([u32; 2]),
     #[serde(rename_all = "snake_case")]
     Sides {
         shortest_edge: Option<u32>,
@@ -92,6 +94,7 @@ pub(crate) fn parse(json: &str) -> Result<Preprocessing, String> {
         factor,
         mean,
         std,
+        matches_pillow: false,
     })
 }
 
@@ -167,7 +170,8 @@ fn parse_resize_and_crop(file: &ConfigFile) -> Result<(Option<Resize>, Option<Re
 fn parse_rectangle(size: Size, key: &str) -> Result<Rectangle, String> {
     match size {
         Size::Number(n) => Ok((check_side(n, key)?, check_side(n, key)?)),
-        Size::Sides {
+        Size::Pair([h, w])
+        | Size::Sides {
             height: Some(h),
             width: Some(w),
             ..

@@ -12,6 +12,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use omma_common::error::{ApiError, Reason};
+use omma_common::vector::{self, InvalidVector};
 use parking_lot::Mutex;
 
 use super::decode::{PipelineState, spawn};
@@ -35,8 +36,10 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug, Clone)]
 pub(crate) struct ModelSetup {
     pub preprocessing: Preprocessing,
-    /// Dimension of the embeddings.
-    pub dimension: usize,
+    /// The number of values that the model computes for one input.
+    pub output_len: usize,
+    /// Whether the output is a detector's predictions instead of an embedding.
+    pub is_detector: bool,
     /// The maximum batch size.
     pub max_batch: usize,
     /// Whether inference shares the CPU cores with decoding. If so, both count toward a tenant's `decode_threads`
@@ -46,6 +49,17 @@ pub(crate) struct ModelSetup {
     pub threads: usize,
     /// The speed that was measured when the model was loaded.
     pub speed: Speed,
+}
+
+impl ModelSetup {
+    /// Checks the length and the values of the model's output for one input. Scales an embedding to unit length.
+    pub(super) fn finish_output(&self, output: &mut [f32]) -> Result<(), InvalidVector> {
+        if self.is_detector {
+            vector::check(output, self.output_len)
+        } else {
+            vector::normalize(output, self.output_len)
+        }
+    }
 }
 
 /// The inference queue of one model in one pipeline. Requests and background jobs have separate pipelines.

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
-use omma_common::vector::normalize;
 
 use super::fair_queue::Flow;
 use super::model_queue::ModelQueue;
@@ -95,7 +94,7 @@ impl OffloadedTask {
     ///
     /// `remote_time` is how long the task spent on the remote node, and `queue_length` is that node's backlog.
     pub fn finish(mut self, mut embedding: Vec<f32>, remote_time: Duration, queue_length: usize) {
-        if normalize(&mut embedding, self.queue.setup.dimension).is_err() {
+        if self.queue.setup.finish_output(&mut embedding).is_err() {
             // Dropping `self` records the failure and reschedules the image.
             return;
         }

@@ -106,11 +106,13 @@ impl InferenceTask {
         self.inputs.get(1).map(|next| next.model) != self.inputs.front().map(|first| first.model)
     }
 
-    /// Removes the first input, and adds its normalized `embedding` to the result.
-    fn add_embedding(&mut self, embedding: Vec<f32>) -> Result<(), InvalidVector> {
+    /// Removes the first input, and adds its `embedding` to the result.
+    fn add_embedding(&mut self, mut embedding: Vec<f32>) -> Result<(), InvalidVector> {
         let Some(ModelInput { model, view, .. }) = self.inputs.pop_front() else {
             return Ok(());
         };
+        self.context.models[model].setup.finish_output(&mut embedding)?;
+
         let Embeddings { whole_image, parts } = &mut self.encoded.embeddings[model];
         match view {
             View::ModelDefault => *whole_image = embedding,
@@ -128,12 +130,8 @@ impl InferenceTask {
     }
 
     /// Records the `embedding` of the first input, and schedules the next run.
-    pub(super) fn complete_run(mut self, mut embedding: Vec<f32>, now: Instant) {
-        let dimension = self
-            .inputs
-            .front()
-            .map_or(0, |input| self.context.models[input.model].setup.dimension);
-        match normalize(&mut embedding, dimension).and_then(|()| self.add_embedding(embedding)) {
+    pub(super) fn complete_run(mut self, embedding: Vec<f32>, now: Instant) {
+        match self.add_embedding(embedding) {
             Ok(()) => Self { queued_at: now, ..self }.schedule_next(),
             Err(error) => {
                 self.context.respond(Err(ApiError::new(

@@ -122,6 +122,7 @@ fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Work
         factor,
         mean: [0.0; 3],
         std: [1.0; 3],
+        matches_pillow: false,
     };
     let max_batch = config.max_batch;
     let runs_on_cpu = config.device == Device::Cpu;
@@ -131,7 +132,8 @@ fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Work
     };
     let setup = ModelSetup {
         preprocessing,
-        dimension: 2,
+        output_len: 2,
+        is_detector: false,
         max_batch,
         runs_on_cpu,
         threads: 1,

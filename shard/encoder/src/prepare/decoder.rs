@@ -316,10 +316,14 @@ impl DecodeWorker {
             page: 0,
             reserve_memory: reserve,
         };
+        // A detector gets a request of its own, so its JPEG decoder never affects an embedding or a thumbnail.
+        let matches_pillow = matches!(&request.models[..], [(preprocessing, _)] if preprocessing.matches_pillow);
         // `run_with_forensics` takes extra measurements for duplicate detection. Duplicate detection also needs a
         // thumbnail of the whole image, so the measurements are skipped if there will be no such thumbnail.
         let image = if thumbnail && crop.is_none() {
             decode.run_with_forensics(file)
+        } else if matches_pillow && !thumbnail {
+            decode.run_with_libjpeg(file)
         } else {
             decode.run(file)
         }?;

@@ -13,7 +13,7 @@ use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
 use serde::{Deserialize, Serialize};
 
 use super::crop_mode::View;
-use super::single_color;
+use super::{exact_resize, single_color};
 
 /// A resizer's buffers are freed after use if they are larger than this.
 const MAX_BUFFER_BYTES: usize = 8 << 20;
@@ -64,6 +64,9 @@ pub(crate) struct Preprocessing {
     pub mean: [f64; 3],
     /// Step 5: the standard deviation by which each channel is divided. Never zero.
     pub std: [f64; 3],
+    /// Whether to decode and resize with Pillow's exact rounding where possible, which is slower. Detectors need this,
+    /// because some of their scores are sensitive to the lowest bit of the pixels.
+    pub matches_pillow: bool,
 }
 
 /// One axis of resize and crop: maps a part of the source to a part of the output.
@@ -201,6 +204,12 @@ impl Preprocessing {
         resizer: &mut Resizer,
     ) -> Result<Vec<u8>, String> {
         let (width, height) = self.output_size().ok_or("the output size depends on the image")?;
+        if self.matches_pillow && view == View::ModelDefault && self.can_resize_exactly(image, (width, height)) {
+            let mut pixels = exact_resize::resize(&image.pixels, image.color_conversion.as_ref(), (width, height));
+            single_color::darken(&mut pixels);
+            return Ok(pixels);
+        }
+
         let source_size = full_size(image);
         let stretched = |[left, top, part_width, part_height]: [f32; 4]| {
             (
@@ -243,6 +252,15 @@ impl Preprocessing {
             row[3 * x.output_offset as usize..][..part_row.len()].copy_from_slice(part_row);
         }
         Ok(padded)
+    }
+
+    /// Whether [`exact_resize`] supports this preprocessing and `image`, for an output of `width` × `height` pixels.
+    fn can_resize_exactly(&self, image: &DecodedImage, (width, height): (u32, u32)) -> bool {
+        self.filter == Filter::Bicubic
+            && self.resize == Some(Resize::Exact { width, height })
+            && image.extent.is_none()
+            && !image.pixels.as_raw().is_empty()
+            && u64::from(width) * u64::from(image.pixels.height()) <= MAX_INTERMEDIATE_PIXELS
     }
 
     /// Resizes the visible part, first along x, then along y, as Pillow does it. The order matters, because a filter's

@@ -6,6 +6,7 @@
 //!
 //! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
+mod clip_tokenizer;
 mod queue;
 mod session;
 mod settings;
@@ -55,13 +56,7 @@ impl TextEncoder {
         execution: ExecutionOptions,
         image_shape: [usize; 3],
     ) -> Result<Self, BoxError> {
-        let tokenizer = files.tokenizer.as_ref().ok_or_else(|| {
-            format!(
-                "{} has no tokenizer.json beside it, which turns texts into tokens",
-                files.graph.display()
-            )
-        })?;
-        let tokenizer = std::fs::read(tokenizer).map_err(read_error(tokenizer))?;
+        let tokenizer = read_tokenizer(graph, files)?;
         let mut settings = TextSettings::read(&files.folders)?;
         // A graph that is built from safetensors takes token embeddings, which are looked up in a table on disk.
         let token_table = if let OnnxGraph::Safetensors(model, _) = graph {
@@ -130,6 +125,23 @@ impl TextEncoder {
         }
         self.queue.embed(text, flow, deadline).await
     }
+}
+
+/// Returns the encoder's tokenizer in the format of `tokenizer.json`.
+fn read_tokenizer(graph: &OnnxGraph, files: &TextEncoderFiles) -> Result<Vec<u8>, BoxError> {
+    if let Some(path) = &files.tokenizer {
+        return Ok(std::fs::read(path).map_err(read_error(path))?);
+    }
+    if let OnnxGraph::Safetensors(model, _) = graph
+        && model.architecture().has_clip_text_encoder()
+        && let Some(folder) = files.graph.parent()
+        && folder.join(clip_tokenizer::VOCABULARY_FILE).is_file()
+    {
+        return clip_tokenizer::convert(folder);
+    }
+
+    let graph_path = files.graph.display();
+    Err(format!("{graph_path} has no tokenizer.json beside it, which turns texts into tokens").into())
 }
 
 fn encoder_id(graph: blake3::Hash, tokenizer: &[u8], settings: &str) -> String {

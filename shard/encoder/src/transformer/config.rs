@@ -12,6 +12,15 @@ pub(crate) enum Architecture {
     Clip,
     /// DINOv2 (Oquab et al. 2023), without registers.
     Dinov2,
+    /// OWL-ViT (Minderer et al. 2022), an object detector that is built on CLIP.
+    OwlVit,
+}
+
+impl Architecture {
+    /// Whether the model has CLIP's text encoder, which has causal attention and ends with a projection.
+    pub(crate) fn has_clip_text_encoder(self) -> bool {
+        matches!(self, Self::Clip | Self::OwlVit)
+    }
 }
 
 /// The activation function of a block's MLP.
@@ -58,13 +67,14 @@ impl Config {
         let (architecture, activation, epsilon, text_heads) = match file["model_type"].as_str().unwrap_or("unknown") {
             "siglip" => (Architecture::Siglip, Activation::TanhGelu, 1e-6, 12),
             "clip" => (Architecture::Clip, Activation::QuickGelu, 1e-5, 8),
+            "owlvit" => (Architecture::OwlVit, Activation::QuickGelu, 1e-5, 8),
             "dinov2" => (Architecture::Dinov2, Activation::Gelu, 1e-6, 12),
             other => {
                 // Fixed-resolution SigLIP 2 has the type "siglip". Only its variable-resolution variant has "siglip2".
                 let other = if other == "siglip2" { "SigLIP 2 NaFlex" } else { other };
                 return Err(format!(
-                    "its architecture is {other:.40}, and Omma runs SigLIP and SigLIP 2 of a fixed resolution, CLIP and DINOv2 \
-                     from safetensors files, and other models as ONNX exports"
+                    "its architecture is {other:.40}, and Omma runs SigLIP and SigLIP 2 of a fixed resolution, CLIP, \
+                     DINOv2 and OWL-ViT from safetensors files, and other models as ONNX exports"
                 ));
             }
         };

@@ -166,8 +166,8 @@ impl GraphBuilder {
         Value(name)
     }
 
-    /// Finishes the graph. `embeddings` has the shape `[batch, 1, dimension]`, and is flattened to `[batch,
-    /// dimension]`.
+    /// Finishes the graph. `embeddings` has the shape `[batch, tokens, dimension]`, and is flattened to one row for each
+    /// input. Only a detector returns more than one token.
     pub(super) fn finish(mut self, embeddings: &Value) -> BuiltGraph {
         const OUTPUT: &str = "embedding";
         let embeddings = self.cast(embeddings.clone(), onnx::FLOAT);

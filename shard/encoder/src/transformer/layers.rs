@@ -3,7 +3,7 @@
 //! Activations have the shape `[batch, tokens, width]`. A layer's name is the name of its weight tensor in the
 //! checkpoint, without the suffix `.weight`.
 
-use super::config::{Activation, Architecture, Hyperparameters};
+use super::config::{Activation, Hyperparameters};
 use super::graph::{GraphBuilder, Value};
 use super::onnx::Attribute;
 use super::quantize::{Matrix, Operand, Precision};
@@ -62,7 +62,7 @@ impl<'a> EncoderBuilder<'a> {
             } else {
                 model.config.vision
             },
-            is_causal: is_text && architecture == Architecture::Clip,
+            is_causal: is_text && architecture.has_clip_text_encoder(),
         }
     }
 

@@ -155,6 +155,14 @@ impl Tensors {
         Ok(())
     }
 
+    /// Removes `prefix` from the names that have it.
+    pub(super) fn strip_prefix(&mut self, prefix: &str) {
+        for (name, tensor) in std::mem::take(&mut self.0) {
+            let short_name = name.strip_prefix(prefix).unwrap_or(&name);
+            self.0.insert(short_name.to_owned(), tensor);
+        }
+    }
+
     pub(super) fn contains(&self, name: &str) -> bool {
         self.0.contains_key(name)
     }

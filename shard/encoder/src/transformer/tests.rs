@@ -18,7 +18,7 @@ pub(super) fn fixtures() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("models/fixtures/publishers")
 }
 
-fn start(folder: &Path, precision: Precision) -> Result<Encoder, ApiError> {
+pub(super) fn start(folder: &Path, precision: Precision) -> Result<Encoder, ApiError> {
     let model = ModelSource::Directory(folder.to_owned());
     Encoder::start(EncoderConfig {
         model,
@@ -29,7 +29,7 @@ fn start(folder: &Path, precision: Precision) -> Result<Encoder, ApiError> {
 }
 
 /// Copies a fixture model, and applies `change` to the bytes of `file`.
-fn modified_copy(name: &str, file: &str, change: impl FnOnce(&mut Vec<u8>)) -> tempfile::TempDir {
+pub(super) fn modified_copy(name: &str, file: &str, change: impl FnOnce(&mut Vec<u8>)) -> tempfile::TempDir {
     let copy = tempfile::tempdir().unwrap();
     for entry in std::fs::read_dir(fixtures().join(name)).unwrap().flatten() {
         std::fs::copy(entry.path(), copy.path().join(entry.file_name())).unwrap();

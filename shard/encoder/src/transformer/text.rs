@@ -16,7 +16,7 @@ pub(super) const TOKEN_EMBEDDINGS: &str = "text_model.embeddings.token_embedding
 const POSITION_EMBEDDINGS: &str = "text_model.embeddings.position_embedding.weight";
 
 pub(super) fn build_graph(mut layers: EncoderBuilder<'_>, architecture: Architecture) -> Result<BuiltGraph, BoxError> {
-    let is_clip = architecture == Architecture::Clip;
+    let is_clip = architecture.has_clip_text_encoder();
     let [_, width] = layers.tensors.shape(TOKEN_EMBEDDINGS)?;
     let x = layers.graph.input("inputs_embeds", &[Some(1), None, Some(width)]);
     let x = layers.blocks(x, "text_model.encoder.layers", &CLIP_BLOCK, OutputTokens::Last)?;

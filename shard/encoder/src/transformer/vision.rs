@@ -1,12 +1,12 @@
 //! Builds the image encoders, which are vision transformers (Dosovitskiy et al. 2020). Their input has the shape
 //! `[batch, 3, height, width]`.
 
-use super::Precision;
 use super::config::Architecture;
 use super::graph::{BuiltGraph, Value};
 use super::layers::{BlockNames, CLIP_BLOCK, EncoderBuilder, OutputTokens};
 use super::onnx::Attribute;
 use super::quantize::{Matrix, Operand};
+use super::{Precision, detector};
 use crate::error::BoxError;
 
 const DINO_BLOCK: BlockNames = BlockNames {
@@ -20,8 +20,8 @@ const DINO_BLOCK: BlockNames = BlockNames {
 };
 
 /// The names of the embedding tensors in an architecture's checkpoints.
-struct EmbeddingNames {
-    patches: &'static str,
+pub(super) struct EmbeddingNames {
+    pub patches: &'static str,
     positions: &'static str,
     /// The class token, which precedes the patch tokens and represents the whole image.
     class_token: Option<&'static str>,
@@ -32,7 +32,7 @@ const SIGLIP_EMBEDDING: EmbeddingNames = EmbeddingNames {
     positions: "vision_model.embeddings.position_embedding.weight",
     class_token: None,
 };
-const CLIP_EMBEDDING: EmbeddingNames = EmbeddingNames {
+pub(super) const CLIP_EMBEDDING: EmbeddingNames = EmbeddingNames {
     class_token: Some("vision_model.embeddings.class_embedding"),
     ..SIGLIP_EMBEDDING
 };
@@ -68,6 +68,7 @@ pub(super) fn build_graph(
             let x = layers.blocks(x, "encoder.layer", &DINO_BLOCK, OutputTokens::First)?;
             layers.layer_norm(&x, "layernorm")?
         }
+        Architecture::OwlVit => detector::graph::predict(&mut layers, size)?,
     };
     Ok(layers.graph.finish(&embeddings))
 }
@@ -75,7 +76,11 @@ pub(super) fn build_graph(
 impl EncoderBuilder<'_> {
     /// Declares the input, and embeds each patch as a token. This uses a matrix product instead of a convolution, which
     /// cuDNN would plan again for every new batch size.
-    fn embed_patches(&mut self, [height, width]: [usize; 2], names: &EmbeddingNames) -> Result<Value, BoxError> {
+    pub(super) fn embed_patches(
+        &mut self,
+        [height, width]: [usize; 2],
+        names: &EmbeddingNames,
+    ) -> Result<Value, BoxError> {
         let mut x = self
             .graph
             .input("pixel_values", &[None, Some(3), Some(height), Some(width)]);

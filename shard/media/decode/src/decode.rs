@@ -63,13 +63,21 @@ pub struct DecodeRequest<'a> {
     pub reserve_memory: &'a mut dyn FnMut(u64) -> Result<(), DecodeError>,
 }
 
+/// Selects between [`DecodeRequest::run`] and its variants.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DecodeMode {
+    Regular,
+    Forensics,
+    Libjpeg,
+}
+
 impl DecodeRequest<'_> {
     /// Decodes `file`, whose format is detected from its content. A panic in a decoder becomes an error.
     ///
     /// # Errors
     /// Fails if the file is damaged, unsupported or too large, or if `reserve_memory` fails.
     pub fn run(self, file: &[u8]) -> Result<DecodedImage, DecodeError> {
-        self.run_inner(file, false)
+        self.run_inner(file, DecodeMode::Regular)
     }
 
     /// Like [`DecodeRequest::run`], but adds *forensics* to the metadata: measurements of the file's quality and hashes
@@ -80,13 +88,21 @@ impl DecodeRequest<'_> {
     /// # Errors
     /// Fails in the same cases as [`DecodeRequest::run`].
     pub fn run_with_forensics(self, file: &[u8]) -> Result<DecodedImage, DecodeError> {
-        self.run_inner(file, true)
+        self.run_inner(file, DecodeMode::Forensics)
     }
 
-    fn run_inner(mut self, file: &[u8], with_forensics: bool) -> Result<DecodedImage, DecodeError> {
+    /// Like [`DecodeRequest::run`], but decodes common JPEGs with the same rounding as libjpeg-turbo and Pillow.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`DecodeRequest::run`].
+    pub fn run_with_libjpeg(self, file: &[u8]) -> Result<DecodedImage, DecodeError> {
+        self.run_inner(file, DecodeMode::Libjpeg)
+    }
+
+    fn run_inner(mut self, file: &[u8], mode: DecodeMode) -> Result<DecodedImage, DecodeError> {
         let format = detect_format(file)?;
         // Catching a panic is safe here: this function then returns, and drops any state that was left inconsistent.
-        let decoded = catch_panic(|| self.decode(format, file));
+        let decoded = catch_panic(|| self.decode(format, file, mode));
         let decoded = decoded.unwrap_or_else(|| Err(unreadable(format.name(), "its decoder failed")))?;
 
         let extent = decoded
@@ -103,7 +119,7 @@ impl DecodeRequest<'_> {
         // Malformed metadata must not make the whole image fail.
         let exif = decoded.exif.as_deref();
         let mut metadata = catch_panic(|| metadata::read(file, format, upright_size, exif)).unwrap_or_default();
-        if with_forensics {
+        if mode == DecodeMode::Forensics {
             let forensic_metadata = catch_panic(|| metadata::evidence::collect(file, format, &decoded, &metadata));
             metadata.extend(forensic_metadata.unwrap_or_default());
         }
@@ -117,9 +133,9 @@ impl DecodeRequest<'_> {
         })
     }
 
-    fn decode(&mut self, format: Format, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
+    fn decode(&mut self, format: Format, file: &[u8], mode: DecodeMode) -> Result<DecoderOutput, DecodeError> {
         match format {
-            Format::Jpeg => self.decode_jpeg(file),
+            Format::Jpeg => self.decode_jpeg_in_mode(file, mode),
             Format::Png => self.decode_png(file),
             Format::Gif => self.decode_gif(file),
             Format::WebP => self.decode_webp(file),

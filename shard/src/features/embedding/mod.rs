@@ -16,11 +16,11 @@ impl Deriver for Embedder {
     }
 
     /// Returns which crops of the image are embedded.
-    fn parts(&self) -> Option<ImageParts> {
+    fn parts(&self, _: FieldView) -> Option<ImageParts> {
         Some(ImageParts::Views)
     }
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
-        Box::pin(image.embed(field, ImageParts::Views))
+        Box::pin(image.embed(field, ImageParts::Views, Vec::new()))
     }
 }

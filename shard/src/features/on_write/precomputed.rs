@@ -95,7 +95,7 @@ impl<'a> RecordBuilder<'a> {
         }
 
         let sample = self.decode_sample(index_in_request, field, &context.content).await?;
-        let recomputed = sample.embed(field, ImageParts::Unspecified).await?;
+        let recomputed = sample.embed(field, ImageParts::Unspecified, Vec::new()).await?;
         // The encoder darkens an image of a single color. Other programs do not, so their embedding proves nothing.
         if is_single_color(sample.decode_thumbnail().await?.as_raw()) {
             return Ok(recomputed);

@@ -59,6 +59,7 @@ fn unnormalized(resize: Option<Resize>, crop: Option<(u32, u32)>) -> Preprocessi
         factor: 1.0,
         mean: [0.0; 3],
         std: [1.0; 3],
+        matches_pillow: false,
     }
 }
 

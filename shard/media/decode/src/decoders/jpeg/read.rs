@@ -1,6 +1,7 @@
 //! Decodes a JPEG with one of three decoders:
 //!
 //! - The *scaled* decoder reads a large image directly at a reduced size, and records this as the output's `reduction`.
+//!   It is a port of libjpeg-turbo, so [`DecodeMode::Libjpeg`] also uses it at full size.
 //! - The *regular* decoder reads the image at full size, and fails on most kinds of corrupt data.
 //! - The *lenient* decoder is the fallback, which recovers what it can from a damaged file.
 //!
@@ -11,7 +12,8 @@ use omma_resize::{DecodedPixels, decode_jpeg_lenient, decode_jpeg_scaled};
 
 use super::{JpegDecoder, Markers, restarts};
 use crate::decode::{
-    DecodeRequest, DecoderOutput, MAX_DECODE_BYTES_PER_PIXEL, Reduction, TRUNCATED, area, catch_panic, map_image_error,
+    DecodeMode, DecodeRequest, DecoderOutput, MAX_DECODE_BYTES_PER_PIXEL, Reduction, TRUNCATED, area, catch_panic,
+    map_image_error,
 };
 use crate::error::{DecodeError, damaged};
 use crate::format::Format;
@@ -32,7 +34,11 @@ struct LenientOutput {
 
 impl DecodeRequest<'_> {
     pub(crate) fn decode_jpeg(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
-        match self.decode_intact_jpeg(file) {
+        self.decode_jpeg_in_mode(file, DecodeMode::Regular)
+    }
+
+    pub(crate) fn decode_jpeg_in_mode(&mut self, file: &[u8], mode: DecodeMode) -> Result<DecoderOutput, DecodeError> {
+        match self.decode_intact_jpeg(file, mode) {
             Err(error @ (DecodeError::Invalid(_) | DecodeError::Unsupported(_))) => {
                 let lenient = self.decode_jpeg_leniently(file)?;
                 lenient.map(|lenient| lenient.output).ok_or(error)
@@ -47,7 +53,7 @@ impl DecodeRequest<'_> {
         }
     }
 
-    fn decode_intact_jpeg(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
+    fn decode_intact_jpeg(&mut self, file: &[u8], mode: DecodeMode) -> Result<DecoderOutput, DecodeError> {
         let format = Format::Jpeg;
         let markers = Markers::parse(file);
         let (terminated_jpeg, lacked_end_marker) = markers
@@ -58,7 +64,7 @@ impl DecodeRequest<'_> {
         let coefficient_bytes = markers.coefficient_bytes(decoder.dimensions());
 
         if !lacked_end_marker
-            && let Some(output) = self.decode_reduced_jpeg(&terminated_jpeg, &mut decoder, coefficient_bytes)?
+            && let Some(output) = self.decode_scaled_jpeg(&terminated_jpeg, &mut decoder, coefficient_bytes, mode)?
         {
             return Ok(output);
         }
@@ -128,15 +134,16 @@ impl DecodeRequest<'_> {
     }
 
     /// Decodes `jpeg` at a quarter or an eighth of its size. Half the size is not used, because it is no faster than
-    /// the full size.
+    /// the full size. With [`DecodeMode::Libjpeg`], an image that is too small to reduce is decoded at full size.
     ///
     /// Returns `None` if the result would have too few pixels, or if the scaled decoder fails. The regular decoder then
     /// either succeeds or reports the error.
-    fn decode_reduced_jpeg(
+    fn decode_scaled_jpeg(
         &mut self,
         jpeg: &[u8],
         decoder: &mut JpegDecoder<'_>,
         extra_bytes: u64,
+        mode: DecodeMode,
     ) -> Result<Option<DecoderOutput>, DecodeError> {
         let (width, height) = decoder.dimensions();
         // Decode at least one sixth larger than requested, so that embeddings stay close to those of the full image.
@@ -144,8 +151,10 @@ impl DecodeRequest<'_> {
         let divisor = [8, 4]
             .into_iter()
             .find(|divisor| width.min(height) / divisor >= min_side);
-        let Some(divisor) = divisor else {
-            return Ok(None);
+        let divisor = match divisor {
+            Some(divisor) => divisor,
+            None if mode == DecodeMode::Libjpeg => 1,
+            None => return Ok(None),
         };
 
         self.check_size(Format::Jpeg, (width, height))?;
@@ -157,7 +166,7 @@ impl DecodeRequest<'_> {
             .and_then(|DecodedPixels { size, rgb }| RgbImage::from_raw(size.0, size.1, rgb));
         Ok(pixels.map(|pixels| DecoderOutput {
             pixels,
-            reduction: Some(Reduction {
+            reduction: (divisor > 1).then_some(Reduction {
                 full_size: (width, height),
                 divisor,
             }),
