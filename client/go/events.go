@@ -31,6 +31,9 @@ type Subscription struct {
 	Field string
 	// Retention is how long events are kept: up to 90 days; 0 means 7 days.
 	Retention time.Duration
+	// AppearanceGap, unless it is 0, emits one event for each appearance in a video or camera stream, not for each frame.
+	// Matching frames belong to one appearance if they are consecutive, or at most this far apart.
+	AppearanceGap time.Duration
 	// MinScore and MinRelevance are the match thresholds. If both are nil, the minimum relevance is 0.5.
 	MinScore, MinRelevance *float32
 }
@@ -55,6 +58,9 @@ func (c *Collection) Subscribe(ctx context.Context, s Subscription) error {
 	}
 	if s.Retention != 0 {
 		request.Retention = durationpb.New(s.Retention)
+	}
+	if s.AppearanceGap != 0 {
+		request.AppearanceGap = durationpb.New(s.AppearanceGap)
 	}
 	if s.Embedding != nil {
 		request.Embedding = &ommav1.Embedding{Values: s.Embedding}

@@ -3,23 +3,25 @@
 //! A subscription's `field` names the embeddings that its query is compared with. It is empty if the subscription has
 //! only a filter, and no query image or text.
 
+mod follow;
+mod webhook;
+
 use std::path::PathBuf;
-use std::pin::pin;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use futures::TryStreamExt;
+use omma_cli_common::flags::parse_timeout;
+use omma_client::filter;
 use omma_client::proto::filter::Condition;
-use omma_client::proto::{BoundingBox, CreateSubscriptionRequest, Filter, ListEventsRequest, Subscription};
-use omma_client::{Omma, filter};
+use omma_client::proto::{BoundingBox, CreateSubscriptionRequest, Filter, Subscription};
 use omma_sync::{ImageSizeLimits, scale_to_fit};
 use serde_json::json;
 
+use self::follow::{FollowArgs, follow};
 use super::Context;
 use super::search::{float_in_range, parse_box};
 use crate::args::{CollectionArg, RequiredCollectionArg};
 use crate::exit::CliError;
-use crate::output::{print_line, print_note};
 use crate::table::{Column, Table};
 use crate::text::duration_from_proto;
 
@@ -29,7 +31,7 @@ pub(crate) enum SubscriptionCommand {
     Create(Box<CreateArgs>),
     /// List the subscriptions of a collection
     List(CollectionArg),
-    /// Stream a subscription's events as JSON Lines
+    /// Stream a subscription's events as JSON Lines, or send them to a webhook
     ///
     /// Each event has a cursor. Pass the last one to --cursor to resume without gaps. If events have expired in the
     /// meantime, the output contains {"missed":true}.
@@ -88,24 +90,13 @@ pub(crate) struct CreateArgs {
     /// How long to keep events, up to 90 days.
     #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = humantime::parse_duration)]
     retention: Duration,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct FollowArgs {
-    #[command(flatten)]
-    subscription: NameArgs,
-    /// Resume after the event with this cursor. By default, start with the oldest retained event.
-    #[arg(long, allow_hyphen_values = true)]
-    cursor: Option<String>,
-    /// Skip past events.
-    #[arg(long, conflicts_with = "cursor")]
-    only_new: bool,
-    /// Exit after printing the existing events.
-    #[arg(long)]
-    no_wait: bool,
-    /// Include each image's current attributes.
-    #[arg(long)]
-    attributes: bool,
+    /// Videos and cameras emit one event for each appearance. Matching frames belong to one appearance if they are
+    /// consecutive, or at most this far apart.
+    #[arg(long, value_name = "DURATION", default_value = "3s", value_parser = parse_timeout)]
+    appearance_gap: Duration,
+    /// Emit an event for each matching frame of a video or camera.
+    #[arg(long, conflicts_with = "appearance_gap")]
+    every_frame: bool,
 }
 
 pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Result<(), CliError> {
@@ -168,6 +159,7 @@ async fn build_create_request(args: CreateArgs) -> Result<CreateSubscriptionRequ
         filter: args.filter.map(|text| Filter::from(Condition::Text(text))),
         min_score: args.min_score,
         min_relevance: args.min_relevance,
+        appearance_gap: args.appearance_gap.try_into().ok().filter(|_| !args.every_frame),
         retention: Some(args.retention.try_into().unwrap_or_default()),
         ..Default::default()
     })
@@ -207,51 +199,4 @@ fn subscription_table(subscriptions: &[Subscription]) -> String {
         ]);
     }
     table.render()
-}
-
-async fn follow(omma: &Omma, args: FollowArgs) -> Result<(), CliError> {
-    let FollowArgs {
-        subscription: NameArgs { name, collection_arg },
-        cursor,
-        only_new,
-        no_wait,
-        attributes,
-    } = args;
-    let collection = collection_arg.collection;
-    let cursor = cursor.unwrap_or_default();
-    let request = ListEventsRequest {
-        collection,
-        subscription: name,
-        cursor,
-        only_new,
-        include_attributes: attributes,
-        ..Default::default()
-    };
-    // The `pages` stream waits for new events, and tracks its own cursor. With --no-wait, the stream is never polled:
-    // the loop requests each page with `cursor` instead, and stops at the first empty page.
-    let mut pages = pin!(omma.follow_events(request.clone()));
-    let mut cursor = request.cursor.clone();
-
-    loop {
-        let page = if no_wait {
-            omma.list_events(ListEventsRequest {
-                cursor,
-                ..request.clone()
-            })
-            .await?
-        } else {
-            pages.try_next().await?.unwrap_or_default()
-        };
-        if page.missed {
-            print_note("omma: some events after the cursor have expired");
-            print_line(&json!({ "missed": true }).to_string())?;
-        }
-        for event in &page.events {
-            print_line(&json!(event).to_string())?;
-        }
-        if no_wait && page.events.is_empty() {
-            return Ok(());
-        }
-        cursor = page.cursor;
-    }
 }

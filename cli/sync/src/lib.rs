@@ -8,6 +8,7 @@
 //! - `changes` compares the listing with the sync state to find renamed and deleted files.
 //! - `attributes` parses the CSV or JSON Lines file of `--attributes`.
 //! - `send` uploads new and changed files.
+//! - `camera` indexes a live stream, which needs no sync state.
 //! - [`clean`] moves redundant duplicates to the trash.
 //!
 //! Other commands reuse individual steps:
@@ -23,6 +24,7 @@
 #![forbid(unsafe_code)]
 
 mod attributes;
+mod camera;
 mod changes;
 pub mod clean;
 mod error;
@@ -45,6 +47,7 @@ use omma_client::Builder;
 use omma_common::shutdown::Shutdown;
 
 pub use attributes::{Attributes, AttributesById, read_column};
+pub use camera::{CameraOptions, FrameCounts};
 pub use changes::missing_images::PruneMode;
 pub use error::{SyncError, is_unavailable};
 use job::IndexJob;
@@ -60,6 +63,7 @@ pub use sources::file_stat::FileStat;
 pub use sources::listing::{SourceFile, list_image_files};
 pub use sources::prepare::{ImageSizeLimits, scale_to_fit};
 pub use sources::skipped::{CountWithExample, SkipReason, SkippedFiles, parse_pattern};
+pub use sources::videos::sampler::Sampling;
 use watch::{FolderHistory, watch};
 
 /// Indexes the source in `options`, once or (with `watch`) until stopped. Creates the collection if it does not exist.
@@ -76,6 +80,10 @@ pub async fn run(
     observer: Arc<dyn Observer>,
     stop: impl FnOnce() -> Shutdown,
 ) -> Result<(), SyncError> {
+    if let Some(camera) = camera::Camera::from_options(options)? {
+        return Box::pin(camera::run(&camera, options, client, &*observer, stop)).await;
+    }
+
     // `sync_state_trust` says whether files that look unchanged since the last run must still be read or looked up
     // on the server.
     let (mut job, mut listing, sync_state_trust) = IndexJob::open(options, client, observer).await?;

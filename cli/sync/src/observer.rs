@@ -8,6 +8,7 @@ use std::time::Duration;
 use indicatif::ProgressBar;
 use omma_client::proto::AttributeValue;
 
+use crate::camera::FrameCounts;
 use crate::pass_results::PassResults;
 
 /// Reports the progress of a run to the user. Strings may contain any character that is valid in a file name.
@@ -44,6 +45,10 @@ pub enum Event<'a> {
         collection: &'a str,
         results: &'a PassResults,
     },
+    /// The camera with this name has sent its first frame after connecting or reconnecting.
+    CameraConnected(&'a str),
+    /// The totals of a camera. They are reported periodically while they change, and at the end.
+    CameraProgress { camera: &'a str, counts: FrameCounts },
     /// The first pass is over, and the folder is watched from now on.
     Watching,
     /// Watching has stopped. The numbers of created, replaced and deleted images exclude the first pass. The number of

@@ -8,16 +8,18 @@ use glob::Pattern;
 use omma_cli_common::flags::{CollectionArg, parse_timeout};
 
 use crate::attributes;
+use crate::camera::CameraOptions;
 use crate::changes::missing_images::PruneMode;
 use crate::ids::parse_prefix;
 use crate::sources::skipped::{SYSTEM_FOLDERS, parse_pattern};
+use crate::sources::videos::sampler::Sampling;
 
 /// The source, the target collection and the settings of a run.
 #[derive(Debug, Args)]
 #[command(after_long_help = long_help())]
 pub struct Options {
-    /// A folder (including subfolders), image or video files, a bucket (s3://BUCKET/PREFIX), or image URLs. A file's
-    /// path within the folder or bucket becomes its image ID.
+    /// A folder (including subfolders), image or video files, a bucket (s3://BUCKET/PREFIX), image URLs, or a camera
+    /// (rtsp://HOST/PATH). A file's path within the folder or bucket becomes its image ID.
     #[arg(required_unless_present = "urls", value_name = "FOLDER, FILES or URL")]
     pub paths: Vec<PathBuf>,
     /// A file with one image URL per line. The images are downloaded by this machine, not by the server. Each URL
@@ -40,6 +42,12 @@ pub struct Options {
     /// The timeout for decoding one video. A video also fails if ffmpeg produces no frame for a minute.
     #[arg(long, value_name = "TIME", default_value = "2h", value_parser = parse_timeout)]
     pub video_timeout: Duration,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "the flattened flags provide the help text")]
+    pub sampling: Sampling,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "the flattened flags provide the help text")]
+    pub camera: CameraOptions,
     /// A CSV, TSV or JSON Lines file with image attributes (see below).
     #[arg(long, value_name = "FILE")]
     pub attributes: Option<PathBuf>,
@@ -93,6 +101,8 @@ impl Options {
             exclude: Vec::new(),
             no_videos: false,
             video_timeout: Duration::from_hours(2),
+            sampling: Sampling::default(),
+            camera: CameraOptions::default(),
             attributes: None,
             replace_attributes: false,
             replace: false,
@@ -111,9 +121,11 @@ fn long_help() -> String {
     format!(
         "IDs:\n  A path that is not valid UTF-8, or exceeds 256 bytes with the prefix, is shortened to ~DIGEST/ and \
          its last part.\n\n\
-         Videos:\n  Videos require ffmpeg on this machine. One frame is indexed every two seconds and at each scene \
-         cut, with an ID like video.mp4#t=12.0 and the attributes \"video\" and \"second\". Frames that look like the \
-         previous one are skipped.\n\n\
+         Videos:\n  Videos require ffmpeg on this machine. A frame is indexed when the scene or the subtitle \
+         changes, with an ID like video.mp4#t=12.0 and the attributes \"video\" and \"second\". To apply another \
+         --frame-rate or --min-change to indexed videos, add --check-all.\n\n\
+         Camera streams:\n  An rtsp:// or rtsps:// stream is indexed until Ctrl-C. To keep its password out of the \
+         process list, set OMMA_CAMERA_CREDENTIALS to USER:PASSWORD.\n\n\
          Pages and archives:\n  Additional pages of a PDF or TIFF file and frames of a DICOM file get IDs like \
          scan.tif#page=2. Images in ZIP and tar files get IDs like photos.zip#2024/cat.jpg, and attributes from .json, \
          .txt and .cls files with the same name (WebDataset).\n\n\

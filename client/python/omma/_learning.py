@@ -102,13 +102,16 @@ class Subscription:
     retention: timedelta
     """How long its events are kept."""
     created: datetime
+    appearance_gap: timedelta | None = None
+    """See `Subscriptions.create`."""
 
     @staticmethod
     def _from_proto(message: pb.Subscription) -> Subscription:
         retention = message.retention.ToTimedelta()
         created = to_datetime(message.create_time)
+        gap = message.appearance_gap.ToTimedelta() if message.HasField("appearance_gap") else None
         return Subscription(
-            message.name, message.text, message.image_id, message.field, message.min_score, retention, created
+            message.name, message.text, message.image_id, message.field, message.min_score, retention, created, gap
         )
 
 

@@ -3,13 +3,14 @@
 use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::file_attributes::PAGE_TEXT;
+use omma_common::frames::SUBTITLES;
 use omma_proto::internal::v1::KeywordAttribute;
 
 /// The name of the image ID in the public API.
 pub(crate) const PUBLIC_ID: &str = "id";
 /// The attribute with the folder of an image's file.
 pub(crate) const FOLDER: &str = "folder";
-const DEFAULT_ATTRIBUTES: [&str; 6] = [PUBLIC_ID, FOLDER, "title", "caption", "keywords", PAGE_TEXT];
+const DEFAULT_ATTRIBUTES: [&str; 7] = [PUBLIC_ID, FOLDER, "title", "caption", "keywords", PAGE_TEXT, SUBTITLES];
 const MAX_WEIGHT: f32 = 100.0;
 
 /// Splits an entry of `Collection.text_attributes`, such as "title^3", into its name and its weight.

@@ -11,6 +11,7 @@ use omma_common::limits::{MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
 use omma_proto::internal::v1::{CollectionEntry, DeleteSubscription, Metadata, MetadataRejection, SubscriptionEntry};
 use prost::Message;
 
+use super::deletion::stored_entries;
 use super::effect::ChangeResult;
 
 /// The valid retention periods of a subscription's events, in seconds.
@@ -41,9 +42,9 @@ pub(crate) fn has_uid(entry: &CollectionEntry, uid: u64) -> bool {
         .is_some_and(|collection| collection.uid == uid)
 }
 
-/// Returns the highest subscription ID that the collection has ever assigned, or `None` if the collection was deleted.
+/// Returns the highest subscription ID that the collection has ever assigned, or `None` if the collection was purged.
 pub(crate) fn last_subscription_id(metadata: &Metadata, uid: u64) -> Option<u64> {
-    match metadata.collections.iter().find(|entry| has_uid(entry, uid)) {
+    match stored_entries(metadata).find(|entry| has_uid(entry, uid)) {
         Some(entry) => Some(entry.last_subscription_id),
         // The collection is newer than this metadata, so none of its subscriptions are known yet.
         None if uid >= metadata.next_collection_uid => Some(0),
@@ -79,7 +80,7 @@ pub(super) fn create(metadata: &mut Metadata, new_entry: SubscriptionEntry) -> C
     let position = metadata
         .collections
         .iter()
-        .position(|entry| has_uid(entry, uid) && !entry.deleting)
+        .position(|entry| has_uid(entry, uid))
         .ok_or(MetadataRejection::CollectionNotFound)?;
     validate(&new_entry, &metadata.collections[position])?;
 

@@ -6,6 +6,7 @@
 //! (optimistic concurrency control). The leader then retries with an exclusive lock on the collection in this shard
 //! group, so that other writes cannot cause conflicts forever.
 
+mod frames;
 pub(crate) mod subscriptions;
 
 use std::sync::Arc;

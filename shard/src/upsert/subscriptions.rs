@@ -17,11 +17,12 @@ use omma_common::schema::values::{self, Values};
 use omma_common::schema::{FieldView, Schema};
 use omma_common::vector::from_bytes;
 use omma_index::attributes::matches;
-use omma_proto::internal::v1::{Metadata, Signal, StoredSchema, SubscriptionEntry, SubscriptionMatch};
+use omma_proto::internal::v1::{FrameRange, Metadata, Signal, StoredSchema, SubscriptionEntry, SubscriptionMatch};
 use omma_proto::v1::Filter;
 use parking_lot::Mutex;
 use tokio::sync::RwLock;
 
+use super::frames::{count_objects, frame_range};
 use crate::images::best_embedding_score;
 use crate::metadata::MetadataStateMachine;
 use crate::metadata::subscriptions::{collection_subscriptions, last_subscription_id};
@@ -71,8 +72,16 @@ impl Subscriptions {
             .filter_map(decode_field)
             .collect();
         let attributes = values::filterable_attributes(stored_schema, values);
+        let frame = frame_range(&attributes);
 
         let match_subscription = |(entry, (query, filter)): (&SubscriptionEntry, &(Vec<f32>, Option<Filter>))| {
+            let subscription = entry.subscription.as_ref()?;
+            let frame = frame
+                .filter(|_| subscription.appearance_gap.is_some())
+                .map(|frame| FrameRange {
+                    object_count: filter.as_ref().map_or(0, |filter| count_objects(filter, &attributes)),
+                    ..frame
+                });
             let passes_filter = || filter.as_ref().is_none_or(|filter| matches(filter, id, &attributes));
             // A subscription without an embedding consists only of its filter.
             if query.is_empty() {
@@ -80,10 +89,10 @@ impl Subscriptions {
                     subscription_id: entry.id,
                     score: 1.0,
                     r#box: None,
+                    frame,
                 });
             }
 
-            let subscription = entry.subscription.as_ref()?;
             let field = schema.get(entry.field_id)?;
             // Score the whole image, and its regions (parts of the image that have their own embeddings). As in a
             // search, a text query is compared only with the whole image.
@@ -104,6 +113,7 @@ impl Subscriptions {
                 subscription_id: entry.id,
                 score: best.value,
                 r#box: best.region,
+                frame,
             })
         };
 
@@ -142,7 +152,7 @@ impl SubscriptionCache {
     /// Returns the subscriptions of a collection. First waits until the local metadata includes subscription `min_id`.
     pub(crate) async fn get(&self, uid: u64, min_id: u64, deadline: Deadline) -> Result<Arc<Subscriptions>, ApiError> {
         let mut changes = self.metadata.watch();
-        // `last_subscription_id` is `None` if the collection was deleted, in which case there is nothing to wait for.
+        // `last_subscription_id` is `None` if the collection was purged, in which case there is nothing to wait for.
         let includes_min_id =
             |metadata: &Arc<Metadata>| last_subscription_id(metadata, uid).is_none_or(|last| last >= min_id);
         deadline

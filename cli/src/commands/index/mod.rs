@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use indicatif::ProgressBar;
 use omma_common::shutdown::Shutdown;
-use omma_sync::{Event, Observer, Options};
+use omma_sync::{Event, FrameCounts, Observer, Options};
 
 use super::Context;
 use crate::exit::CliError;
@@ -38,6 +38,17 @@ impl Observer for Output {
                 ));
             }
             Event::Indexed { collection, results } => report::print_report(*self, collection, results)?,
+            Event::CameraConnected(camera) => {
+                self.print_status(format!("Connected to the camera {camera}. Press Ctrl-C to stop."))?;
+            }
+            Event::CameraProgress { camera, counts } => {
+                let FrameCounts { stored, dropped } = counts;
+                let json = || serde_json::json!({ "camera": camera, "stored": stored, "dropped": dropped });
+                let frames = format_count(stored, "frame", "frames");
+                self.print_result(json, || {
+                    format!("{camera}: {frames} stored, {} dropped.", format_thousands(dropped))
+                })?;
+            }
             Event::Watching => self.print_status("Watching the folder. Press Ctrl-C to stop.")?,
             Event::WatchStopped {
                 elapsed,

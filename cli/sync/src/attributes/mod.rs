@@ -6,7 +6,7 @@ mod columns;
 mod invalid_values;
 mod json_lines;
 mod table;
-mod text;
+pub(crate) mod text;
 mod units;
 
 use std::collections::{BTreeMap, HashMap};

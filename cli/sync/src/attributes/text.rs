@@ -17,7 +17,7 @@ fn decode_windows_1252(bytes: &[u8]) -> Option<String> {
 
 /// Decodes UTF-8 or UTF-16, with or without a byte order mark, and falls back to Windows-1252. Also returns whether the
 /// fallback was used.
-pub(super) fn decode(bytes: Vec<u8>) -> Result<(String, bool), String> {
+pub(crate) fn decode(bytes: Vec<u8>) -> Result<(String, bool), String> {
     // Detect UTF-16 by its byte order mark, or by the zero byte in an initial ASCII character.
     let decode_utf16_unit: Option<fn([u8; 2]) -> u16> = match bytes.as_slice() {
         [0xFF, 0xFE, ..] => Some(u16::from_le_bytes),

@@ -24,6 +24,7 @@ use crate::sources::container::frame_attributes;
 use crate::sources::failure::Failure;
 use crate::sources::listing::{FileSelection, InputFiles, SourceFile, list_files};
 use crate::sources::videos::Ffmpeg;
+use crate::sources::videos::sampler::Sampling;
 use crate::state::indexed_file::IndexedFile;
 use crate::state::state_files::indexed_folders;
 use crate::state::sync_state::SyncState;
@@ -186,7 +187,9 @@ async fn store_images(
     let ffmpeg = if inputs.containers.is_empty() {
         Ffmpeg::default()
     } else {
-        Ffmpeg::detect(VIDEO_TIMEOUT).await.unwrap_or_default()
+        Ffmpeg::detect(VIDEO_TIMEOUT, Sampling::default())
+            .await
+            .unwrap_or_default()
     };
     let files = [inputs.files.as_slice(), inputs.containers.as_slice()].concat();
     progress.set_length(inputs.files.len() as u64);

@@ -297,7 +297,7 @@ impl<'a> IndexJob<'a> {
             .iter()
             .any(|file| ContainerKind::from_file(file) == ContainerKind::Video);
         let ffmpeg = if has_videos {
-            Ffmpeg::detect(self.options.video_timeout).await
+            Ffmpeg::detect(self.options.video_timeout, self.options.sampling).await
         } else {
             None
         };

@@ -95,7 +95,9 @@ impl Uploader<'_> {
         let sync_state = self.settings.sync_state;
         let kind = ContainerKind::from_file(file);
         let count = parts.len() as u64;
-        let is_recorded = sync_state.is_container_unchanged(file) && sync_state.part_count(&file.id) == Some(count);
+        let is_recorded = sync_state.is_container_unchanged(file)
+            && sync_state.has_same_sidecars(file)
+            && sync_state.part_count(&file.id) == Some(count);
         if is_recorded && self.retry_ids.is_none() && self.are_parts_stored(file, parts).await? {
             let (expired, stored_images): (Vec<_>, Vec<_>) =
                 parts.iter().partition(|(id, _)| sync_state.has_expired(id));
@@ -111,6 +113,7 @@ impl Uploader<'_> {
                     kind,
                     part_count: count,
                     stat_when_decoded: None,
+                    sidecar_fingerprint: file.sidecar_fingerprint,
                 },
             );
             return Ok(true);
@@ -143,6 +146,7 @@ impl Uploader<'_> {
                     kind,
                     part_count: 0,
                     stat_when_decoded: Some(file.stat),
+                    sidecar_fingerprint: file.sidecar_fingerprint,
                 },
             );
         }
@@ -195,7 +199,7 @@ impl Uploader<'_> {
 
         // Unowned parts are no conflict if this file contains exactly the same images under those IDs.
         let container = match self.contains_parts(&file, path, unowned_parts).await {
-            Ok(true) => Container::open(&file, path, self.settings.ffmpeg),
+            Ok(true) => Container::open(&file, path, self.settings.ffmpeg).await,
             Ok(false) => {
                 let mut results = self.results.lock();
                 results.unlisted_count += 1;
@@ -242,7 +246,7 @@ impl Uploader<'_> {
             return Ok(true);
         }
 
-        let mut container = Container::open(file, path, self.settings.ffmpeg)?;
+        let mut container = Container::open(file, path, self.settings.ffmpeg).await?;
         while let Some(item) = container.next().await? {
             if let Item::Part(part) = item
                 && let Some(digest) = parts.remove(&part.id)
@@ -321,6 +325,7 @@ impl Uploader<'_> {
                         kind,
                         part_count: opened_container.part_ids.len() as u64,
                         stat_when_decoded,
+                        sidecar_fingerprint: opened_container.file.sidecar_fingerprint,
                     },
                 );
                 if let Err(error) = deletion_result {

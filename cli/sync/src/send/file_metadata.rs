@@ -2,18 +2,30 @@
 
 use omma_client::attributes::{boolean, integer, string};
 use omma_client::proto::Image;
-use omma_common::file_attributes::{FILE_SYSTEM_ID, FROM_INDEXER, MISSING_FLAG, SYMLINK_FLAG, apply_gps_setting};
+use omma_client::proto::attribute_value::Kind;
+use omma_common::file_attributes::{
+    FILE_SYSTEM_ID, FROM_INDEXER, MISSING_FLAG, SYMLINK_FLAG, TAKEN_ATTRIBUTE, apply_gps_setting,
+};
+use omma_common::frames::SUBTITLES;
 
 use super::uploader::{HashedFile, Uploader};
 use crate::attributes::Attributes;
+use crate::ids::parse_frame_id;
 use crate::kind::is_archive;
 use crate::sources::reader::SourceReader;
 use crate::sources::{name_date, sidecars};
 
 /// Clears the flags of `stored_image` that no longer apply: `missing` (an earlier run did not find the file) and `link`
 /// (the file was a symbolic link). The server removes a flag if the uploaded metadata sets it to `false`.
+/// Also empties the subtitles of a frame that no longer has any.
 pub(super) fn clear_stale_flags(hashed_file: &mut HashedFile, stored_image: Option<&Image>) {
     let Some(image) = stored_image else { return };
+    if image.file_attributes.contains_key(SUBTITLES) && parse_frame_id(&image.id).is_some() {
+        hashed_file
+            .file_metadata
+            .entry(SUBTITLES.to_owned())
+            .or_insert(string(""));
+    }
     for flag in [MISSING_FLAG, SYMLINK_FLAG] {
         if image.file_attributes.contains_key(flag) {
             hashed_file
@@ -31,6 +43,19 @@ pub(super) fn clear_stale_flags(hashed_file: &mut HashedFile, stored_image: Opti
 pub(super) fn with_indexer_marker(mut file_attributes: Attributes) -> Attributes {
     file_attributes.insert(FROM_INDEXER.to_owned(), boolean(true));
     file_attributes
+}
+
+/// Moves the capture time from the start of a video to its frame at `second`.
+fn advance_capture_time(file_metadata: &mut Attributes, second: f64) {
+    let taken = file_metadata
+        .get_mut(TAKEN_ATTRIBUTE)
+        .and_then(|value| value.kind.as_mut());
+    if let Some(Kind::TimestampValue(time)) = taken {
+        let millis = (second * 1000.0).round() as i64;
+        time.seconds += millis / 1000;
+        time.nanos += (millis % 1000) as i32 * 1_000_000;
+        time.normalize();
+    }
 }
 
 impl Uploader<'_> {
@@ -60,6 +85,9 @@ impl Uploader<'_> {
             sidecar_metadata,
         ]);
 
+        if !is_archive_member && let Some((_, second)) = parse_frame_id(&file.id) {
+            advance_capture_time(&mut file_metadata, second);
+        }
         if let Some((folder, _)) = path.and_then(|path| path.rsplit_once('/')) {
             file_metadata.insert("folder".to_owned(), string(folder));
         }

@@ -1,22 +1,23 @@
 //! Reads containers, which are files with several images ("parts"): videos, archives and multi-page files.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use bytes::Bytes;
-use omma_client::attributes::{float, integer, string};
+use omma_client::attributes::{float, string};
 use omma_common::file_attributes::from_json;
+use omma_common::frames::{SECOND, VIDEO};
 use omma_decode::{MAX_PAGES, Renderer};
 use tokio::sync::mpsc;
 
 use super::archive;
 use super::failure::Failure;
-use super::file_stat::hash_file;
 use super::listing::SourceFile;
 use super::prepare::{ImageSizeLimits, file_digest_attribute};
 use super::skipped::SkipReason;
-use super::videos::{Ffmpeg, Video};
+use super::videos::Ffmpeg;
+use super::videos::file::VideoFile;
 use crate::attributes::Attributes;
-use crate::ids::{frame_id, page_id, parse_frame_id};
+use crate::ids::{page_id, parse_frame_id};
 use crate::kind::{self, FileKind, extension};
 
 /// The maximum number of consecutive unreadable pages before the rest of a file is skipped.
@@ -70,74 +71,19 @@ pub(super) type ItemSink<'a> = &'a mut dyn FnMut(Item) -> Result<(), String>;
 
 /// An open container. Dropping it stops the reader.
 pub(crate) enum Container {
-    Video(Box<Frames>),
+    Video(Box<VideoFile>),
     /// An archive or multi-page file, which a background thread reads into this channel. The thread sends `Ok(None)`
     /// as an end marker after the last item.
     ArchiveOrPages(mpsc::Receiver<Result<Option<Item>, String>>),
 }
 
-/// Reads the frames of a video, and attaches the video's metadata to each.
-pub(crate) struct Frames {
-    video: Video,
-    file: SourceFile,
-    /// The local path of the video, which may be a temporary copy.
-    path: PathBuf,
-    file_metadata: Attributes,
-    frame_count: i64,
-}
-
-impl Frames {
-    async fn next(&mut self) -> Result<Option<Item>, String> {
-        let Some(frame) = self.video.next().await? else {
-            return Ok(None);
-        };
-
-        // Collect the metadata that all frames share. ffmpeg has reported it by the time the first frame arrives.
-        if self.frame_count == 0 {
-            let path = self.path.clone();
-            let file = &self.file;
-            let digest = tokio::task::spawn_blocking(move || hash_file(&path))
-                .await
-                .map_err(|error| error.to_string())?;
-            let format = string(extension(&file.name).to_uppercase());
-            let bytes = integer(file.stat.bytes as i64);
-            self.file_metadata = from_json(&self.video.metadata());
-            self.file_metadata
-                .extend([("format".to_owned(), format), ("bytes".to_owned(), bytes)]);
-            self.file_metadata.extend([file_digest_attribute(
-                digest.map_err(|error| format!("cannot be read: {error}"))?,
-            )]);
-        }
-
-        self.frame_count += 1;
-        let id = frame_id(&self.file.id, frame.second);
-        let mut file_metadata = self.file_metadata.clone();
-        // Frames are numbered from 1, in the same attribute as the pages of a document.
-        file_metadata.insert("page".to_owned(), integer(self.frame_count));
-        Ok(Some(Item::Part(Part {
-            attributes: frame_attributes(&id),
-            id,
-            bytes: frame.jpeg,
-            file_metadata,
-        })))
-    }
-}
-
 impl Container {
     /// Opens `file`, whose content is at the local `path`.
-    pub(crate) fn open(file: &SourceFile, path: &Path, ffmpeg: Ffmpeg) -> Result<Self, String> {
+    pub(crate) async fn open(file: &SourceFile, path: &Path, ffmpeg: Ffmpeg) -> Result<Self, String> {
         let read = match ContainerKind::from_file(file) {
             ContainerKind::Video => {
-                let video = ffmpeg.open(path)?;
-                let file = file.clone();
-                let path = path.to_owned();
-                return Ok(Self::Video(Box::new(Frames {
-                    video,
-                    file,
-                    path,
-                    file_metadata: Attributes::new(),
-                    frame_count: 0,
-                })));
+                let video = VideoFile::open(file, path, ffmpeg).await?;
+                return Ok(Self::Video(Box::new(video)));
             }
             ContainerKind::Archive => archive::read,
             ContainerKind::Pages => read_pages,
@@ -164,7 +110,7 @@ impl Container {
                 .recv()
                 .await
                 .unwrap_or_else(|| Err("cannot be read to its end".to_owned())),
-            Self::Video(frames) => frames.next().await,
+            Self::Video(video) => Ok(video.next().await?.map(Item::Part)),
         }
     }
 }
@@ -174,10 +120,7 @@ pub(crate) fn frame_attributes(id: &str) -> Attributes {
     let Some((video, second)) = parse_frame_id(id) else {
         return Attributes::new();
     };
-    Attributes::from([
-        ("video".to_owned(), string(video)),
-        ("second".to_owned(), float(second)),
-    ])
+    Attributes::from([(VIDEO.to_owned(), string(video)), (SECOND.to_owned(), float(second))])
 }
 
 /// Renders each page after the first as a JPEG, and passes it to `emit`. Performs blocking I/O.

@@ -16,6 +16,7 @@ use walkdir::{DirEntry, WalkDir};
 use super::failure::{Failure, UnsupportedFile};
 use super::file_stat::{FileStat, inode_id};
 use super::skipped::{ExcludePatterns, SkipReason, SkippedFiles};
+use super::videos::subtitles::{has_subtitle_extension, video_stems};
 use super::{live_photo, sidecars};
 use crate::ids::{archive_id, image_id, path_id, video_id};
 use crate::kind::{self, FileKind};
@@ -33,6 +34,8 @@ pub struct SourceFile {
     pub stat: FileStat,
     /// The paths of the file's sidecars.
     pub sidecars: Vec<PathBuf>,
+    /// For a video or an archive, a number that changes whenever one of its sidecars does.
+    pub sidecar_fingerprint: u64,
     /// An identifier that all links to the file share, or `None` for a remote file.
     pub inode_id: Option<u64>,
     /// Whether the listed path is a symbolic link.
@@ -150,6 +153,30 @@ impl Listing {
         }
     }
 
+    /// Completes the sidecars of each video with the subtitle files among `paths`, and takes their fingerprint.
+    fn find_subtitles(&mut self, paths: &HashSet<PathBuf>) {
+        let listed_stems: HashSet<_> = self
+            .containers
+            .iter()
+            .map(|video| video.path.with_extension(""))
+            .collect();
+        let mut subtitles_by_stem = HashMap::<_, Vec<PathBuf>>::new();
+        for path in paths.iter().filter(|path| has_subtitle_extension(path)) {
+            // The longest name wins: if there is an `a.trailer.mp4`, `a.trailer.srt` does not belong to `a.mp4`.
+            if let Some(stem) = video_stems(path).find(|stem| listed_stems.contains(stem)) {
+                subtitles_by_stem.entry(stem).or_default().push(path.clone());
+            }
+        }
+
+        for video in &mut self.containers {
+            if let Some(subtitles) = subtitles_by_stem.get_mut(&video.path.with_extension("")) {
+                subtitles.sort();
+                video.sidecars.extend_from_slice(subtitles);
+            }
+            video.sidecar_fingerprint = sidecars::fingerprint(&video.sidecars);
+        }
+    }
+
     pub(crate) fn skip_videos(&mut self, videos: Vec<SourceFile>, reason: SkipReason) {
         for video in videos {
             self.skipped.add(reason, &video.name.to_string_lossy());
@@ -222,6 +249,7 @@ pub(crate) fn list_folder(folder: &Path, selection: &FileSelection) -> Listing {
 
     if !walk.sidecars.is_empty() {
         walk.listing.find_sidecars(|path| walk.sidecars.contains(path));
+        walk.listing.find_subtitles(&walk.sidecars);
     }
     walk.listing.empty_folders = walk.empty_folders();
     walk.listing.finish()
@@ -250,6 +278,23 @@ pub(crate) fn list_files(files: &[PathBuf], selection: &FileSelection) -> Listin
         }
     }
     walk.listing.find_sidecars(Path::is_file);
+
+    let video_folders: HashSet<_> = walk
+        .listing
+        .containers
+        .iter()
+        .filter_map(|video| video.path.parent())
+        .collect();
+    let entries = video_folders
+        .into_iter()
+        .flat_map(std::fs::read_dir)
+        .flatten()
+        .flatten();
+    let subtitles = entries
+        .map(|entry| entry.path())
+        .filter(|path| has_subtitle_extension(path) && path.is_file())
+        .collect();
+    walk.listing.find_subtitles(&subtitles);
     walk.listing
 }
 
@@ -423,7 +468,7 @@ impl<'a> FolderWalk<'a> {
             is_link,
             ..Default::default()
         };
-        if sidecars::has_sidecar_extension(relative_path) {
+        if sidecars::has_sidecar_extension(relative_path) || has_subtitle_extension(relative_path) {
             self.sidecars.insert(path.to_owned());
         }
         match kind::classify_file(relative_path, path) {

@@ -13,6 +13,7 @@ use omma_common::file_attributes::{self, SIDECAR_DIGESTS, SOURCE_UTC, TAKEN_ATTR
 use omma_decode::{DIGESTS_ATTRIBUTE, FileMetadata, MetadataDigests, location_metadata, read_xmp_sidecar};
 use serde_json::Value;
 
+use super::file_stat::FileStat;
 use crate::attributes::Attributes;
 use crate::kind::extension;
 
@@ -96,6 +97,17 @@ pub(crate) fn candidate_paths(image: &Path) -> Vec<PathBuf> {
         .collect()
 }
 
+/// Combines the sizes and modification times of sidecars. The result is 0 if there are none. Performs blocking I/O.
+pub(super) fn fingerprint(paths: &[PathBuf]) -> u64 {
+    let stats = paths
+        .iter()
+        .flat_map(std::fs::metadata)
+        .map(|metadata| FileStat::from(&metadata));
+    stats
+        .map(|stat| stat.mtime_nanos ^ stat.bytes)
+        .fold(0, u64::wrapping_add)
+}
+
 /// Reads and merges the metadata of sidecars, ignoring unreadable ones. Performs blocking I/O.
 pub(crate) fn read(paths: &[PathBuf]) -> Attributes {
     let read = |path: &PathBuf| {
@@ -107,7 +119,7 @@ pub(crate) fn read(paths: &[PathBuf]) -> Attributes {
             .ok()?;
         parse(path, &bytes)
     };
-    merge_all(paths.iter().filter_map(read))
+    merge_all(paths.iter().filter(|path| has_sidecar_extension(path)).filter_map(read))
 }
 
 /// Merges file metadata. Later values take precedence, except that a capture time is never replaced by a less reliable

@@ -31,9 +31,11 @@ use crate::pass_results::PassResults;
 use crate::sources::file_stat::{FileStat, unix_nanos};
 use crate::sources::listing::SourceFile;
 
-/// The first line of the file. Files of other versions are ignored. Increase the version when the way in which images
-/// are downscaled for upload changes, because the recorded digests are hashes of the uploaded bytes.
-const HEADER: &str = "omma indexed 2";
+/// The first line of the file. Files of unknown versions are ignored. Increase the version when the format of a line
+/// changes, or the way in which images are downscaled, because the recorded digests are hashes of the uploaded bytes.
+const HEADER: &str = "omma indexed 3";
+/// The first line of the previous version, which is still read. Its container lines have no sidecar fingerprint.
+const VERSION_2_HEADER: &str = "omma indexed 2";
 /// Starts each line that describes a container. The file format uses the word "video" for all kinds of containers.
 const CONTAINER_TAG: &str = "video ";
 /// Starts the third line, which holds the ID prefix.
@@ -60,8 +62,8 @@ pub(crate) struct SyncState {
     pub(crate) indexed: HashMap<String, IndexedFile>,
     /// The attribute that holds each image's expiration time. Empty if the collection's images never expire.
     pub(crate) expiry_attribute: String,
-    /// The size, modification time and part count of each container that was read completely.
-    containers: HashMap<String, (FileStat, u64)>,
+    /// The containers that were read completely.
+    containers: HashMap<String, IndexedContainer>,
     /// The sync state file's size and modification time when this run last read or wrote it. Detects writes by
     /// concurrent runs.
     state_file_stat: Option<FileStat>,
@@ -72,6 +74,13 @@ pub(crate) struct SyncState {
     /// The IDs and digests in other folders' sync states, loaded on first use. `None` if one of these sync states is
     /// damaged.
     other_folder_images: OnceCell<Option<HashSet<(String, blake3::Hash)>>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct IndexedContainer {
+    stat: FileStat,
+    part_count: u64,
+    sidecar_fingerprint: u64,
 }
 
 /// Maps a container's ID to the ID and content digest of each of its parts.
@@ -213,7 +222,7 @@ impl SyncState {
                 && self
                     .containers
                     .get(container)
-                    .is_some_and(|(stat, _)| *stat == indexed.stat)
+                    .is_some_and(|recorded| recorded.stat == indexed.stat)
             {
                 parts
                     .entry(container.to_owned())
@@ -226,14 +235,14 @@ impl SyncState {
         parts.retain(|container, parts| {
             self.containers
                 .get(container)
-                .is_some_and(|(_, count)| *count == parts.len() as u64)
+                .is_some_and(|recorded| recorded.part_count == parts.len() as u64)
         });
         parts
     }
 
     /// Returns the number of parts that a container had when it was last read completely.
     pub(crate) fn part_count(&self, id: &str) -> Option<u64> {
-        self.containers.get(id).map(|(_, count)| *count)
+        self.containers.get(id).map(|recorded| recorded.part_count)
     }
 
     /// Returns whether a container is recorded and unchanged. An unknown modification time (0) counts as a change.
@@ -242,7 +251,14 @@ impl SyncState {
             && self
                 .containers
                 .get(&container.id)
-                .is_some_and(|(stat, _)| *stat == container.stat)
+                .is_some_and(|recorded| recorded.stat == container.stat)
+    }
+
+    /// Returns whether a container's sidecars, such as a video's subtitles, are the same as when it was last read.
+    pub(crate) fn has_same_sidecars(&self, container: &SourceFile) -> bool {
+        self.containers
+            .get(&container.id)
+            .is_some_and(|recorded| recorded.sidecar_fingerprint == container.sidecar_fingerprint)
     }
 
     /// Returns the size and modification time that a file had when it was indexed.
@@ -250,7 +266,7 @@ impl SyncState {
         self.indexed
             .get(id)
             .map(|file| file.stat)
-            .or_else(|| self.containers.get(id).map(|(stat, _)| *stat))
+            .or_else(|| self.containers.get(id).map(|recorded| recorded.stat))
     }
 
     /// Returns the recorded digest of a file, if the file is unchanged. An unknown modification time (0) counts as a
@@ -317,10 +333,14 @@ impl SyncState {
                 .drain()
                 .map(|(id, file)| (id, file.require_reread_if_recent(now))),
         );
-        let decoded_containers = results
-            .containers
-            .iter()
-            .filter_map(|(id, container)| Some((id.clone(), (container.stat_when_decoded?, container.part_count))));
+        let decoded_containers = results.containers.iter().filter_map(|(id, container)| {
+            let recorded = IndexedContainer {
+                stat: container.stat_when_decoded?,
+                part_count: container.part_count,
+                sidecar_fingerprint: container.sidecar_fingerprint,
+            };
+            Some((id.clone(), recorded))
+        });
         self.containers.extend(decoded_containers);
 
         for failure in &results.failures {
@@ -409,8 +429,17 @@ impl SyncState {
         if let Some(folder) = self.folder.to_str().filter(|folder| !folder.contains('\n')) {
             text += &format!("{FOLDER_TAG}{folder}\n");
         }
-        for (id, (FileStat { bytes, mtime_nanos }, part_count)) in &self.containers {
-            text += &format!("{CONTAINER_TAG}{bytes} {mtime_nanos} {part_count} {id}\n");
+        for (
+            id,
+            IndexedContainer {
+                stat,
+                part_count,
+                sidecar_fingerprint,
+            },
+        ) in &self.containers
+        {
+            let FileStat { bytes, mtime_nanos } = stat;
+            text += &format!("{CONTAINER_TAG}{bytes} {mtime_nanos} {part_count} {sidecar_fingerprint} {id}\n");
         }
         text.extend(self.indexed.iter().map(|(id, indexed)| indexed.serialize(id)));
         let checksum = blake3::hash(text.as_bytes());
@@ -425,18 +454,38 @@ pub(crate) fn has_valid_checksum(text: &str) -> bool {
     text.rsplit_once(CHECKSUM_TAG).is_some_and(is_valid)
 }
 
-fn parse_container_line(line: &str) -> Option<(String, (FileStat, u64))> {
+fn parse_container_line(line: &str, header: &str) -> Option<(String, IndexedContainer)> {
     let mut parts = line.strip_prefix(CONTAINER_TAG)?.splitn(4, ' ');
     let stat = FileStat {
         bytes: parts.next()?.parse().ok()?,
         mtime_nanos: parts.next()?.parse().ok()?,
     };
     let part_count = parts.next()?.parse().ok()?;
-    Some((parts.next()?.to_owned(), (stat, part_count)))
+    let rest = parts.next()?;
+    let (sidecar_fingerprint, id) = if header == VERSION_2_HEADER {
+        // Zero means "no sidecars", so a container that has some is read again.
+        (0, rest)
+    } else {
+        let (fingerprint, id) = rest.split_once(' ')?;
+        (fingerprint.parse().ok()?, id)
+    };
+    Some((
+        id.to_owned(),
+        IndexedContainer {
+            stat,
+            part_count,
+            sidecar_fingerprint,
+        },
+    ))
 }
 
 fn parse(text: &str) -> Option<SyncState> {
-    let (digest, lines) = text.strip_prefix(HEADER)?.strip_prefix('\n')?.split_once('\n')?;
+    let (header, body) = text.split_once('\n')?;
+    if header != HEADER && header != VERSION_2_HEADER {
+        return None;
+    }
+
+    let (digest, lines) = body.split_once('\n')?;
     let parse_hex_byte = |index: usize| u8::from_str_radix(digest.get(index..index + 2)?, 16).ok();
     let collection_digest = (0..digest.len())
         .step_by(2)
@@ -449,7 +498,10 @@ fn parse(text: &str) -> Option<SyncState> {
             .filter(|_| has_valid_checksum(text))
             .unwrap_or_default(),
         indexed: lines.lines().filter_map(IndexedFile::parse).collect(),
-        containers: lines.lines().filter_map(parse_container_line).collect(),
+        containers: lines
+            .lines()
+            .filter_map(|line| parse_container_line(line, header))
+            .collect(),
         ..SyncState::default()
     })
 }

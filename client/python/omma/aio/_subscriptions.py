@@ -13,7 +13,7 @@ from omma._filters import Filter, to_filter
 from omma._images import ImageInput, to_bytes_or_embedding
 from omma._proto import api_pb2 as pb
 from omma._settings import new_request_id
-from omma._values import check_string
+from omma._values import check_string, duration_to_proto
 from omma.aio._connection import Connection
 from omma.errors import invalid_argument
 from omma.results import Event, Subscription
@@ -45,6 +45,7 @@ class Subscriptions:
         min_score: float | None = None,
         min_relevance: float | None = None,
         retention: timedelta = timedelta(days=7),
+        appearance_gap: timedelta | None = None,
     ) -> Subscription:
         """Subscribes to new images that match one of `image` (or an embedding), `image_id` and `text`.
 
@@ -53,6 +54,8 @@ class Subscriptions:
 
         - `name`: follows the same rules as a collection name. Raises AlreadyExistsError if it is taken.
         - `retention`: how long events are kept, from a second to 90 days.
+        - `appearance_gap`: emit one event for each appearance in a video or camera stream, not for each frame. Matching
+          frames belong to one appearance if they are consecutive, or at most this far apart.
         """
         if not isinstance(retention, timedelta):
             raise invalid_argument(f"retention= must be a timedelta, not {retention!r:.60}")
@@ -67,6 +70,7 @@ class Subscriptions:
             filter=to_filter(filter),
             min_score=min_score,
             min_relevance=min_relevance,
+            appearance_gap=duration_to_proto("appearance_gap=", appearance_gap),
             request_id=new_request_id(),
         )
         request.retention.FromTimedelta(retention)
@@ -130,6 +134,6 @@ class Subscriptions:
                 yield Event._from_proto(event, after_gap)
                 after_gap = False
 
-            if not (wait or page.events):
+            if not (wait or page.events or page.has_more):
                 return
             request.cursor = page.cursor

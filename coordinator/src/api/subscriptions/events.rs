@@ -2,6 +2,7 @@
 //! upserted image has matched the subscription's stored query. A response sets `missed` if some events expired before
 //! the client read them.
 
+mod appearances;
 mod attributes;
 mod page;
 
@@ -36,6 +37,10 @@ use crate::{search, validate};
 
 /// The longest time that a long poll may wait for events.
 const MAX_WAIT: Duration = Duration::from_secs(20);
+/// The longest time that a request spends skipping the later frames of appearances.
+const MAX_SKIP_TIME: Duration = Duration::from_secs(2);
+/// The number of events to read at a time while skipping.
+const SKIP_BATCH_SIZE: usize = 1000;
 /// A stream sends a message at least this often, so that proxies do not close it.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 
@@ -75,7 +80,7 @@ pub(crate) async fn list(
     });
 
     let (mut response, mut next_cursor) = read_page(&context, &collection, &request, &map, start).await?;
-    while response.events.is_empty() && !response.missed && !wait_deadline.has_passed() {
+    while response.events.is_empty() && !response.missed && !response.has_more && !wait_deadline.has_passed() {
         let next_page = async {
             // This cannot fail, because the sender is kept for as long as it has receivers.
             let _ = notifications.changed().await;
@@ -115,22 +120,44 @@ async fn read_page(
     collection: &Collection,
     request: &pb::ListEventsRequest,
     map: &ClusterMap,
-    start: page::StartPosition,
+    mut start: page::StartPosition,
 ) -> Result<(pb::ListEventsResponse, EventCursor), ApiError> {
-    let count = pages::validate_page_size(request.page_size)?;
-    let after = start_cursor(map, collection, &request.subscription, &start)?;
-    let build_request = |group| ListGroupEventsRequest {
-        header: Some(collection.request_header(group)),
-        after: Some(after.clone()),
-        count: count as u32,
-        client: context.client.0,
+    let max_events = pages::validate_page_size(request.page_size)?;
+    let entry = manage::find_subscription(map, collection, &request.subscription)?;
+    let appearance_gap = entry
+        .subscription
+        .as_ref()
+        .and_then(|subscription| Duration::try_from(subscription.appearance_gap?).ok());
+    let mut settings = page::PageSettings {
+        max_events,
+        scan_count: max_events,
+        appearance_gap: appearance_gap.unwrap_or_default(),
     };
+    let skip_deadline = Deadline::after(MAX_SKIP_TIME.min(context.deadline.remaining() / 2));
 
-    let responses = manage::send_to_all_groups(context, build_request).await?;
-    for (_, response) in &responses {
-        context.reserve_memory_for(response)?;
+    loop {
+        let after = start_cursor(map, collection, &request.subscription, &start)?;
+        let build_request = |group| ListGroupEventsRequest {
+            header: Some(collection.request_header(group)),
+            after: Some(after.clone()),
+            count: settings.scan_count as u32,
+            client: context.client.0,
+        };
+        // Release the memory of skipped events after each batch.
+        let batch_context = context.with_own_memory_scope();
+        let responses = manage::send_to_all_groups(&batch_context, build_request).await?;
+        for (_, response) in &responses {
+            batch_context.reserve_memory_for(response)?;
+        }
+
+        let (page, next_cursor) = page::merge(&start, after, responses, settings);
+        if !page.has_more || page.missed || skip_deadline.has_passed() {
+            context.reserve_memory_for(&page)?;
+            return Ok((page, next_cursor));
+        }
+        start = page::StartPosition::After(next_cursor);
+        settings.scan_count = SKIP_BATCH_SIZE;
     }
-    Ok(page::merge(&start, after, responses, count))
 }
 
 /// Returns the cursor to read from. A cursor from the client must belong to the subscription `name`.
@@ -159,7 +186,7 @@ fn start_cursor(
         _ => Ok(EventCursor {
             collection_uid: entry.collection_uid,
             subscription_id: entry.id,
-            keys: Default::default(),
+            ..Default::default()
         }),
     }
 }
@@ -213,8 +240,9 @@ async fn follow(
         state.next_page().await.map(|page| Some((page, state)))
     });
 
-    let to_message =
-        |pb::ListEventsResponse { events, cursor, missed }| pb::FollowEventsResponse { events, cursor, missed };
+    let to_message = |pb::ListEventsResponse {
+                          events, cursor, missed, ..
+                      }| pb::FollowEventsResponse { events, cursor, missed };
     let messages = stream::iter([Ok(first_page)])
         .chain(later_pages)
         .map_ok(to_message)
@@ -279,7 +307,7 @@ impl EventStream {
                 .memory
                 .reserve_response(prost::Message::encoded_len(&page))?;
             self.request.cursor.clone_from(&page.cursor);
-            if page.missed || !page.events.is_empty() {
+            if page.missed || page.has_more || !page.events.is_empty() {
                 // More events may be waiting, so make the next call read again without waiting for a notification.
                 self.notifications.mark_changed();
                 return Ok(page);

@@ -7,7 +7,7 @@
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use futures::future::try_join_all;
 use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, is_duplicate_detection_attribute};
@@ -39,6 +39,7 @@ const DAY_SECONDS: i64 = 24 * 60 * 60;
 const RETENTION_RANGE_SECONDS: RangeInclusive<i64> = 1..=MAX_RETENTION_SECONDS;
 const MAX_RETENTION_SECONDS: i64 = 90 * DAY_SECONDS;
 const DEFAULT_RETENTION_SECONDS: i64 = 7 * DAY_SECONDS;
+const MAX_APPEARANCE_GAP: Duration = Duration::from_hours(24);
 /// The default threshold. Relevance is a similarity score that is calibrated to the range from 0 to 1, where 0.5 is the
 /// lowest relevance that counts as a match.
 const DEFAULT_MIN_RELEVANCE: f32 = 0.5;
@@ -108,6 +109,12 @@ async fn build_entry(
     if !RETENTION_RANGE_SECONDS.contains(&seconds) {
         return Err(ApiError::invalid_field("retention", "must be from 1 second to 90 days"));
     }
+    if !request.appearance_gap.is_none_or(is_valid_appearance_gap) {
+        return Err(ApiError::invalid_field(
+            "appearance_gap",
+            "must be from 0 seconds to 1 day",
+        ));
+    }
     let bytes = request.filter.as_ref().map_or(0, Message::encoded_len);
     validate::bytes_at_most("filter", bytes, "subscription filter bytes", MAX_FILTER_BYTES)?;
 
@@ -162,6 +169,7 @@ async fn build_entry(
         text: request.text.clone(),
         image_id: request.image_id.clone(),
         retention: Some(prost_types::Duration { seconds, nanos: 0 }),
+        appearance_gap: request.appearance_gap,
         create_time: Some(SystemTime::now().into()),
         ..entry.subscription.unwrap_or_default()
     };
@@ -176,6 +184,10 @@ async fn build_entry(
         original_filter: original_filter.unwrap_or_default().encode_to_vec().into(),
         ..entry
     })
+}
+
+fn is_valid_appearance_gap(gap: prost_types::Duration) -> bool {
+    Duration::try_from(gap).is_ok_and(|gap| gap <= MAX_APPEARANCE_GAP)
 }
 
 /// Builds the parts of an entry that define its similarity test: the field, embedding, threshold and filter.
@@ -501,6 +513,7 @@ pub(crate) fn validate_restored_entry(
     let is_filter_decodable = parsed_filter.is_none() == entry.filter.is_empty();
     // The stored filter must already be in its parsed form, so validating it again must not change it.
     let is_valid = has_valid_retention
+        && subscription.appearance_gap.is_none_or(is_valid_appearance_gap)
         && has_finite_scores
         && has_valid_scale
         && is_filter_decodable

@@ -169,6 +169,7 @@ impl CollectionWriter<'_, '_> {
                 image_id: record.id.clone(),
                 score: matched.score,
                 r#box: matched.r#box,
+                frame: matched.frame,
                 write_micros,
                 // This field is only used in the header record of an event log.
                 last_removed_key: 0,

@@ -9,10 +9,6 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
 const MAX_FRAME_BYTES: usize = 64 << 20;
 const JPEG_QUALITY: u8 = 85;
 const MAX_HEADER_LINE_BYTES: u64 = 64;
-/// The number of rows and columns in a [`FrameSignature`].
-const GRID_SIZE: usize = 16;
-/// Two frames differ if any 8-bit color channel of any cell differs by at least this much.
-const MIN_VISIBLE_DIFFERENCE: u8 = 6;
 
 #[derive(Debug)]
 pub(super) struct RawFrame {
@@ -21,21 +17,6 @@ pub(super) struct RawFrame {
     pixels: Vec<u8>,
     /// The transfer function of an HDR frame, whose primaries are assumed to be BT.2020.
     pub(super) transfer: Option<Transfer>,
-}
-
-/// The mean color of each cell in a 16 x 16 grid over a frame. It is used to detect frames that look the same.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct FrameSignature([[u8; 3]; GRID_SIZE * GRID_SIZE]);
-
-impl FrameSignature {
-    /// Returns whether no cell differs visibly.
-    pub(super) fn is_similar(&self, other: &Self) -> bool {
-        self.0
-            .as_flattened()
-            .iter()
-            .zip(other.0.as_flattened())
-            .all(|(one, other)| one.abs_diff(*other) < MIN_VISIBLE_DIFFERENCE)
-    }
 }
 
 impl RawFrame {
@@ -77,24 +58,12 @@ impl RawFrame {
         }
     }
 
-    pub(super) fn signature(&self) -> FrameSignature {
-        let width = self.width as usize;
-        let height = self.height as usize;
-        // For each grid cell, the sums of its red, green and blue values, and the number of sampled pixels.
-        let mut sums = [([0u32; 3], 0u32); GRID_SIZE * GRID_SIZE];
-        // Sample only every second row and column, which is accurate enough for a mean color.
-        for (y, row) in self.pixels.chunks_exact(width * 3).enumerate().step_by(2) {
-            for (x, pixel) in row.chunks_exact(3).enumerate().step_by(2) {
-                let cell_row = y * GRID_SIZE / height;
-                let cell_column = x * GRID_SIZE / width;
-                let (channel_sums, count) = &mut sums[cell_row * GRID_SIZE + cell_column];
-                for (sum, value) in channel_sums.iter_mut().zip(pixel) {
-                    *sum += u32::from(*value);
-                }
-                *count += 1;
-            }
+    pub(super) fn pixels(&self) -> Pixels<'_> {
+        Pixels {
+            width: self.width,
+            height: self.height,
+            bytes: &self.pixels,
         }
-        FrameSignature(sums.map(|(sum, count)| sum.map(|sum| (sum / count.max(1)) as u8)))
     }
 
     pub(super) fn into_jpeg(mut self) -> Result<Bytes, String> {
@@ -102,12 +71,7 @@ impl RawFrame {
             let is_wide_gamut = true;
             ToneMap::new(transfer, is_wide_gamut).apply(&mut self.pixels);
         }
-        let pixels = Pixels {
-            width: self.width,
-            height: self.height,
-            bytes: &self.pixels,
-        };
-        encode_jpeg(pixels, JPEG_QUALITY).map(Bytes::from)
+        encode_jpeg(self.pixels(), JPEG_QUALITY).map(Bytes::from)
     }
 }
 
@@ -116,26 +80,16 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn frames_are_read_one_by_one_and_compared() {
+    async fn frames_are_read_one_by_one() {
         let gray = |value: u8| [b"P6\n40 20\n255\n".as_slice(), &[value; 40 * 20 * 3]].concat();
-        let mut with_white_stripe = gray(100);
-        let stripe_start = with_white_stripe.len() - 4 * 40 * 3;
-        with_white_stripe[stripe_start..].fill(255);
-        let stream = [
-            gray(100),
-            gray(103),
-            with_white_stripe,
-            b"P6\n40 20\n255\ncut off".to_vec(),
-        ]
-        .concat();
+        let stream = [gray(100), gray(103), b"P6\n40 20\n255\ncut off".to_vec()].concat();
         let mut reader = stream.as_slice();
-        let mut signatures = Vec::new();
+        let mut values = Vec::new();
         while let Some(frame) = RawFrame::read(&mut reader).await.unwrap() {
-            signatures.push(frame.signature());
+            values.push(frame.pixels[0]);
             assert!(frame.into_jpeg().unwrap().starts_with(b"\xFF\xD8"));
         }
-        assert_eq!(signatures.len(), 3);
-        assert!(signatures[0].is_similar(&signatures[1]) && !signatures[0].is_similar(&signatures[2]));
+        assert_eq!(values, [100, 103]);
         assert!(RawFrame::read(&mut &b"P6\n99999 99999\n255\n"[..]).await.is_err());
         assert!(RawFrame::read(&mut &b"P5\n4 4\n255\n"[..]).await.is_err());
     }

@@ -1,10 +1,6 @@
-//! Parses ffmpeg's log for frame times, the dynamic range, the capture time and location, and errors.
+//! Parses ffmpeg's log for frame times, the dynamic range, and errors.
 
-use std::sync::Arc;
-
-use omma_common::file_attributes::{SOURCE_UTC, TAKEN_ATTRIBUTE, TAKEN_SOURCE};
-use omma_decode::{FileMetadata, Transfer, location_metadata};
-use parking_lot::Mutex;
+use omma_decode::Transfer;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::ChildStderr;
 use tokio::sync::mpsc;
@@ -16,11 +12,9 @@ const MAX_LINE_BYTES: u64 = 64 << 10;
 /// Reads ffmpeg's log in a background task. ffmpeg would block if its log were not drained.
 #[derive(Debug)]
 pub(super) struct FfmpegLog {
-    /// The time in seconds and the HDR transfer function of each upcoming frame. Although the channel is unbounded, it
+    /// The timestamp and the HDR transfer function of each upcoming frame. Although the channel is unbounded, it
     /// stays small, because ffmpeg only logs as many frames ahead as it can buffer.
-    pub(super) frame_times: mpsc::UnboundedReceiver<(f64, Option<Transfer>)>,
-    /// The video's metadata, which is complete once the first frame arrives.
-    pub(super) metadata: Arc<Mutex<FileMetadata>>,
+    pub(super) frame_times: mpsc::UnboundedReceiver<(u64, Option<Transfer>)>,
     /// The task that reads the log. Its result is the first error message in the log.
     task: Option<JoinHandle<Option<String>>>,
 }
@@ -28,8 +22,6 @@ pub(super) struct FfmpegLog {
 impl FfmpegLog {
     pub(super) fn spawn(log: ChildStderr) -> Self {
         let (sender, frame_times) = mpsc::unbounded_channel();
-        let metadata = Arc::<Mutex<FileMetadata>>::default();
-        let shared_metadata = Arc::clone(&metadata);
         let task = tokio::spawn(async move {
             let mut log = BufReader::new(log);
             let mut line = Vec::new();
@@ -47,7 +39,6 @@ impl FfmpegLog {
                     // Sending only fails if the video has been dropped.
                     let _ = sender.send((time, dynamic_range.flatten()));
                 }
-                parse_metadata(&mut shared_metadata.lock(), &text);
                 dynamic_range = dynamic_range.or_else(|| parse_dynamic_range(&text));
                 first_error = first_error.or_else(|| parse_error(&text));
                 line.clear();
@@ -56,7 +47,6 @@ impl FfmpegLog {
         });
         Self {
             frame_times,
-            metadata,
             task: Some(task),
         }
     }
@@ -67,43 +57,13 @@ impl FfmpegLog {
     }
 }
 
-/// Parses a line such as `[info] creation_time : 2019-07-14T12:00:00.000000Z` into `metadata`.
-fn parse_metadata(metadata: &mut FileMetadata, line: &str) {
-    let Some((name, value)) = line.strip_prefix("[info]").and_then(|line| line.split_once(": ")) else {
-        return;
-    };
-    // Devices without a clock write a timestamp of zero, which shows as 1970-01-01 or earlier. Ignore such times. ISO
-    // 8601 dates sort alphabetically, so a string comparison is enough.
-    let time = omma_decode::parse_time(value).filter(|_| value > "1970-01-02");
-    match (name.trim(), time) {
-        // Apple devices also record the local time, which replaces the UTC time below. `TAKEN_ATTRIBUTE` holds the
-        // capture time. The attribute `TAKEN_SOURCE` can mark that time as UTC, so it is removed for a local time.
-        ("com.apple.quicktime.creationdate", Some(local_time)) => {
-            metadata.remove(TAKEN_SOURCE);
-            metadata.insert(TAKEN_ATTRIBUTE.to_owned(), local_time);
-        }
-        ("creation_time", Some(time)) if !metadata.contains_key(TAKEN_ATTRIBUTE) => {
-            metadata.extend([
-                (TAKEN_ATTRIBUTE.to_owned(), time),
-                (TAKEN_SOURCE.to_owned(), SOURCE_UTC.into()),
-            ]);
-        }
-        // The format is ISO 6709, such as "+48.1400+011.5800+520.0/".
-        ("location" | "com.apple.quicktime.location.ISO6709", _) => {
-            let space_separated = value.replace('+', " +").replace('-', " -").replace('/', " ");
-            let mut degrees = space_separated
-                .split_whitespace()
-                .map_while(|number| number.parse().ok());
-            metadata.extend(location_metadata(degrees.next(), degrees.next()));
-        }
-        _ => {}
-    }
-}
-
-/// Parses the frame time in a line from the `showinfo` filter.
-fn parse_frame_time(line: &str) -> Option<f64> {
-    let (_, rest) = line.split_once("showinfo")?.1.split_once(" pts_time:")?;
-    rest.split_whitespace().next()?.parse().ok()
+/// Parses the timestamp in a line from the `showinfo` filter. After the `fps` filter, it counts frames. The time in
+/// seconds is not used, because it has only six digits, which a camera exhausts in two days.
+fn parse_frame_time(line: &str) -> Option<u64> {
+    // Match only at the start of a line, because the log also quotes the video's title and other tags.
+    let (_, rest) = line.strip_prefix("[Parsed_showinfo")?.split_once(" pts:")?;
+    let timestamp: i64 = rest.split_whitespace().next()?.parse().ok()?;
+    Some(u64::try_from(timestamp).unwrap_or_default())
 }
 
 /// Parses a stream description such as `Video: hevc, yuv420p10le(tv, bt2020nc/bt2020/smpte2084)`. Returns `None` for
@@ -125,7 +85,7 @@ fn parse_dynamic_range(line: &str) -> Option<Option<Transfer>> {
 }
 
 /// Returns the message of an error line, without the prefix that names the component.
-fn parse_error(line: &str) -> Option<String> {
+pub(super) fn parse_error(line: &str) -> Option<String> {
     let (_, text) = line.split_once("[error] ").or_else(|| line.split_once("[fatal] "))?;
     Some(text.trim().to_owned())
 }
@@ -137,7 +97,8 @@ mod tests {
     #[test]
     fn times_and_errors_are_found() {
         let line = "[Parsed_showinfo_4 @ 0x5] [info] n:   3 pts:  72 pts_time:6.04    pos: 10 fmt:rgb24";
-        assert_eq!((parse_frame_time(line), parse_error(line)), (Some(6.04), None));
+        assert_eq!((parse_frame_time(line), parse_error(line)), (Some(72), None));
+        assert_eq!(parse_frame_time(&format!("[info] title : {line}")), None);
         let line = "[mov,mp4 @ 0x5] [error] moov atom not found\n";
         assert_eq!(
             (parse_frame_time(line), parse_error(line)),
@@ -147,29 +108,5 @@ mod tests {
             parse_frame_time("[info] config in time_base: 1/12800, pts_time:1"),
             None
         );
-    }
-
-    #[test]
-    fn local_time_takes_precedence_over_utc() {
-        let mut metadata = FileMetadata::new();
-        parse_metadata(
-            &mut metadata,
-            "[info]     creation_time   : 1970-01-01T00:00:00.000000Z\n",
-        );
-        parse_metadata(
-            &mut metadata,
-            "[info]     creation_time   : 2019-07-15T02:00:00.000000Z\n",
-        );
-        assert_eq!(
-            [&metadata[TAKEN_ATTRIBUTE], &metadata[TAKEN_SOURCE]],
-            ["2019-07-15T02:00:00.000000Z", SOURCE_UTC]
-        );
-        parse_metadata(
-            &mut metadata,
-            "[info]     com.apple.quicktime.creationdate: 2019-07-14T19:00:00-0700\n",
-        );
-        parse_metadata(&mut metadata, "[info]     location        : +37.5000-122.2500+010.0/\n");
-        let expected = serde_json::json!({ "taken": "2019-07-14T19:00:00Z", "has_place": true, "place.latitude": 37.5, "place.longitude": -122.25 });
-        assert_eq!(serde_json::json!(metadata), expected);
     }
 }

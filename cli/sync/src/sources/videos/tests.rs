@@ -1,40 +1,54 @@
 use std::process::Command;
 
 use super::*;
+use crate::ids::parse_frame_id;
+use crate::sources::listing::SourceFile;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// Makes a video with three scenes: five seconds of one color, three of a moving pattern, two of another color.
-fn video(path: &Path) {
-    let source = "color=red:s=320x180:r=25:d=5[a];testsrc=s=320x180:r=25:d=3[b];color=blue:s=320x180:r=25:d=2[c];\
-                  [a][b][c]concat=n=3";
-    let args = ["-v", "error", "-f", "lavfi", "-i", source, "-c:v", "mpeg4", "-q:v", "3"];
+async fn detect(timeout: Duration) -> Option<Ffmpeg> {
+    Ffmpeg::detect(timeout, Sampling::default()).await
+}
+
+/// Encodes the output of an ffmpeg filter graph.
+fn write_video(path: &Path, source: &str) {
+    let args = [
+        "-y", "-v", "error", "-f", "lavfi", "-i", source, "-c:v", "mpeg4", "-q:v", "3",
+    ];
     assert!(Command::new("ffmpeg").args(args).arg(path).status().unwrap().success());
 }
 
 async fn read(ffmpeg: Ffmpeg, path: &Path) -> (Vec<f64>, Result<(), String>) {
-    let mut video = ffmpeg.open(path).unwrap();
     let mut seconds = Vec::new();
-    loop {
-        match video.next().await {
-            Ok(Some(frame)) => seconds.push(frame.second),
-            Ok(None) => return (seconds, Ok(())),
-            Err(reason) => return (seconds, Err(reason)),
+    let read_all = async {
+        let mut video = file::VideoFile::open(&SourceFile::default(), path, ffmpeg).await?;
+        while let Some(part) = video.next().await? {
+            seconds.push(parse_frame_id(&part.id).unwrap().1);
         }
-    }
+        Ok(())
+    };
+    let result = read_all.await;
+    (seconds, result)
 }
 
 #[tokio::test]
-async fn extracts_a_frame_every_two_seconds_and_at_each_cut() {
-    let Some(ffmpeg) = Ffmpeg::detect(HOUR).await else {
+async fn keeps_a_small_brief_object_and_ignores_noise() {
+    let Some(ffmpeg) = detect(HOUR).await else {
         return omma_test_support::skip("ffmpeg");
     };
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("a video: 100%.mp4");
-    video(&path);
-    let (seconds, result) = read(ffmpeg, &path).await;
-    // The red frames at 2 s and 4 s look like the first one, and are skipped.
-    assert_eq!((seconds, result), (vec![0.0, 5.0, 6.0, 8.0], Ok(())));
+    write_video(&path, "color=red:s=64x64:r=25:d=0.04");
+    assert_eq!(
+        read(ffmpeg, &path).await,
+        (vec![0.0], Ok(())),
+        "a video with a single frame"
+    );
+
+    let source = "color=gray:s=640x360:r=10:d=6,drawbox=100:100:16:16:yellow:fill:enable='between(t,2.45,3.45)',\
+                  noise=alls=20:allf=t:all_seed=1";
+    write_video(&path, source);
+    assert_eq!(read(ffmpeg, &path).await, (vec![0.0, 2.6, 3.6], Ok(())));
 
     let content = std::fs::read(&path).unwrap();
     std::fs::write(&path, &content[..content.len() / 2]).unwrap();
@@ -47,7 +61,7 @@ async fn extracts_a_frame_every_two_seconds_and_at_each_cut() {
 
 #[tokio::test]
 async fn reads_allowed_formats_and_rejects_playlists() {
-    let Some(ffmpeg) = Ffmpeg::detect(HOUR).await else {
+    let Some(ffmpeg) = detect(HOUR).await else {
         return omma_test_support::skip("ffmpeg");
     };
     let folder = tempfile::tempdir().unwrap();
@@ -78,7 +92,7 @@ async fn reads_allowed_formats_and_rejects_playlists() {
         std::fs::write(&path, &playlist).unwrap();
         let (seconds, result) = read(ffmpeg, &path).await;
         assert!(
-            seconds.is_empty() && result.as_ref().is_err_and(|reason| !reason.contains("hang")),
+            seconds.is_empty() && result.as_ref().is_err_and(|reason| !reason.contains("too long")),
             "{playlist}: {result:?}"
         );
     }
@@ -87,7 +101,7 @@ async fn reads_allowed_formats_and_rejects_playlists() {
 #[tokio::test]
 async fn a_video_that_never_ends_fails() {
     let limit = Duration::from_millis(200);
-    let Some(ffmpeg) = Ffmpeg::detect(limit).await else {
+    let Some(ffmpeg) = detect(limit).await else {
         return omma_test_support::skip("ffmpeg");
     };
     let folder = tempfile::tempdir().unwrap();
@@ -101,7 +115,7 @@ async fn a_video_that_never_ends_fails() {
 }
 
 #[test]
-fn parses_versions_and_rounds_times() {
+fn parses_versions() {
     let old = |version: &str| is_before_5_1(&format!("ffmpeg version {version} Copyright"));
     assert_eq!(
         [
@@ -113,10 +127,5 @@ fn parses_versions_and_rounds_times() {
         ]
         .map(old),
         [true, true, false, false, false]
-    );
-    assert_eq!(round_to_tenths(0.0).to_string(), "0");
-    assert_eq!(
-        [0.0, 2.002, 12.04, 5.96, 61.0].map(round_to_tenths),
-        [0.0, 2.0, 12.1, 6.0, 61.0]
     );
 }

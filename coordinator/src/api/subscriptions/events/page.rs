@@ -6,6 +6,7 @@
 //! another, and both may then return the same events.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -17,14 +18,13 @@ use omma_proto::internal::v1::{EventCursor, ListGroupEventsResponse, StoredEvent
 use omma_proto::v1 as pb;
 use prost::Message;
 
+use super::appearances::{self, MAX_APPEARANCES};
 use crate::validate;
 
-/// The maximum length of a cursor, which takes about 14 bytes per origin.
+/// The maximum length of a cursor, which takes about 14 bytes per origin and 40 per appearance.
 const MAX_CURSOR_BYTES: usize = 16 << 10;
 /// The maximum size of an event without its attributes and cursor.
 const MAX_EVENT_BYTES: usize = 512;
-/// The maximum size of one origin in an event's cursor.
-const MAX_ORIGIN_BYTES: usize = 26;
 /// The key of the header of an origin's event log. The header is sent like an event, but only reports the key up to
 /// which the origin's events have expired, in `last_removed_key`.
 const LOG_HEADER_KEY: u64 = 0;
@@ -37,6 +37,17 @@ pub(super) enum StartPosition {
     After(EventCursor),
 }
 
+/// Determines which stored events a page contains.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct PageSettings {
+    /// The maximum number of events in the page.
+    pub(super) max_events: usize,
+    /// The number of events that was requested from each origin. Merging more could take them out of order.
+    pub(super) scan_count: usize,
+    /// See `Subscription.appearance_gap`.
+    pub(super) appearance_gap: Duration,
+}
+
 /// Decodes a cursor. Returns `None` for an empty string.
 pub(super) fn decode_cursor(text: &str) -> Result<Option<EventCursor>, ApiError> {
     validate::bytes_at_most("cursor", text.len(), "cursor bytes", MAX_CURSOR_BYTES)?;
@@ -47,6 +58,7 @@ pub(super) fn decode_cursor(text: &str) -> Result<Option<EventCursor>, ApiError>
     let bytes = URL_SAFE_NO_PAD.decode(text).ok();
     let cursor = bytes.and_then(|bytes| EventCursor::decode(&bytes[..]).ok());
     cursor
+        .filter(|cursor| cursor.appearances.len() <= MAX_APPEARANCES)
         .map(Some)
         .ok_or_else(|| ApiError::invalid_field("cursor", "is not from an earlier response or event"))
 }
@@ -55,12 +67,13 @@ fn encode_cursor(cursor: &EventCursor) -> String {
     URL_SAFE_NO_PAD.encode(cursor.encode_to_vec())
 }
 
-/// Returns a page with the oldest `max_events` events after `cursor`, and the cursor of the next page.
+/// Returns a page with the oldest events after `cursor`, and the cursor of the next page. Skips the frames that
+/// continue an appearance.
 pub(super) fn merge(
     start: &StartPosition,
     mut cursor: EventCursor,
     responses: Vec<(GroupId, ListGroupEventsResponse)>,
-    max_events: usize,
+    settings: PageSettings,
 ) -> (pb::ListEventsResponse, EventCursor) {
     let mut logs = BTreeMap::<GroupId, BTreeMap<u64, StoredEvent>>::new();
     let mut missed = false;
@@ -99,7 +112,17 @@ pub(super) fn merge(
             .map(|(_, event)| event)
             .collect()
     };
-    let mut logs: Vec<VecDeque<StoredEvent>> = logs.into_iter().map(unread_events).collect();
+    let logs = logs.into_iter().map(unread_events).collect();
+    let page = take_oldest(logs, &mut cursor, settings);
+    (pb::ListEventsResponse { missed, ..page }, cursor)
+}
+
+/// Fills a page from the unread events of each origin, and advances `cursor` past them.
+fn take_oldest(
+    mut logs: Vec<VecDeque<StoredEvent>>,
+    cursor: &mut EventCursor,
+    settings: PageSettings,
+) -> pb::ListEventsResponse {
     let mut events = Vec::new();
     let pop_oldest = |logs: &mut Vec<VecDeque<StoredEvent>>| {
         logs.iter_mut()
@@ -108,38 +131,58 @@ pub(super) fn merge(
             .pop_front()
     };
 
-    // Return fewer events if the page would get too large: each event carries a cursor, which grows with the number of
-    // origins.
-    let max_events = max_events.min(MAX_PAGE_BYTES / (MAX_EVENT_BYTES + MAX_ORIGIN_BYTES * cursor.keys.len()));
-    while events.len() < max_events
+    let mut scanned_count = 0;
+    // Each event carries a cursor, so a page can get large. Leave room for the last event and the page's own cursor.
+    let mut page_bytes = MAX_EVENT_BYTES + 2 * MAX_CURSOR_BYTES;
+    while events.len() < settings.max_events
+        && scanned_count < settings.scan_count
+        && page_bytes <= MAX_PAGE_BYTES
         && let Some(event) = pop_oldest(&mut logs)
     {
         if let Some(position) = event.position {
             cursor.keys.insert(position.origin_group_id, position.key);
         }
+        scanned_count += 1;
+        if let Some(frame) = event.frame {
+            let is_new = appearances::add_frame(&mut cursor.appearances, frame, settings.appearance_gap);
+            if !is_new {
+                continue;
+            }
+        }
+
+        let event_cursor = encode_cursor(cursor);
+        page_bytes += MAX_EVENT_BYTES + event_cursor.len();
         events.push(pb::Event {
             image_id: event.image_id,
             score: event.score,
             r#box: event.r#box,
             time: Some(micros_to_timestamp(event.write_micros)),
-            cursor: encode_cursor(&cursor),
+            cursor: event_cursor,
             ..Default::default()
         });
     }
 
-    let page = pb::ListEventsResponse {
+    pb::ListEventsResponse {
+        has_more: events.is_empty() && scanned_count == settings.scan_count,
         events,
-        cursor: encode_cursor(&cursor),
-        missed,
-    };
-    (page, cursor)
+        cursor: encode_cursor(cursor),
+        missed: false,
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::EventPosition;
+    use omma_proto::internal::v1::{EventPosition, FrameRange};
 
     use super::*;
+
+    fn settings(max_events: usize) -> PageSettings {
+        PageSettings {
+            max_events,
+            scan_count: max_events,
+            appearance_gap: Duration::ZERO,
+        }
+    }
 
     /// Builds a group's response. Each log has an origin, its last expired key, and the keys of its events, which also
     /// serve as their timestamps.
@@ -183,7 +226,7 @@ mod tests {
         } else {
             EventCursor::default()
         };
-        let (page, next_cursor) = merge(&start, cursor, responses, max_events);
+        let (page, next_cursor) = merge(&start, cursor, responses, settings(max_events));
         assert_eq!(decode_cursor(&page.cursor).unwrap().as_ref(), Some(&next_cursor));
         assert!(page.events.last().is_none_or(|last| last.cursor == page.cursor));
         (
@@ -198,11 +241,43 @@ mod tests {
     }
 
     #[test]
+    fn an_appearance_spans_groups_and_pages() {
+        let mut responses = vec![
+            response(1, &[(1, 0, &[1, 3, 4, 9])]),
+            response(2, &[(2, 0, &[2, 5, 8])]),
+        ];
+        for event in responses.iter_mut().flat_map(|(_, response)| &mut response.events) {
+            let key = event.position.unwrap().key;
+            event.frame = Some(FrameRange {
+                video_hash: 1,
+                first_number: key,
+                last_number: key,
+                start_millis: key,
+                end_millis: key,
+                object_count: 0,
+            });
+        }
+
+        let mut cursor = EventCursor::default();
+        for expected in [("1.1", false), ("", true), ("2.8", false), ("", false)] {
+            let (page, _) = merge(&StartPosition::Oldest, cursor, responses.clone(), settings(2));
+            let ids: String = page.events.iter().map(|event| event.image_id.as_str()).collect();
+            assert_eq!((ids.as_str(), page.has_more), expected);
+            cursor = decode_cursor(&page.cursor).unwrap().unwrap();
+        }
+    }
+
+    #[test]
     fn a_page_of_a_very_large_cluster_fits_into_a_message() {
         let responses = (1..=400)
             .map(|group| response(group, &[(group, 1 << 60, &[1 << 61, 1 << 62])]))
             .collect();
-        let (page, _) = merge(&StartPosition::Oldest, EventCursor::default(), responses, 1000);
+        let (page, _) = merge(
+            &StartPosition::Oldest,
+            EventCursor::default(),
+            responses,
+            settings(1000),
+        );
         assert!(page.events.len() > 100 && page.encoded_len() < 4 << 20);
         assert_eq!(page.cursor, page.events.last().unwrap().cursor);
     }

@@ -1,0 +1,112 @@
+//! Turns a video file into images: its sampled frames, with their times, subtitles and the video's metadata.
+
+use std::path::Path;
+
+use omma_client::attributes::{float, integer, string};
+use omma_common::file_attributes::{WARNINGS, from_json};
+use omma_common::frames::{END_SECOND, PAGE, SUBTITLES};
+use omma_decode::FileMetadata;
+
+use super::decoder::{DecodeError, Decoder, Frame};
+use super::probe::Probe;
+use super::subtitles::Subtitles;
+use super::{FRAME_TIMEOUT, Ffmpeg, file_command};
+use crate::attributes::Attributes;
+use crate::ids::frame_id;
+use crate::kind::extension;
+use crate::originals::ProofKey;
+use crate::sources::container::{Part, frame_attributes};
+use crate::sources::file_stat::hash_file;
+use crate::sources::listing::SourceFile;
+use crate::sources::prepare::file_digest_attribute;
+
+/// A video file that is being decoded.
+pub(crate) struct VideoFile {
+    id: String,
+    decoder: Decoder,
+    subtitles: Subtitles,
+    /// The file attributes that all frames share.
+    file_metadata: Attributes,
+    proof_key: ProofKey,
+    /// The decoder stays one frame ahead, because a frame ends where the next one begins.
+    upcoming: Result<Option<Frame>, DecodeError>,
+    frame_count: i64,
+}
+
+impl VideoFile {
+    /// Opens `file`, whose content is at the local `path`.
+    pub(crate) async fn open(file: &SourceFile, path: &Path, ffmpeg: Ffmpeg) -> Result<Self, String> {
+        let probe = Probe::read(ffmpeg, path).await?;
+        let mut decoder = Decoder::spawn(file_command("ffmpeg", "info", path), ffmpeg, FRAME_TIMEOUT)?;
+        let first_frame = decoder.next(None).await.map_err(|error| error.to_string())?;
+        let subtitles = Subtitles::read(ffmpeg, path, &probe.subtitle_tracks(), &file.sidecars).await;
+
+        let path = path.to_owned();
+        let hash = move || std::io::Result::Ok((hash_file(&path)?, ProofKey::from_path(&path)?));
+        let (digest, proof_key) = tokio::task::spawn_blocking(hash)
+            .await
+            .map_err(|error| error.to_string())?
+            .map_err(|error| format!("cannot be read: {error}"))?;
+        let mut file_metadata = probe.attributes(&file.name.file_name().unwrap_or_default().to_string_lossy());
+        file_metadata.extend([
+            ("format".to_owned(), string(extension(&file.name).to_uppercase())),
+            ("bytes".to_owned(), integer(file.stat.bytes as i64)),
+            file_digest_attribute(digest),
+        ]);
+
+        Ok(Self {
+            id: file.id.clone(),
+            decoder,
+            subtitles,
+            file_metadata,
+            proof_key,
+            upcoming: Ok(first_frame),
+            frame_count: 0,
+        })
+    }
+
+    /// Returns the next frame, or `None` at the end. Fails if the rest of the video cannot be read.
+    pub(crate) async fn next(&mut self) -> Result<Option<Part>, String> {
+        let current = std::mem::replace(&mut self.upcoming, Ok(None));
+        let Some(frame) = current.map_err(|error| error.to_string())? else {
+            return Ok(None);
+        };
+        self.frame_count += 1;
+
+        // A new subtitle counts as a change, so that a sentence is found at its time even in a still scene.
+        self.upcoming = self.decoder.next(self.subtitles.next_start(frame.position)).await;
+        let next_position = match &self.upcoming {
+            Ok(Some(next)) => Some(next.position),
+            _ => None,
+        };
+        let end = next_position.unwrap_or(self.decoder.decoded_until);
+        let text = self.subtitles.take_text(frame.position, next_position);
+
+        let mut file_metadata = self.file_metadata.clone();
+        file_metadata.extend([
+            (PAGE.to_owned(), integer(self.frame_count)),
+            // Dividing gives exactly the float that is parsed from the next frame's ID.
+            (END_SECOND.to_owned(), float(end.as_millis() as f64 / 1000.0)),
+            self.proof_key.attribute(&frame.jpeg),
+        ]);
+        if !text.is_empty() {
+            file_metadata.insert(SUBTITLES.to_owned(), string(text));
+        }
+        // Only one frame carries each warning, so that it is reported once.
+        let warnings = std::mem::take(&mut self.subtitles.warnings);
+        if !warnings.is_empty() {
+            file_metadata.extend(from_json(&FileMetadata::from_iter([(
+                WARNINGS.to_owned(),
+                warnings.into(),
+            )])));
+        }
+
+        let id = frame_id(&self.id, frame.position.as_secs_f64());
+        Ok(Some(Part {
+            attributes: frame_attributes(&id),
+            id,
+            bytes: frame.jpeg,
+            file_metadata,
+        }))
+    }
+}

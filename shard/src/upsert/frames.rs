@@ -1,0 +1,83 @@
+//! Describes a video frame for its events, from which the coordinator builds appearances.
+
+use omma_common::file_attributes::{Attributes, FILE_DIGEST};
+use omma_common::{frames, objects};
+use omma_proto::internal::v1::FrameRange;
+use omma_proto::v1::attribute_value::Kind;
+use omma_proto::v1::filter::Condition;
+use omma_proto::v1::{AttributeValue, Filter};
+
+/// Returns the position of a frame in its video, or `None` for an image that is not a frame.
+pub(super) fn frame_range(attributes: &Attributes) -> Option<FrameRange> {
+    let string = |name: &str| match &attributes.get(name)?.kind {
+        Some(Kind::StringValue(text)) => Some(text.as_str()),
+        _ => None,
+    };
+    let number = |name: &str| match attributes.get(name)?.kind {
+        Some(Kind::FloatValue(number)) => Some(number),
+        Some(Kind::IntegerValue(number)) => Some(number as f64),
+        _ => None,
+    };
+
+    let mut hasher = blake3::Hasher::new();
+    hasher.update(string(frames::VIDEO)?.as_bytes());
+    // A recording that replaces another one under the same name has its own appearances.
+    hasher.update(string(FILE_DIGEST).unwrap_or_default().as_bytes());
+
+    let millis = (number(frames::SECOND)? * 1000.0).round() as u64;
+    let frame_number = number(frames::PAGE).unwrap_or_default() as u64;
+    Some(FrameRange {
+        video_hash: u64::from_le_bytes(*hasher.finalize().as_bytes().first_chunk()?),
+        first_number: frame_number,
+        last_number: frame_number,
+        start_millis: millis,
+        end_millis: millis,
+        object_count: 0,
+    })
+}
+
+/// Counts the detected objects that have a label which `filter` asks for, as in `objects = 'car'`.
+pub(super) fn count_objects(filter: &Filter, attributes: &Attributes) -> u32 {
+    let (field, labels) = match &filter.condition {
+        Some(Condition::Equals(equals)) => (&equals.attribute, equals.value.as_slice()),
+        Some(Condition::In(is_in)) => (&is_in.attribute, is_in.values.as_slice()),
+        Some(Condition::AllOf(list) | Condition::AnyOf(list)) => {
+            let counts = list.filters.iter().map(|filter| count_objects(filter, attributes));
+            return counts.fold(0, u32::saturating_add);
+        }
+        _ => return 0,
+    };
+
+    let count = |label: &AttributeValue| {
+        let Some(Kind::StringValue(label)) = &label.kind else {
+            return None;
+        };
+        match attributes.get(&objects::count_attribute(field, label))?.kind {
+            Some(Kind::IntegerValue(count)) => u32::try_from(count).ok(),
+            _ => None,
+        }
+    };
+    labels.iter().filter_map(count).fold(0, u32::saturating_add)
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_common::filter::parse;
+    use omma_proto::attributes::integer;
+
+    use super::*;
+
+    #[test]
+    fn only_requested_labels_are_counted() {
+        let attributes = Attributes::from([("objects.car".into(), integer(2)), ("objects.dog".into(), integer(1))]);
+        let filters = [
+            "video = 'a' and objects = 'car'",
+            "objects in ('car', 'dog', 'cat')",
+            "not objects = 'car'",
+        ];
+        assert_eq!(
+            filters.map(|text| count_objects(&parse(text).unwrap(), &attributes)),
+            [2, 3, 0]
+        );
+    }
+}
