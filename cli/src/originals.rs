@@ -2,6 +2,7 @@
 //!
 //! The cluster only stores thumbnails. The original files stay in the folders from which they were indexed.
 
+use std::collections::HashMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -10,8 +11,8 @@ use omma_client::proto::Image;
 use omma_client::{Omma, ReadOptions};
 use omma_common::ids::check_collection_name;
 use omma_common::limits::MAX_IDS;
-use omma_coordinator::OriginalFile;
-use omma_sync::originals;
+use omma_coordinator::{OriginalFile, OriginalVideo};
+use omma_sync::originals::{self, VerifiedVideo, VideoVerifier};
 
 use crate::exit::{CliError, run_blocking};
 use crate::output::print_note;
@@ -23,6 +24,7 @@ pub(crate) struct OriginalsFolders {
     configured: Vec<(String, PathBuf)>,
     /// The entry for `omma serve FOLDER -c ALIAS`. It is set later, because only a running server can resolve aliases.
     alias_target: OnceLock<(String, PathBuf)>,
+    videos: VideoVerifier,
 }
 
 impl OriginalsFolders {
@@ -30,6 +32,7 @@ impl OriginalsFolders {
         Self {
             configured,
             alias_target: OnceLock::new(),
+            videos: VideoVerifier::default(),
         }
     }
 
@@ -58,6 +61,23 @@ impl omma_coordinator::Originals for OriginalsFolders {
             chunks: Box::new(file),
         })
     }
+
+    fn open_video(&self, collection: &str, image: &Image) -> Result<Box<dyn OriginalVideo>, String> {
+        let video = self.videos.open(self.folders(collection), image)?;
+        Ok(Box::new(OpenVideo(video)))
+    }
+}
+
+struct OpenVideo(VerifiedVideo);
+
+impl OriginalVideo for OpenVideo {
+    fn size(&self) -> u64 {
+        self.0.size()
+    }
+
+    fn read_at(&self, offset: u64, len: usize) -> std::io::Result<Vec<u8>> {
+        self.0.read_at(offset, len)
+    }
 }
 
 /// Parses a `COLLECTION=FOLDER` argument.
@@ -82,8 +102,14 @@ pub(crate) fn parse_folder(folder: &str) -> Result<PathBuf, String> {
     }
 }
 
-/// Prints the path of each image's original file, one per line and without repetitions.
-pub(crate) async fn print_paths(omma: &Omma, collection: &str, ids: Vec<String>) -> Result<(), CliError> {
+/// Prints the path of each image's original file, one per line and without repetitions. `suffixes` maps the IDs of
+/// some images to text that is appended to their paths.
+pub(crate) async fn print_paths(
+    omma: &Omma,
+    collection: &str,
+    ids: Vec<String>,
+    suffixes: &HashMap<String, String>,
+) -> Result<(), CliError> {
     let collection_info = omma.get_collection(collection).await?;
     let mut images = Vec::new();
     for batch in ids.chunks(MAX_IDS) {
@@ -93,10 +119,17 @@ pub(crate) async fn print_paths(omma: &Omma, collection: &str, ids: Vec<String>)
         );
     }
 
+    let image_suffixes: Vec<_> = images.iter().map(|image| suffixes.get(&image.id)).collect();
     let mut paths = run_blocking("reading files", move || {
         originals::find_paths(&collection_info, &images)
     })
     .await??;
+    for (path, suffix) in paths.iter_mut().zip(image_suffixes) {
+        if let (Some(path), Some(suffix)) = (path, suffix) {
+            path.as_mut_os_string().push(suffix);
+        }
+    }
+
     // `None` means that the file is missing or has changed. Also skip paths that contain a newline, because a program
     // that reads the output would see two paths.
     paths.retain(|path| {

@@ -22,6 +22,24 @@ pub trait Originals: fmt::Debug + Send + Sync {
     /// # Errors
     /// Returns a message for the user if the original is unavailable. The message must not reveal file paths.
     fn open(&self, collection: &str, image: &pb::Image) -> Result<OriginalFile, String>;
+
+    /// Opens the video of which `image` is a frame. This method blocks.
+    ///
+    /// # Errors
+    /// Returns a message for the user if the video is unavailable. The message must not reveal file paths.
+    fn open_video(&self, collection: &str, image: &pb::Image) -> Result<Box<dyn OriginalVideo>, String>;
+}
+
+/// An open video file, which a player reads in any order.
+pub trait OriginalVideo: Send {
+    /// Returns the file's size in bytes.
+    fn size(&self) -> u64;
+
+    /// Reads `len` bytes at `offset`. This method blocks.
+    ///
+    /// # Errors
+    /// Fails if the bytes cannot be read, or if the file has changed since it was opened.
+    fn read_at(&self, offset: u64, len: usize) -> io::Result<Vec<u8>>;
 }
 
 /// An original file that is ready to be downloaded.

@@ -129,7 +129,8 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
     }
 
     if args.paths {
-        print_paths(&omma, collection, images.into_iter().map(|image| image.id).collect()).await?;
+        let ids = images.into_iter().map(|image| image.id).collect();
+        print_paths(&omma, collection, ids, &Default::default()).await?;
     } else {
         let order = options.order.unwrap_or_default();
         context.output.print_result(

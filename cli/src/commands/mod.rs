@@ -20,6 +20,7 @@ mod missing_counts;
 pub(crate) mod model;
 mod model_advice;
 mod model_test;
+mod moments;
 mod nothing_found;
 mod parsed_query;
 pub(crate) mod python;

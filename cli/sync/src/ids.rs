@@ -6,6 +6,7 @@
 use std::path::Path;
 
 use omma_common::ids::check_image_id;
+pub(crate) use omma_common::ids::parse_frame_id;
 use omma_common::limits::MAX_ID_BYTES;
 
 use crate::kind::is_archive;
@@ -115,18 +116,6 @@ fn id_with_digest(prefix: &str, path: &str, relative: &Path, max_bytes: usize) -
 /// Returns the ID of a video frame, such as `video.mp4#t=12.0`.
 pub(crate) fn frame_id(video: &str, second: f64) -> String {
     format!("{video}{TIME_SEPARATOR}{second:.1}")
-}
-
-/// Splits a frame's ID into the video's ID and the time in seconds. Returns `None` for other IDs.
-pub(crate) fn parse_frame_id(id: &str) -> Option<(&str, f64)> {
-    let (video, second) = id.rsplit_once(TIME_SEPARATOR)?;
-    let (whole, tenths) = second.split_once('.')?;
-    let is_time =
-        tenths.len() == 1 && !whole.is_empty() && whole.bytes().chain(tenths.bytes()).all(|b| b.is_ascii_digit());
-    if !is_time {
-        return None;
-    }
-    Some((video, second.parse().ok()?))
 }
 
 /// Returns the ID of the file that contains an archive member, video frame or page. Returns `None` for other IDs.

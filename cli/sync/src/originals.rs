@@ -5,9 +5,11 @@
 //!
 //! If only a downscaled copy or one page of a file was uploaded, the server has never seen the original, and the writer
 //! could have claimed any digest for it. In that case the copy is rendered again from the file, and must match the
-//! stored content.
+//! stored content. A video would take too long to decode again, so its frames carry a proof instead: see `proof`.
 
+mod proof;
 mod verified_file;
+mod video;
 
 use std::collections::HashMap;
 use std::io::Read;
@@ -18,7 +20,9 @@ use omma_common::duplicates::FileAttributesView;
 use omma_common::file_attributes::FILE_DIGEST;
 use omma_decode::Renderer;
 
+pub(crate) use self::proof::ProofKey;
 pub use self::verified_file::VerifiedFile;
+pub use self::video::{VerifiedVideo, VideoVerifier};
 use crate::clean::folders::{IndexedFolders, is_safe_relative_path};
 use crate::error::SyncError;
 use crate::ids::{page_index, source_file_id};
@@ -26,6 +30,7 @@ use crate::sources::prepare::ImageSizeLimits;
 
 /// The maximum size of an original file.
 const MAX_FILE_BYTES: u64 = 512 << 20;
+const NOT_FOUND_MESSAGE: &str = "its file has changed, or is not in any folder of `omma serve --originals`";
 
 /// The file from which an image was indexed.
 struct Original {
@@ -66,7 +71,7 @@ fn find_and_verify<'a>(
     let page = page_index(&image.id).ok_or("it is a part of a video or an archive")?;
     let (path, bytes) = folders
         .find_map(|folder| read_original(folder, image))
-        .ok_or("its file has changed, or is not in any folder of `omma serve --originals`")?;
+        .ok_or(NOT_FOUND_MESSAGE)?;
 
     // `content_digest` is the hash of the bytes that the server received.
     let was_uploaded_unchanged = original_digest(image).is_some_and(|digest| digest == image.content_digest[..]);
@@ -85,19 +90,23 @@ fn find_and_verify<'a>(
 
 /// Returns the path and content of the original of `image` in `folder`, if it is unchanged since it was indexed.
 fn read_original(folder: &Path, image: &Image) -> Option<(PathBuf, Vec<u8>)> {
-    let file = source_file_id(&image.id);
     let digest = original_digest(image)?;
-    // An ID is a user-chosen prefix followed by the file's relative path. The prefix is unknown here, so try every
-    // suffix of the ID as the path. The digest check rejects wrong guesses.
-    let names = file
-        .char_indices()
-        .map(|(index, _)| Path::new(&file[index..]))
-        .filter(|name| is_safe_relative_path(name));
-    let paths = names.filter_map(|name| folder.join(name).canonicalize().ok());
-    paths
-        .filter(|path| path.starts_with(folder))
+    candidate_paths(folder, source_file_id(&image.id))
         .filter_map(|path| read_file_within_limit(&path).map(|bytes| (path, bytes)))
         .find(|(_, bytes)| blake3::hash(bytes) == digest)
+}
+
+/// Returns the canonical paths inside `folder` that `file_id` may refer to.
+///
+/// An ID is a user-chosen prefix followed by the file's relative path. The prefix is unknown here, so every suffix of
+/// the ID is tried as the path. The caller's digest check rejects wrong guesses.
+fn candidate_paths(folder: &Path, file_id: &str) -> impl Iterator<Item = PathBuf> {
+    file_id
+        .char_indices()
+        .map(move |(index, _)| Path::new(&file_id[index..]))
+        .filter(|name| is_safe_relative_path(name))
+        .filter_map(move |name| folder.join(name).canonicalize().ok())
+        .filter(move |path| path.starts_with(folder))
 }
 
 fn read_file_within_limit(path: &Path) -> Option<Vec<u8>> {

@@ -71,6 +71,7 @@ class Query(TypedDict, total=False):
     group_by: str
     group_size: int
     collapse_duplicates: bool
+    moments: bool
     diversity: float
     include_hidden: bool
     without_regions: bool
@@ -116,6 +117,7 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
         if group_by
         else None,
         collapse_duplicates=bool(options.get("collapse_duplicates")),
+        moments=bool(options.get("moments")),
         diversity=options.get("diversity"),
         include_hidden=bool(options.get("include_hidden")),
         without_regions=bool(options.get("without_regions")),

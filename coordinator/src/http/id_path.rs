@@ -2,8 +2,8 @@
 
 use axum::http::Uri;
 
-/// Escapes the slashes in an image ID, so that the router sees one path segment. A trailing `/thumbnail`, `/original`
-/// or `/download` is not part of the ID.
+/// Escapes the slashes in an image ID, so that the router sees one path segment. The ending of a route, such as
+/// `/thumbnail`, is not part of the ID.
 pub(super) fn escape_id(uri: &mut Uri) {
     let Some((collection, rest)) = uri
         .path()
@@ -16,7 +16,7 @@ pub(super) fn escape_id(uri: &mut Uri) {
         return;
     };
 
-    let (id, suffix) = ["/thumbnail", "/original", "/download"]
+    let (id, suffix) = ["/thumbnail", "/original", "/download", "/playback", "/playback-ticket"]
         .iter()
         .find_map(|suffix| Some((rest.strip_suffix(suffix)?, *suffix)))
         .unwrap_or((rest, ""));

@@ -22,6 +22,7 @@ pub(crate) mod lists;
 mod openapi;
 mod origin;
 pub(crate) mod originals;
+pub(crate) mod playback;
 mod request;
 mod response;
 mod router;

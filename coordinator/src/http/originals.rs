@@ -21,7 +21,7 @@ use super::request::RestRequest;
 use super::response::RestResult;
 use crate::access::ClientId;
 use crate::cluster_map::ClusterMap;
-use crate::originals::{OriginalFile, Originals};
+use crate::originals::Originals;
 
 /// The allowed lengths of the rendered image's longer side.
 const SIZE_RANGE_PIXELS: std::ops::RangeInclusive<u32> = 256..=4096;
@@ -132,12 +132,7 @@ async fn serve_download(call: RestCall) -> RestResult {
         .await?
         .image
         .unwrap_or_default();
-    let permit = gateway.limiters.downloads.try_reserve(client.0, 1).ok_or_else(|| {
-        ApiError::new(
-            Reason::Overloaded,
-            "too many downloads are in progress: download fewer files at a time",
-        )
-    })?;
+    let permit = reserve_download(&gateway, client)?;
     let file = read_originals(&gateway, client, &collection_or_alias, move |originals, collection| {
         originals.open(collection, &image)
     })
@@ -149,20 +144,39 @@ async fn serve_download(call: RestCall) -> RestResult {
         (header::CONTENT_DISPOSITION, content_disposition(&file.name)),
         (header::CACHE_CONTROL, "no-store".to_owned()),
     ];
-    let download = Download { file, _permit: permit };
-    let body = Body::from_stream(futures::stream::try_unfold(download, read_chunk));
-    Ok((headers, body).into_response())
+    Ok((headers, stream_chunks(file.chunks, permit)).into_response())
 }
+
+/// Counts a download against the limit on concurrent downloads.
+pub(super) fn reserve_download(gateway: &Gateway, client: ClientId) -> Result<QuotaGuard, ApiError> {
+    gateway.limiters.downloads.try_reserve(client.0, 1).ok_or_else(|| {
+        ApiError::new(
+            Reason::Overloaded,
+            "too many downloads are in progress: download fewer files at a time",
+        )
+    })
+}
+
+/// Returns a body that reads one chunk at a time on a blocking thread, and holds `permit` until it ends.
+pub(super) fn stream_chunks(chunks: Chunks, permit: QuotaGuard) -> Body {
+    let download = Download {
+        chunks,
+        _permit: permit,
+    };
+    Body::from_stream(futures::stream::try_unfold(download, read_chunk))
+}
+
+type Chunks = Box<dyn Iterator<Item = io::Result<Vec<u8>>> + Send>;
 
 /// An open file that counts against the limit on concurrent downloads.
 struct Download {
-    file: OriginalFile,
+    chunks: Chunks,
     _permit: QuotaGuard,
 }
 
 /// Returns the next chunk together with the rest of the download, or `None` at its end.
 async fn read_chunk(mut download: Download) -> io::Result<Option<(Vec<u8>, Download)>> {
-    let (chunk, download) = tokio::task::spawn_blocking(move || (download.file.chunks.next(), download)).await?;
+    let (chunk, download) = tokio::task::spawn_blocking(move || (download.chunks.next(), download)).await?;
     Ok(chunk.transpose()?.map(|chunk| (chunk, download)))
 }
 
@@ -176,7 +190,7 @@ fn content_disposition(name: &str) -> String {
 
 /// Calls `read` with the collection's name on a blocking thread. Only a few calls run at a time, because each holds a
 /// whole file in memory.
-async fn read_originals<T: Send + 'static>(
+pub(super) async fn read_originals<T: Send + 'static>(
     gateway: &Gateway,
     client: ClientId,
     collection_or_alias: &str,
@@ -228,11 +242,7 @@ mod tests {
     async fn a_download_holds_its_permit_until_the_file_is_closed() {
         let quota = FairQuota::new(1);
         let download = Download {
-            file: OriginalFile {
-                name: "cat.jpg".to_owned(),
-                size: 1,
-                chunks: Box::new(std::iter::once(io::Result::Ok(vec![7_u8]))),
-            },
+            chunks: Box::new(std::iter::once(io::Result::Ok(vec![7_u8]))),
             _permit: quota.try_reserve(1, 1).unwrap(),
         };
 

@@ -46,8 +46,8 @@ pub(crate) struct WebUiConfig {
 }
 
 impl WebUiConfig {
-    /// Returns the HTML page. Its content security policy allows external images only from the hosts in the
-    /// collections' `image_url` templates.
+    /// Returns the HTML page. Its content security policy allows external images and videos only from the hosts in
+    /// the collections' `image_url` templates.
     pub(super) fn index_page(&self) -> Response<Body> {
         let map = self.cluster_map.borrow().clone();
         let image_sources: BTreeSet<String> = map
@@ -56,9 +56,10 @@ impl WebUiConfig {
             .filter_map(|collection| policy_source(&collection.entry.image_url))
             .collect();
         let mut policy = BASE_POLICY.to_owned();
-        for source in image_sources.iter().take(MAX_IMAGE_SOURCES) {
-            policy.push(' ');
-            policy.push_str(source);
+        if !image_sources.is_empty() {
+            let sources: Vec<String> = image_sources.into_iter().take(MAX_IMAGE_SOURCES).collect();
+            let sources = sources.join(" ");
+            policy.push_str(&format!(" {sources}; media-src 'self' {sources}"));
         }
 
         let mut response = render(&self.endpoint);

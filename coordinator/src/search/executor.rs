@@ -7,6 +7,8 @@ use super::page::PlanResult;
 use super::plan::{Ranking, Retrieval};
 use super::ranker::{self, Ranker};
 use super::report::FanOutReport;
+use super::result_set::Overview;
+use super::stages::has_frames;
 use super::steps::Steps;
 use super::{Plan, SearchOptions, response, result_set};
 use crate::router::GroupReader;
@@ -77,18 +79,38 @@ async fn finish_plan(
     };
     let schema = reader.collection.schema();
 
-    let mut result = if let Some(set_plan) = &plan.result_set {
-        let (ranking, overview) = Box::pin(result_set::execute(&mut ranker, plan, set_plan)).await?;
-        let mut result = response::build(schema, plan, ranking, &report, options);
+    let (ranking, overview) = rank_page(&mut ranker, plan, ranking).await?;
+    let mut result = response::build(schema, plan, ranking, &report, options);
+    if let Some(overview) = overview {
         overview.add_to(&mut result);
-        result
-    } else {
-        let ranking = ranker.finish(plan, ranking).await?;
-        response::build(schema, plan, ranking, &report, options)
-    };
+    }
 
     if plan.query.explain {
         result.response.steps = [plan.planning_steps(), steps.take()].concat();
     }
     Ok(result)
+}
+
+/// Returns the hits of the requested page, and the overview of the result set if one was needed.
+///
+/// A query for moments first runs like any other, so it costs nothing extra unless it finds a video frame.
+async fn rank_page(
+    ranker: &mut Ranker<'_>,
+    plan: &Plan,
+    shared_ranking: Ranking,
+) -> Result<(Ranking, Option<Overview>), ApiError> {
+    let (ranking, overview) = if let Some(set_plan) = &plan.result_set {
+        let (ranking, overview) = Box::pin(result_set::execute(ranker, plan, set_plan)).await?;
+        (ranking, Some(overview))
+    } else {
+        (ranker.finish(plan, shared_ranking).await?, None)
+    };
+
+    if let Some(moments_plan) = &plan.moments
+        && (has_frames(&ranking.hits) || overview.as_ref().is_some_and(|overview| overview.has_frames))
+    {
+        let (ranking, overview) = Box::pin(result_set::execute(ranker, plan, moments_plan)).await?;
+        return Ok((ranking, Some(overview)));
+    }
+    Ok((ranking, overview))
 }

@@ -4,7 +4,7 @@
 //! fuses their scores. The coordinator merges the hits of all groups, and passes them through the stages, which are
 //! post-processing steps that rerank or drop hits.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use omma_common::error::ApiError;
@@ -12,10 +12,10 @@ use omma_common::ids::FieldId;
 use omma_common::plan::by_rank;
 use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::{GetKeptCopiesRequest, GroupHit, GroupQuery, Knn, ScoreScale, Signal};
-use omma_proto::v1::{Filter, ParsedQuery, SearchStep, SearchTimings};
+use omma_proto::v1::{Filter, Moment, ParsedQuery, SearchStep, SearchTimings};
 
 use super::report::FanOutReport;
-use super::stages::QueryStages;
+use super::stages::{MergeMoments, QueryStages};
 use super::statistics::QueryStatistics;
 use super::steps::Steps;
 use super::{PageToken, SearchOptions, boosts, keywords};
@@ -50,6 +50,8 @@ pub(crate) struct Plan {
     pub(super) steps: Vec<SearchStep>,
     /// Set if the requested page needs a total, facets or sorting.
     pub(super) result_set: Option<Box<ResultSetPlan>>,
+    /// Set if the query asks for moments. It replaces the search if that finds a video frame.
+    pub(super) moments: Option<Box<ResultSetPlan>>,
 }
 
 impl Plan {
@@ -79,7 +81,8 @@ impl Plan {
 
     /// Returns the maximum size of the result set, or 0 if the plan has none.
     pub(crate) fn max_total(&self) -> usize {
-        self.result_set.as_ref().map_or(0, |set| set.options.max_total)
+        let set_plan = self.result_set.as_ref().or(self.moments.as_ref());
+        set_plan.map_or(0, |set| set.options.max_total)
     }
 
     /// Returns the steps that ran while the plan was built.
@@ -151,6 +154,8 @@ pub(super) struct ResultSetPlan {
     pub(super) options: ResultSetOptions,
     /// The plan's stages. Some decide which hits belong to the result set, and others only reorder a page.
     pub(super) stages: QueryStages,
+    /// Turns the frames of the result set into moments before it is counted and sorted.
+    pub(super) merge_moments: Option<MergeMoments>,
 }
 
 /// One evaluation of a plan's query by all shard groups.
@@ -228,6 +233,8 @@ pub(super) struct Ranking {
     pub(super) extra_candidates: Vec<GroupHit>,
     /// The IDs of the hits that passed geometric verification: a comparison of pixels found the query image in them.
     pub(super) verified_ids: HashSet<String>,
+    /// The moment of each hit that stands for one, by the hit's ID.
+    pub(super) moments: HashMap<String, Moment>,
     /// The time that geometric verification took, if it ran.
     pub(super) rerank_time: Option<Duration>,
     /// The work of the retrieval.

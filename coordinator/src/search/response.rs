@@ -52,7 +52,9 @@ pub(super) fn build(
     };
     let to_page_hit = |hit: GroupHit| {
         let is_verified = ranking.verified_ids.contains(&hit.id);
-        page_hit(plan, &vector_fields, hit, is_verified)
+        let mut converted = page_hit(plan, &vector_fields, hit, is_verified);
+        converted.hit.moment = ranking.moments.get(&converted.hit.id).cloned();
+        converted
     };
     PlanResult {
         hits: ranking.hits.into_iter().map(to_page_hit).collect(),

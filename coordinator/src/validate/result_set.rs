@@ -19,6 +19,11 @@ pub(crate) struct ResultSetOptions {
 }
 
 impl ResultSetOptions {
+    /// Whether `query` asks for a total, facets or sorting.
+    pub(crate) fn are_requested_by(query: &Query) -> bool {
+        query.include_total || !query.facets.is_empty() || query.order_by.is_some()
+    }
+
     /// Returns the attributes to count or sort by.
     pub(crate) fn attributes(&self) -> impl Iterator<Item = &String> {
         let facet_attributes = self.facets.iter().map(|facet| &facet.attribute);
@@ -26,8 +31,8 @@ impl ResultSetOptions {
     }
 }
 
-/// Validates the result set options of the query at `path`. Returns `None` if the query needs no result set.
-pub(crate) fn result_set(path: &str, query: &Query) -> Result<Option<ResultSetOptions>, ApiError> {
+/// Validates the result set options of the query at `path`.
+pub(crate) fn result_set(path: &str, query: &Query) -> Result<ResultSetOptions, ApiError> {
     let max_total = max_total(&format!("{path}.max_total"), query.max_total)?;
     let facets = facets(&format!("{path}.facets"), &query.facets)?;
     if let Some(order_by) = &query.order_by {
@@ -38,12 +43,11 @@ pub(crate) fn result_set(path: &str, query: &Query) -> Result<Option<ResultSetOp
         }
     }
 
-    let is_needed = query.include_total || !facets.is_empty() || query.order_by.is_some();
-    Ok(is_needed.then(|| ResultSetOptions {
+    Ok(ResultSetOptions {
         max_total,
         facets,
         order_by: query.order_by.clone(),
-    }))
+    })
 }
 
 fn max_total(path: &str, max_total: u32) -> Result<usize, ApiError> {

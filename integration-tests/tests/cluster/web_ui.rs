@@ -8,6 +8,8 @@ mod labels;
 mod map;
 pub(crate) mod models;
 mod navigation;
+mod objects;
+pub(crate) mod player;
 mod progress;
 mod timeline;
 pub(crate) mod viewer;

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use omma_common::deadline::Deadline;
 use omma_common::schema::image::replay_record;
 use omma_proto::internal::v1::{
-    GroupRequestHeader, ReplayUpsertRequest, ReplayUpsertResponse, UpsertImagesRequest, UpsertImagesResponse,
-    UpsertRecord,
+    GroupRequestHeader, ImageRejection, ReplayUpsertRequest, ReplayUpsertResponse, UpsertImagesRequest,
+    UpsertImagesResponse, UpsertRecord,
 };
 use omma_proto::v1::WriteResult;
 use tonic::Code;
@@ -20,6 +20,8 @@ use super::{update, write_result};
 use crate::group::Barrier;
 use crate::group::state_machine::StateError;
 use crate::images::ImageState;
+use crate::metadata::deletion::is_deleted_since;
+use crate::replicas::propose::rejection_error;
 use crate::runtime::blocking;
 
 impl ShardApi {
@@ -98,6 +100,8 @@ impl ShardApi {
         {
             return Ok(ReplayUpsertResponse::default());
         }
+        self.check_collection_not_replaced(&replica.state, &header, &request.request_id)
+            .await?;
 
         let images = request
             .images
@@ -114,6 +118,33 @@ impl ShardApi {
             .await?)
     }
 
+    /// Rejects the retry of a write that went to a collection that has since been deleted and replaced. Its stored
+    /// results would report images that the new collection does not have. The state machine makes the same check, but
+    /// learns of a deletion only when the collection is purged.
+    pub(super) async fn check_collection_not_replaced(
+        &self,
+        state: &ImageState,
+        header: &GroupRequestHeader,
+        request_id: &str,
+    ) -> ApiResult<()> {
+        let metadata = self.node.cluster.metadata.current();
+        let scope = header.request_scope;
+        let uid = header.collection_uid;
+        if metadata.deleted_collections.is_empty() || !state.has_seen_request(scope, uid, request_id)? {
+            return Ok(());
+        }
+
+        let state = state.clone();
+        let request_id = request_id.to_owned();
+        let look_up = move || state.find_earlier_collections(scope, uid, &request_id);
+        for earlier_uid in blocking(look_up).await? {
+            if is_deleted_since(&metadata, earlier_uid, /* live_at_version */ 0) {
+                return Err(rejection_error(ImageRejection::RequestIdReused, uid));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the stored results of a request, without writing anything.
     pub(super) async fn replay(
         &self,
@@ -128,6 +159,8 @@ impl ShardApi {
         } = request;
         let read = self
             .begin_read(header, Some(Barrier::Linearizable), client, deadline)
+            .await?;
+        self.check_collection_not_replaced(&read.state, &read.header, &request_id)
             .await?;
         blocking(move || {
             read_stored_results(&read.state, &read.header, &request_id, &records)

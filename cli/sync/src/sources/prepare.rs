@@ -174,7 +174,7 @@ pub(crate) fn from_bytes(bytes: Bytes, limits: &ImageSizeLimits) -> Result<Prepa
 
 /// Returns the attribute that holds the digest of the original file. It is needed when the uploaded bytes are not that
 /// file, but a downscaled copy, a page or a video frame.
-pub(super) fn file_digest_attribute(digest: blake3::Hash) -> (String, AttributeValue) {
+pub(crate) fn file_digest_attribute(digest: blake3::Hash) -> (String, AttributeValue) {
     (FILE_DIGEST.to_owned(), string(digest.to_hex().as_str()))
 }
 

@@ -76,7 +76,8 @@ class Tools:
         page_token: _PageToken = "",
     ) -> Content:
         """Finds the images that best match a text, a stored image, a file, or several of these together. Returns them
-        best first, each followed by its thumbnail. A hit with a relevance below 0.5 is probably not a match.
+        best first, each followed by its thumbnail. A hit with a relevance below 0.5 is probably not a match. A hit in a
+        video is the best frame of a moment, whose start and end are given.
         """
         if not (text or image_id or image_path):
             raise ToolError("pass text, image_id or image_path; list_images finds images by a filter alone")
@@ -88,6 +89,7 @@ class Tools:
             filter=filter,
             order_by=order_by,
             facets=[omma.Facet(count_by, limit=_MAX_FACET_VALUES)] if count_by else [],
+            moments=True,
             k=limit,
             thumbnail=thumbnails,
             after=page_token,
@@ -151,7 +153,8 @@ def _to_content(records: Iterable[omma.Hit | omma.Image]) -> Content:
         scores = {"score": record.score, "relevance": record.relevance} if isinstance(record, omma.Hit) else {}
         rounded = {name: round(score, 3) for name, score in scores.items() if score is not None}
         attributes = {name: _truncate(value) for name, value in _attributes(record).items()}
-        content.append({"id": record.id, **rounded, "attributes": attributes})
+        moment = {"moment": str(record.moment)} if isinstance(record, omma.Hit) and record.moment else {}
+        content.append({"id": record.id, **moment, **rounded, "attributes": attributes})
         if record.thumbnail:
             content.append(Image(data=record.thumbnail, format="jpeg"))
     return content

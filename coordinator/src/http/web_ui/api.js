@@ -330,6 +330,8 @@ const SEARCH_OPTIONS = { consistency: 'any', allow_partial: true };
  *   min_score?: number,
  *   facets?: Rest.Facet[],
  *   collapse_duplicates?: boolean,
+ *   moments?: boolean,
+ *   objects?: boolean,
  * }} options
  * @returns {Promise<Rest.Search>}
  */

@@ -95,6 +95,7 @@ let viewImageList;
 const activeImageList = () => ($('#search').hidden && viewImageList) || gallery.active;
 
 const viewer = new Viewer($('#viewer'), {
+  open: openHit,
   close: closeViewer,
   step: openAdjacentHit,
   runAction: (action, id) => runAction(action, id, viewer.image),
@@ -437,7 +438,7 @@ async function openHit(id, { updateUrl = true } = {}) {
     viewer.show(id, {
       collection: nonNull(currentState?.collection),
       state: nonNull(currentState),
-      neighbors: activeImageList().getHitWithNeighbors(id),
+      neighbors: getHitWithNeighbors(id),
     });
 
   const isViewerOpen = viewer.id !== null;
@@ -453,6 +454,17 @@ async function openHit(id, { updateUrl = true } = {}) {
     : withViewTransition(activeImageList().tile(id)?.querySelector('img'), show, () => viewer.image));
 }
 
+/**
+ * Returns the previous, the current and the next hit. A page that is not listed has the neighbors of its document.
+ * @param {string} id
+ */
+async function getHitWithNeighbors(id) {
+  const hits = await activeImageList().getHitWithNeighbors(id);
+  if (hits.length) return hits;
+  const [previous, , next] = await activeImageList().getHitWithNeighbors(id.replace(/#page=\d+$/, ''));
+  return [previous, undefined, next];
+}
+
 function closeViewer() {
   // If opening the viewer added a history entry, go back. A viewer that was opened from a link has no such entry.
   if (history.state?.isViewerEntry) return history.back();
@@ -464,7 +476,7 @@ function closeViewer() {
 async function openAdjacentHit(direction) {
   const currentId = nonNull(viewer.id);
   // The array is [previous, current, next], and `direction` is -1 or 1.
-  const next = (await activeImageList().getHitWithNeighbors(currentId))[1 + direction];
+  const next = (await getHitWithNeighbors(currentId))[1 + direction];
   if (next && viewer.id === currentId) openHit(next.id);
 }
 
@@ -630,6 +642,8 @@ async function start() {
 
   const route = parseRoute();
   const prefetched = route.view ? null : prefetch(createState(route.state));
+  // The status view must also open during an outage, when the collections cannot be listed.
+  if (route.view === 'cluster' && !cluster.isVisible) await restoreFromUrl();
   try {
     collections = await listCollections();
     collections.forEach(registerCollection);

@@ -5,9 +5,22 @@
 import { getClusterStatus, listJobs, listMoves } from './api.js';
 import { groupName, requestStats, shortNames, summarizeHealth } from './health.js';
 import { JobList } from './jobs.js';
-import { $, compact, el, formatDuration, formatList, formatMegabytes, formatNumber, pluralize, setText } from './ui.js';
+import {
+  $,
+  compact,
+  el,
+  formatDuration,
+  formatList,
+  formatMegabytes,
+  formatNumber,
+  pluralize,
+  renderWithInlineCode,
+  setText,
+} from './ui.js';
 
 const POLL_INTERVAL_MS = 2000;
+/** How long the status waits for moves and jobs, which cannot be listed without a quorum. */
+const DETAILS_TIMEOUT_MS = 3000;
 const IDLE_POLL_INTERVAL_MS = 30000;
 /** Delays the first status request, so that it does not compete with the first thumbnails. */
 const INITIAL_DELAY_MS = 1000;
@@ -56,7 +69,7 @@ function nodeRow(node, name, { nodes, groups, version }) {
         node.zone && `zone ${node.zone}`,
         node.version !== version && `version ${node.version}`,
       ]
-    : ['offline'];
+    : ['offline', node.zone && `zone ${node.zone}`];
 
   if (node.state && !['active', 'unspecified'].includes(node.state)) details.unshift(node.state);
   return el(
@@ -87,7 +100,8 @@ function describeReplica({ reachable, role }) {
  * @param {Rest.Group} group
  * @param {number} reachableCount
  */
-function describeSyncState({ sync_state: state, replicas }, reachableCount) {
+function describeSyncState({ sync_state: state, health, replicas }, reachableCount) {
+  if (health === 'unavailable') return 'unavailable';
   if (state === 'catching_up') return 'catching up';
   if (state === 'diverged') return 'diverged';
   if (state !== 'in_sync') return 'unknown';
@@ -120,7 +134,7 @@ function groupRow(group, nodes, names) {
     el('td', { className: 'number' }, group.group_id === METADATA_GROUP_ID ? '' : formatNumber(imageCount)),
     el(
       'td',
-      { className: syncState === 'diverged' ? 'alarm' : '' },
+      { className: ['diverged', 'unavailable'].includes(syncState) ? 'alarm' : '' },
       syncState,
       ' ',
       el('code', { title: 'Data digest' }, digests.join(' ')),
@@ -252,7 +266,7 @@ export class ClusterView {
     this.root = root;
     this.link = link;
     this.title = el('h1');
-    this.text = el('p', { className: 'lead' });
+    this.text = el('div');
     this.details = el('div');
     this.jobs = new JobList(() => this.#poll());
     root.append(el('div', { role: 'status' }, this.title, this.text), this.details, this.jobs.root);
@@ -281,9 +295,11 @@ export class ClusterView {
     this.controller = controller;
     try {
       const options = { signal: controller.signal, noKeyPrompt: !this.isVisible };
-      const movesRequest = this.isVisible ? listMoves(options).catch(() => undefined) : undefined;
-      const jobsRequest = this.isVisible ? listJobs(null, options).catch(() => null) : null;
+      const signal = AbortSignal.timeout(DETAILS_TIMEOUT_MS);
+      const movesRequest = this.isVisible ? listMoves({ signal }).catch(() => undefined) : undefined;
+      const jobsRequest = this.isVisible ? listJobs(null, { signal }).catch(() => null) : null;
       const [status, moves, jobs] = await Promise.all([getClusterStatus(options), movesRequest, jobsRequest]);
+      if (controller.signal.aborted) return;
       this.#render(status, moves, jobs);
     } catch (error) {
       if (controller.signal.aborted) return;
@@ -295,11 +311,13 @@ export class ClusterView {
   }
 
   /**
-   * @param {{ title: string, text: string, isHealthy: boolean }} summary
+   * @param {{ title: string, lines: string[], isHealthy: boolean }} summary
    */
-  #showSummary({ title, text, isHealthy }) {
+  #showSummary({ title, lines, isHealthy }) {
     setText(this.title, title);
-    setText(this.text, text);
+    const text = el('div', {}, ...lines.map((line) => el('p', { className: 'lead' }, ...renderWithInlineCode(line))));
+    // Screen readers announce every change of this region.
+    if (!this.text.isEqualNode(text)) this.text.replaceChildren(...text.children);
     this.root.classList.toggle('unhealthy', !isHealthy);
     this.link.classList.toggle('unhealthy', !isHealthy);
   }
@@ -314,13 +332,13 @@ export class ClusterView {
     const nodes = (status.nodes ?? []).sort((a, b) => a.address.localeCompare(b.address, 'en', { numeric: true }));
     const labels = shortNames(nodes.map(({ address }) => address));
     const names = new Map(nodes.map((node, i) => [node.node_id, labels[i]]));
-    const { title, text, isHealthy } = summarizeHealth(status, names, jobs);
-    this.#showSummary({ title, text, isHealthy });
+    const summary = summarizeHealth(status, jobs);
+    this.#showSummary(summary);
 
     const reachableCount = nodes.filter(({ reachable }) => reachable).length;
     $('span', this.link).textContent =
       reachableCount === nodes.length ? 'Status' : `${reachableCount} of ${nodes.length} nodes`;
-    this.link.title = `${title}. View jobs and server status.`;
+    this.link.title = `${summary.title}. View jobs and server status.`;
 
     const now = performance.now();
     this.history.push({ status, receivedAt: now });
@@ -347,11 +365,11 @@ export class ClusterView {
     if (error.isRetryable) {
       this.#showSummary({
         title: 'The server is not responding',
-        text: 'Retrying every two seconds. The details below may be out of date.',
+        lines: ['Retrying every two seconds. The details below may be out of date.'],
         isHealthy: false,
       });
     } else {
-      this.#showSummary({ title: 'Status unavailable', text: error.message, isHealthy: false });
+      this.#showSummary({ title: 'Status unavailable', lines: [error.message], isHealthy: false });
     }
     $('span', this.link).textContent = 'Status';
   }

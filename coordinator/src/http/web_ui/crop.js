@@ -9,6 +9,8 @@ const MIN_KEYBOARD_CROP_SIZE = 0.08;
 /** A frame that is larger than this on both axes counts as the entire image. */
 const FULL_IMAGE_THRESHOLD = 0.985;
 const JPEG_QUALITY = 0.9;
+/** A shorter side of this many pixels is enough for an embedding model. */
+const EMBEDDING_SIZE = 512;
 const FULL_IMAGE = { x: 0, y: 0, w: 1, h: 1 };
 const INITIAL_KEYBOARD_CROP = { x: 0.2, y: 0.2, w: 0.6, h: 0.6 };
 
@@ -20,16 +22,15 @@ const INITIAL_KEYBOARD_CROP = { x: 0.2, y: 0.2, w: 0.6, h: 0.6 };
 const clamp = (value, min, max) => Math.max(min, Math.min(max, value));
 
 /**
- * Draws a region of a loaded image on a canvas, scaled to at most 512 pixels on the shorter side, which is enough for
- * the encoder.
+ * Draws a region of a loaded image on a canvas, scaled to at most `size` pixels on the shorter side.
  * @param {HTMLImageElement} image
  * @param {Maybe<Crop>} crop
  */
-export function cropToCanvas(image, crop) {
+export function cropToCanvas(image, crop, size = EMBEDDING_SIZE) {
   const { x, y, w, h } = crop ?? FULL_IMAGE;
   const width = image.naturalWidth * w;
   const height = image.naturalHeight * h;
-  const scale = Math.min(1, 512 / Math.min(width, height));
+  const scale = Math.min(1, size / Math.min(width, height));
   const canvas = el('canvas', {
     width: Math.max(1, Math.round(width * scale)),
     height: Math.max(1, Math.round(height * scale)),
@@ -56,8 +57,8 @@ export function cropToCanvas(image, crop) {
  * @param {HTMLImageElement} image
  * @param {Maybe<Crop>} crop
  */
-export async function cropToJpeg(image, crop) {
-  const [, base64] = cropToCanvas(image, crop).toDataURL('image/jpeg', JPEG_QUALITY).split(',');
+export async function cropToJpeg(image, crop, size = EMBEDDING_SIZE) {
+  const [, base64] = cropToCanvas(image, crop, size).toDataURL('image/jpeg', JPEG_QUALITY).split(',');
   return new Blob([Uint8Array.from(atob(base64), (char) => char.charCodeAt(0))], { type: 'image/jpeg' });
 }
 

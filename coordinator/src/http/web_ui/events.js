@@ -15,6 +15,9 @@ const MAX_NAME_STEM_LENGTH = 40;
 const LONG_POLL_SECONDS = 15;
 const RETRY_DELAY_MS = 2000;
 
+/** Matching video frames that are at most this far apart cause only one alert. */
+const APPEARANCE_GAP_SECONDS = 3;
+
 /**
  * @param {string} collection
  * @param {string} name
@@ -292,7 +295,7 @@ class EventsView {
     try {
       const target = await getTarget();
       await fetchJson(subscriptionPath(collection, name), {
-        ...jsonPost({ ...target, field: models[0], ...(filter && { filter }) }),
+        ...jsonPost({ ...target, field: models[0], appearance_gap: APPEARANCE_GAP_SECONDS, ...(filter && { filter }) }),
         method: 'PUT',
       });
       location.hash = `#/events/${name}`;

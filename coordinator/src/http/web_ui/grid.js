@@ -363,7 +363,7 @@ export class Grid {
     const thumbnail = getThumbnail(this.collection, hit.id);
     this.tiles.set(hit.id, tile);
     if (tile.hit !== hit && !thumbnail.isMissing) drawBox(nonNull($('.tile-button', tile)), hit, thumbnail.image);
-    bindTile(tile, this.collection, hit, this.captionAttribute);
+    bindTile(tile, this.collection, hit, this.captionAttribute, this.source.hasWholeFiles);
     const displayScore = hit.relevance ?? hit.score;
     $('small', tile).replaceChildren(
       ...(displayScore == null

@@ -32,6 +32,8 @@ export function sortableComputedAttributes({ fields = [] } = {}) {
   return fields.flatMap(({ name, kind, source, attributes = [] }) => {
     if (kind === 'number') return [name];
     if (source === 'map') return [];
+    // A detector's field lists the labels, and its other attributes count them.
+    if (source === 'objects') return attributes.filter((attribute) => attribute !== name);
     return attributes.filter((attribute) => !attribute.endsWith('.label'));
   });
 }

@@ -14,6 +14,7 @@ import {
   formatList,
   formatNumber,
   isTouchDevice,
+  loadUiModule,
   nonNull,
   pluralize,
 } from './ui.js';
@@ -25,6 +26,7 @@ const DEFAULT_ENDPOINT = 'http://127.0.0.1:7700';
 const MAX_CHIPS = 8;
 const MIN_ASPECT_RATIO = 0.5;
 const MAX_ASPECT_RATIO = 3;
+const CROP_HINT = 'Drag the corners to crop';
 
 /**
  * Builds an `omma` command line that targets this server.
@@ -173,7 +175,8 @@ export function showEmptyCollection(panel, name) {
  * @param {State} state
  * @param {(crop: Maybe<Crop>) => void} onCropChange
  */
-function renderQueryImage(panel, query, { image, crop }, onCropChange) {
+function renderQueryImage(panel, query, state, onCropChange) {
+  const { image, crop, collectionInfo } = state;
   const name = query.imageId ?? query.name;
   const container = el('div', { className: 'query-image' });
   if (!image) {
@@ -186,9 +189,16 @@ function renderQueryImage(panel, query, { image, crop }, onCropChange) {
     return [container];
   }
 
+  /** @type {import('./query_objects.js').ObjectMarkers | undefined} */
+  let objectMarkers;
+  const setCrop = (/** @type {Maybe<Crop>} */ newCrop) => {
+    cropFrame.set(newCrop);
+    objectMarkers?.showSelected(newCrop);
+    resetButton.hidden = !newCrop;
+    onCropChange(newCrop);
+  };
   const resetButton = button('Reset crop', () => {
-    cropFrame.set(null);
-    onCropChange(null);
+    setCrop(null);
     cropFrame.frame.focus({ preventScroll: true });
   });
   resetButton.id = 'reset-crop';
@@ -213,22 +223,40 @@ function renderQueryImage(panel, query, { image, crop }, onCropChange) {
     ),
   );
 
-  const cropFrame = new CropFrame(container, (newCrop) => {
-    resetButton.hidden = !newCrop;
-    onCropChange(newCrop);
-  });
+  const cropFrame = new CropFrame(container, setCrop);
   cropFrame.set(crop);
   // The server crops a stored image from its thumbnail. A cross-origin image has no thumbnail, so disable cropping.
   if (image.isCrossOrigin) container.classList.add('no-crop');
-  return [
-    container,
-    el(
-      'p',
-      { className: 'actions crop-hint' },
-      !image.isCrossOrigin && el('span', {}, 'Drag the corners to crop'),
-      resetButton,
-    ),
-  ];
+
+  const hint = !image.isCrossOrigin && el('span', {}, CROP_HINT);
+  if (hint && collectionInfo?.fields.some(({ source, model }) => source === 'objects' && model)) {
+    markObjects(container, hint, state, setCrop).then((markers) => {
+      objectMarkers = markers;
+      objectMarkers?.showSelected(cropFrame.crop);
+    });
+  }
+  return [container, el('p', { className: 'actions crop-hint' }, hint, resetButton)];
+}
+
+/**
+ * Detects the objects in the query image, and marks them in `container`. Reports the progress in `hint`.
+ * @param {HTMLElement} container
+ * @param {HTMLElement} hint
+ * @param {State} state
+ * @param {(crop: Maybe<Crop>) => void} setCrop
+ */
+async function markObjects(container, hint, state, setCrop) {
+  hint.textContent = 'Looking for objects…';
+  try {
+    const module = /** @type {typeof import('./query_objects.js')} */ (await loadUiModule('query_objects'));
+    const objects = await module.findObjects(state);
+    hint.textContent = objects.length ? 'Select an object, or drag to crop' : CROP_HINT;
+    return new module.ObjectMarkers(container, objects, setCrop);
+  } catch (error) {
+    hint.textContent = CROP_HINT;
+    if (container.isConnected) showNotice(`Objects could not be detected. ${/** @type {Error} */ (error).message}`);
+    return undefined;
+  }
 }
 
 /**

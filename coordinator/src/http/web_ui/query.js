@@ -6,6 +6,7 @@
 import { countImages, listImages, quoteAttribute, recommend, search } from './api.js';
 import { cropToJpeg } from './crop.js';
 import { fetchDateHistogram } from './dates.js';
+import { firstPartsOnly, listsWholeFiles } from './file_tiles.js';
 import { sortAttribute, sortHits } from './order.js';
 import { getThumbnail } from './thumbnails.js';
 import { compact, nonNull } from './ui.js';
@@ -141,7 +142,8 @@ async function fetchTimelineDates(collection, filter, signal) {
 async function browse(state, signal) {
   const { filter, order } = state;
   const collection = nonNull(state.collection);
-  const visibleFilter = excludeHidden(filter);
+  const hasWholeFiles = listsWholeFiles(state);
+  const visibleFilter = hasWholeFiles ? firstPartsOnly(excludeHidden(filter)) : excludeHidden(filter);
   const name = sortAttribute(state);
   /** @type {Params[]} */
   const listings = name
@@ -162,8 +164,8 @@ async function browse(state, signal) {
     ['', '-taken'].includes(order) ? fetchTimelineDates(collection, visibleFilter, signal).catch(() => null) : null,
   ]);
   return timeline?.dates
-    ? { hits: [], missing_counts: results.missing_counts, ...timeline }
-    : Object.assign(results, timeline);
+    ? { hits: [], missing_counts: results.missing_counts, hasWholeFiles, ...timeline }
+    : Object.assign(results, { hasWholeFiles }, timeline);
 }
 
 /**
@@ -315,6 +317,7 @@ async function fetchHits(state, overrides) {
   ];
   return search(nonNull(collection), compact(targets), {
     k: HIT_COUNT,
+    moments: true,
     models,
     ...(filter && { filter }),
     ...(text && { parse_dates: true }),

@@ -71,6 +71,12 @@ declare namespace Rest {
     fields?: Attributes;
     thumbnail?: string;
     lines?: Line[];
+    objects?: DetectedObject[];
+  }
+
+  interface DetectedObject {
+    label: string;
+    box: Box;
   }
 
   /** A line of text that OCR recognized. */
@@ -107,6 +113,19 @@ declare namespace Rest {
     /** For a recommendation, the liked image that led to this hit. */
     seed_id?: string;
     matches?: Match[];
+    moment?: Moment;
+  }
+
+  /** The part of a video that a hit is the best frame of. The times of a live camera are Unix times. */
+  interface Moment {
+    video: string;
+    start_second: number;
+    end_second: number;
+    live: boolean;
+  }
+
+  interface PlaybackTicket {
+    ticket: string;
   }
 
   /** The query words that keyword search matched in one attribute. */
@@ -143,6 +162,7 @@ declare namespace Rest {
   interface Search extends Paged {
     hits: Hit[];
     facets?: FacetCounts[];
+    objects?: DetectedObject[];
     fields: string[];
     unknown_words: string[];
     /** The parts of the query text. `negated` holds the words after "without", "no", "not" or "except". */
@@ -205,6 +225,13 @@ declare namespace Rest {
     leader_node_id: string;
     replicas: Replica[];
     sync_state: 'unspecified' | 'in_sync' | 'catching_up' | 'diverged';
+    health: Health['state'];
+  }
+
+  interface Health {
+    state: 'healthy' | 'degraded' | 'unavailable';
+    problems: string[];
+    warnings: string[];
   }
 
   /** The request count and the cumulative latency histogram of one RPC. */
@@ -215,6 +242,7 @@ declare namespace Rest {
   }
 
   interface Cluster {
+    health: Health;
     nodes: Node[];
     groups: Group[];
     version: string;

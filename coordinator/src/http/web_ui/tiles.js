@@ -1,4 +1,6 @@
 // The image tiles of the grid and the timeline, and their mouse, touch and keyboard handling.
+import { badgeText } from './file_tiles.js';
+import { parseFrameId } from './moments.js';
 import { selection, showSelectionLimit } from './selection.js';
 import { getImageDetails, getThumbnail } from './thumbnails.js';
 import { $, el, eventTarget, formatValue, nonNull, showToast } from './ui.js';
@@ -52,7 +54,9 @@ export function createTile(collection, id) {
     actionButton('like', 'Find similar', 'Find similar'),
   );
 
-  const info = el('span', { className: 'tile-info', 'aria-hidden': 'true' }, el('b', {}, id), el('small'));
+  const frame = parseFrameId(id);
+  const name = el('b', {}, frame?.video ?? id);
+  const info = el('span', { className: 'tile-info', 'aria-hidden': 'true' }, name, el('small'));
   const parts = [
     el('button', { className: 'tile-button' }, entry.image),
     info,
@@ -61,6 +65,7 @@ export function createTile(collection, id) {
     el('i', { className: 'score-bar' }),
     el('small', { className: 'caption' }),
     el('small', { className: 'matched' }),
+    el('small', { className: frame ? 'tile-badge video' : 'tile-badge' }),
   ];
 
   const tile = /** @type {Tile} */ (/** @type {HTMLElement} */ (el('li', { className: 'hit' }, ...parts)));
@@ -85,12 +90,16 @@ selection.subscribe(() => {
  * @param {string} collection
  * @param {Hit} hit
  * @param {string} captionAttribute
+ * @param {boolean} isWholeFile Whether the hit stands for all frames or pages of its file.
  */
-export async function bindTile(tile, collection, hit, captionAttribute) {
+export async function bindTile(tile, collection, hit, captionAttribute, isWholeFile = false) {
   tile.hit = hit;
   tile.captionAttribute = captionAttribute;
   updateSelected(tile);
-  const value = captionAttribute ? (await getImageDetails(collection, hit.id)).all[captionAttribute] : undefined;
+  const { all } = await getImageDetails(collection, hit.id);
+  if (tile.hit === hit) $('.tile-badge', tile).textContent = badgeText(hit, all, isWholeFile);
+
+  const value = captionAttribute ? all[captionAttribute] : undefined;
   // Three significant digits are enough for scores.
   const displayValue = typeof value === 'number' && Math.abs(value) < 1 ? Number(value.toPrecision(3)) : value;
   // A later call may have chosen another caption attribute while the details were loading.

@@ -334,6 +334,7 @@ export class Timeline {
     const hits = Array.from({ length: to - from }, (_, i) => source.hits.get(from + i));
     // Skip a node that already has its content, and a row whose images have not all been fetched yet.
     if (node.firstChild || hits.includes(undefined)) return;
+    const { captionAttribute, results } = nonNull(this.state);
     node.classList.toggle('full', compact(hits).length === this.layout.columns);
     node.append(
       ...compact(
@@ -341,7 +342,7 @@ export class Timeline {
           if (!hit) return null;
           const tile = Object.assign(createTile(source.collection, hit.id), { index: from + i, source });
           tile.style.setProperty('--ratio', `${hit.aspectRatio}`);
-          bindTile(tile, source.collection, hit, nonNull(this.state).captionAttribute);
+          bindTile(tile, source.collection, hit, captionAttribute, results.hasWholeFiles);
           return tile;
         }),
       ),

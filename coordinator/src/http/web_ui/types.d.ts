@@ -8,7 +8,10 @@ type FileAttributes = Partial<Record<'camera' | 'folder' | 'format', string>> & 
   missing?: boolean;
   'omma.colors'?: string[];
 } & Partial<
-    Record<'year' | 'width' | 'height' | 'bytes' | 'page' | 'pages' | 'place.latitude' | 'place.longitude', number>
+    Record<
+      'duration' | 'year' | 'width' | 'height' | 'bytes' | 'page' | 'pages' | 'place.latitude' | 'place.longitude',
+      number
+    >
   >;
 
 /** The types that the query helper `$` returns for specific selectors. Nullable elements are not always in the DOM. */
@@ -112,6 +115,8 @@ interface Results extends Partial<Omit<Rest.Search, 'hits'>> {
   isLoading?: boolean;
   /** The total number of images in the listing. */
   count?: number;
+  /** Whether the listing has only the first frame or page of each video and document. */
+  hasWholeFiles?: boolean;
   /** Set instead of `hits` if the results are shown as a timeline. */
   dates?: DateHistogram;
   source?: import('./timeline_source.js').TimelineSource;
@@ -222,6 +227,19 @@ interface Thumbnail {
   isCrossOrigin?: boolean;
   /** Whether the grid is already waiting for `ready`. */
   hasGridListener?: boolean;
+}
+
+/** What the video player shows. `id` is the frame that was opened. */
+interface PlayerContent {
+  collection: string;
+  id: string;
+  video: string;
+  startSecond: number;
+  /** The video's length in seconds, or 0 if it is unknown. */
+  duration: number;
+  isLive: boolean;
+  /** The hits to mark, in chronological order. */
+  matches: (Rest.Hit & { moment: Rest.Moment })[];
 }
 
 /** A duplicate group. `order` lists its image IDs in the order in which they were first displayed. */

@@ -2,14 +2,22 @@
 import { describeBox, drawBox } from './bounding_box.js';
 import { cropToCanvas } from './crop.js';
 import { bindDownloadButton, downloadOriginal, downloadThumbnail } from './download.js';
+import { formatTime, hitTitle, parseFrameId } from './moments.js';
 import { fetchOriginal } from './originals.js';
 import { cliCommand } from './panel.js';
 import { selection, showSelectionLimit } from './selection.js';
 import { describeKeywordMatches, showOcrLines } from './text_matches.js';
 import { getImageDetails, getThumbnail, originalUrl } from './thumbnails.js';
-import { $, copyToClipboard, el, renderWithInlineCode, formatValue, nonNull } from './ui.js';
+import { $, copyToClipboard, el, renderWithInlineCode, formatValue, loadUiModule, nonNull, showToast } from './ui.js';
 import { ViewerGestures } from './viewer_gestures.js';
 import { ViewerImage } from './viewer_image.js';
+
+/** @typedef {import('./player.js').Player} Player */
+
+/** File attributes that are too long to display, or mean nothing to a user. */
+const UNLISTED_ATTRIBUTES = ['page_text', 'file_digest', 'file_proof'];
+/** The attributes of a frame that the player already shows, or that say little about the video. */
+const FRAME_ATTRIBUTES = ['video', 'second', 'end_second', 'live', 'width', 'height', 'taken_source', 'software'];
 
 /**
  * @param {string} name
@@ -32,13 +40,15 @@ function formatMetadata({
   bytes,
   page,
   pages,
+  duration,
   'omma.colors': colors,
   'place.latitude': latitude,
   'place.longitude': longitude,
   ...rest
 }) {
   const size = bytes && (bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} KB` : `${(bytes / 1e6).toFixed(1)} MB`);
-  const file = [format, width && height && `${width} × ${height}`, size, pages && `page ${page} of ${pages}`]
+  const length = duration && formatTime(duration);
+  const file = [format, width && height && `${width} × ${height}`, length, size, pages && `page ${page} of ${pages}`]
     .filter(Boolean)
     .join(', ');
   const place = latitude != null && longitude != null && `${latitude.toFixed(4)}, ${longitude.toFixed(4)}`;
@@ -53,6 +63,16 @@ function formatMetadata({
 }
 
 /**
+ * Creates a notice that expands to an explanation.
+ * @param {string} title
+ * @param {string[]} explanation
+ */
+function expandableNotice(title, explanation) {
+  const paragraphs = explanation.map((text) => el('p', {}, ...renderWithInlineCode(text)));
+  return el('details', { id: 'thumbnail-notice' }, el('summary', {}, title), ...paragraphs);
+}
+
+/**
  * Creates a notice that only a thumbnail is shown, which expands to explain how to enable originals.
  * @param {string} collection
  * @param {boolean} hasLoadFailed
@@ -60,17 +80,25 @@ function formatMetadata({
 function thumbnailNotice(collection, hasLoadFailed) {
   const instructions = [
     `To see originals, tell the server where they are: \`omma serve --originals ${collection}=FOLDER\``,
-    'If that is already set, the file has moved or changed, or the image is part of a video or an archive.',
+    'If that is already set, the file has moved or changed, or the image is part of an archive.',
     `In a cluster, serve them from your own web server: \`${cliCommand('collection update -c', collection, '--image-url URL')}\``,
   ];
-  return el(
-    'details',
-    { id: 'thumbnail-notice' },
-    el('summary', {}, 'Thumbnail only'),
-    ...(hasLoadFailed ? ['The original could not be loaded.'] : instructions).map((text) =>
-      el('p', {}, ...renderWithInlineCode(text)),
-    ),
-  );
+  return expandableNotice('Thumbnail only', hasLoadFailed ? ['The original could not be loaded.'] : instructions);
+}
+
+/**
+ * Creates the player for a video frame. Returns undefined if it cannot be loaded.
+ * @param {Thumbnail} thumbnail
+ * @param {State} state
+ */
+async function createPlayer(thumbnail, { results }) {
+  try {
+    const module = /** @type {typeof import('./player.js')} */ (await loadUiModule('player'));
+    return new module.Player(thumbnail, (await thumbnail.details).all, results?.hits ?? []);
+  } catch (error) {
+    showToast(/** @type {Error} */ (error).message);
+    return undefined;
+  }
 }
 
 /** @param {string} id */
@@ -86,7 +114,7 @@ function selectCheckbox(id) {
 
 /**
  * Places the query image, if there is one, beside the hit.
- * @param {ViewerImage} hitImage
+ * @param {ViewerImage | Player} content
  * @param {State} state
  */
 function renderPair({ figure, thumbnail }, { image, crop }) {
@@ -105,25 +133,34 @@ function renderPair({ figure, thumbnail }, { image, crop }) {
  * Creates the download button. An original on another server gets a link instead, because scripts cannot read it.
  * @param {string} collection
  * @param {string} id
+ * @param {Player | undefined} player
  */
-function downloadControl(collection, id) {
-  const href = originalUrl(collection, id);
+function downloadControl(collection, id, player) {
+  const href = !player && originalUrl(collection, id);
   if (href) return el('a', { className: 'plain', href, target: '_blank', rel: 'noopener noreferrer' }, 'Original');
 
   const button = el('button', { id: 'download', className: 'plain' });
-  bindDownloadButton(button, 'Download', () => downloadOriginal(collection, id));
+  bindDownloadButton(button, 'Download', () => (player ? player.download() : downloadOriginal(collection, id)));
   return button;
 }
 
 export class Viewer {
   /** @type {string | null} */
   id = null;
+  /** @type {Player | undefined} */
+  player;
 
   /**
    * @param {HTMLDialogElement} dialog
-   * @param {{ close(): void, step(direction: number): void, runAction(action: ImageAction, id: string): void }} actions
+   * @param {{
+   *   open(id: string): void,
+   *   close(): void,
+   *   step(direction: number): void,
+   *   runAction(action: ImageAction, id: string): void,
+   * }} actions
    */
-  constructor(dialog, { close, step, runAction }) {
+  constructor(dialog, { open, close, step, runAction }) {
+    this.open = open;
     this.dialog = dialog;
     this.step = step;
     this.runAction = runAction;
@@ -132,11 +169,20 @@ export class Viewer {
       close();
     });
 
-    dialog.addEventListener('keydown', (event) => this.gestures?.handleKey(event));
+    dialog.addEventListener('keydown', (event) => {
+      if (!event.defaultPrevented) this.#handleKey(event);
+    });
     addEventListener('resize', () => {
       if (dialog.open) this.gestures?.zoom.fit();
     });
     this.closeButton = el('button', { className: 'close', 'aria-label': 'Close', onclick: close }, '×');
+  }
+
+  /** @param {KeyboardEvent} event */
+  #handleKey(event) {
+    const direction = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
+    if (this.gestures) this.gestures.handleKey(event);
+    else if (direction && !event.altKey && !document.fullscreenElement) this.step(direction);
   }
 
   get image() {
@@ -152,21 +198,75 @@ export class Viewer {
     this.id = id;
     const thumbnail = getThumbnail(collection, id);
     const [[previous, current, next]] = await Promise.all([neighbors, thumbnail.ready]);
-    const hit = current ?? undefined;
+    const player = parseFrameId(id) ? await createPlayer(thumbnail, state) : undefined;
+    const hit = current ?? { id };
     if (this.id !== id) return;
 
-    const hitImage = new ViewerImage(thumbnail);
-    this.gestures = new ViewerGestures(hitImage.zoom, this.step);
-    if (!thumbnail.isMissing) drawBox(hitImage.layer, hit, thumbnail.image);
+    this.player?.stop();
+    this.player = player;
+    const content = player ?? new ViewerImage(thumbnail);
+    const zoomButtons = content instanceof ViewerImage ? [content.zoomOutButton, content.zoomInButton] : [];
+    this.dialog.replaceChildren(
+      el('p', { className: 'viewer-tools' }, ...zoomButtons, this.closeButton),
+      renderPair(content, state),
+      this.#renderInfoBar(collection, hit, { previous, next }),
+    );
+    if (!this.dialog.open) this.dialog.showModal();
+    $('.primary', this.dialog).focus({ focusVisible: false });
 
+    this.#showDetails(collection, id);
+    if (content instanceof ViewerImage) this.#startImage(content, hit, next);
+    else this.#startPlayer(content);
+  }
+
+  /** @param {Player} player */
+  #startPlayer(player) {
+    this.gestures = undefined;
+    player.start(this.open, (explanation, hasFile) => {
+      this.dialog.append(expandableNotice('Frames only', explanation));
+      if (hasFile) return;
+      const download = () => downloadThumbnail(player.content.collection, player.frameId);
+      bindDownloadButton($('#download'), 'Download frame', download);
+    });
+  }
+
+  /**
+   * @param {ViewerImage} hitImage
+   * @param {Hit} hit
+   * @param {Maybe<Hit>} next
+   */
+  async #startImage(hitImage, hit, next) {
+    const { thumbnail, layer, figure } = hitImage;
+    const { collection, id } = thumbnail;
+    this.gestures = new ViewerGestures(hitImage.zoom, this.step);
+    if (!thumbnail.isMissing) drawBox(layer, hit, thumbnail.image);
+    this.#loadOriginal(hitImage, next);
+
+    const { all, lines } = await thumbnail.details;
+    if (lines.length && !thumbnail.isMissing) showOcrLines(layer, lines, hit, thumbnail.aspectRatio ?? 1);
+    const pageCount = Number(all.pages);
+    if (pageCount > 1) {
+      const { showPages } = /** @type {typeof import('./filmstrip.js')} */ (await loadUiModule('filmstrip'));
+      showPages(nonNull(figure.parentElement), { collection, id, pageCount }, this.open);
+    }
+  }
+
+  /**
+   * @param {string} collection
+   * @param {Hit} hit
+   * @param {{ previous: Maybe<Hit>, next: Maybe<Hit> }} neighbors
+   */
+  #renderInfoBar(collection, hit, { previous, next }) {
+    const { id } = hit;
+    const run = (/** @type {ImageAction} */ action) => this.runAction(action, this.player?.frameId ?? id);
     const detailList = el(
       'dl',
       {},
-      hit?.relevance != null && detailRow('Relevance', hit.relevance.toFixed(2)),
-      hit?.score != null && detailRow('Score', hit.score.toFixed(2)),
-      hit?.box && detailRow('Region', describeBox(hit)),
-      hit?.matches && detailRow('Matched', describeKeywordMatches(hit)),
-      hit?.seed_id && detailRow('Similar to', hit.seed_id),
+      hit.relevance != null && detailRow('Relevance', hit.relevance.toFixed(2)),
+      hit.score != null && detailRow('Score', hit.score.toFixed(2)),
+      hit.box && detailRow('Region', describeBox(hit)),
+      hit.matches && detailRow('Matched', describeKeywordMatches(hit)),
+      hit.seed_id && detailRow('Similar to', hit.seed_id),
     );
 
     /**
@@ -177,64 +277,52 @@ export class Viewer {
      */
     const iconButton = (text, title, onclick, disabled) =>
       el('button', { className: 'plain step', title, 'aria-label': title, onclick, disabled }, text);
-    this.dialog.replaceChildren(
-      el('p', { className: 'viewer-tools' }, hitImage.zoomOutButton, hitImage.zoomInButton, this.closeButton),
-      renderPair(hitImage, state),
+    return el(
+      'div',
+      { className: 'info-bar' },
       el(
         'div',
-        { className: 'info-bar' },
+        {},
         el(
           'div',
-          {},
-          el(
-            'div',
-            { className: 'name' },
-            el('h2', { id: 'viewer-name' }, id),
-            el('button', { className: 'plain', 'aria-label': 'Copy ID', onclick: () => copyToClipboard(id) }, 'Copy'),
-          ),
-          detailList,
+          { className: 'name' },
+          el('h2', { id: 'viewer-name' }, hitTitle(hit)),
+          el('button', { className: 'plain', 'aria-label': 'Copy ID', onclick: () => copyToClipboard(id) }, 'Copy'),
         ),
-        el(
-          'p',
-          { className: 'actions' },
-          el('button', { className: 'primary', onclick: () => this.runAction('like', id) }, 'Find similar'),
-          el('button', { className: 'plain', onclick: () => this.runAction('more', id) }, 'More like this'),
-          el('button', { className: 'plain', onclick: () => this.runAction('less', id) }, 'Less like this'),
-          downloadControl(collection, id),
-          selectCheckbox(id),
-          iconButton('←', 'Previous', () => this.step(-1), !previous),
-          iconButton('→', 'Next', () => this.step(1), !next),
-        ),
+        detailList,
       ),
-    );
-
-    if (!this.dialog.open) this.dialog.showModal();
-    $('.primary', this.dialog).focus({ focusVisible: false });
-    this.#loadOriginal(hitImage, next);
-    this.#showDetails(
-      collection,
-      id,
-      detailList,
-      (lines) => thumbnail.isMissing || showOcrLines(hitImage.layer, lines, hit, thumbnail.aspectRatio ?? 1),
+      el(
+        'p',
+        { className: 'actions' },
+        el('button', { className: 'primary', onclick: () => run('like') }, 'Find similar'),
+        el('button', { className: 'plain', onclick: () => run('more') }, 'More like this'),
+        el('button', { className: 'plain', onclick: () => run('less') }, 'Less like this'),
+        downloadControl(collection, id, this.player),
+        selectCheckbox(id),
+        iconButton('←', 'Previous', () => this.step(-1), !previous),
+        iconButton('→', 'Next', () => this.step(1), !next),
+      ),
     );
   }
 
   /**
    * @param {string} collection
    * @param {string} id
-   * @param {HTMLElement} detailList
-   * @param {(lines: Rest.Line[]) => void} showOcr
    */
-  async #showDetails(collection, id, detailList, showOcr) {
+  async #showDetails(collection, id) {
+    const detailList = $('dl', this.dialog);
     // `custom` holds the attributes that the user has set. `all` also includes the file's metadata.
     const { custom, all, lines } = await getImageDetails(collection, id);
     if (this.id !== id) return;
-    for (const [name, value] of Object.entries(custom)) detailList.append(detailRow(name, formatValue(value)));
+    const unlisted = this.player ? [...UNLISTED_ATTRIBUTES, ...FRAME_ATTRIBUTES] : UNLISTED_ATTRIBUTES;
+    const listedEntries = (/** @type {Rest.Attributes} */ attributes) =>
+      Object.entries(attributes).filter(([name]) => !unlisted.includes(name));
+    for (const [name, value] of listedEntries(custom)) detailList.append(detailRow(name, formatValue(value)));
 
     // Offer the full text for copying instead of displaying it, which would leave no space for the image.
     const ocrText = lines.map(({ text }) => text).join('\n');
     const fileAttributes = Object.fromEntries(
-      Object.entries(all).filter(([name, value]) => !(name in custom) && name !== 'page_text' && value !== ocrText),
+      listedEntries(all).filter(([name, value]) => !(name in custom) && value !== ocrText),
     );
     const text = `${all.page_text ?? ocrText}`;
     if (text) {
@@ -242,7 +330,6 @@ export class Viewer {
         el('button', { className: 'plain', onclick: () => copyToClipboard(text) }, 'Copy text'),
       );
     }
-    if (ocrText) showOcr(lines);
     for (const [name, text] of formatMetadata(fileAttributes)) detailList.append(detailRow(name, text));
   }
 
@@ -268,7 +355,7 @@ export class Viewer {
       bindDownloadButton($('#download'), 'Download thumbnail', () => downloadThumbnail(collection, id));
       $('#download').hidden = Boolean(isMissing);
     }
-    if (outcome !== 'loaded' || !next) return;
+    if (outcome !== 'loaded' || !next || parseFrameId(next.id)) return;
 
     // Preload the next original.
     const nextThumbnail = getThumbnail(collection, next.id);
@@ -278,6 +365,7 @@ export class Viewer {
 
   close() {
     this.id = null;
+    this.player?.stop();
     if (this.dialog.open) this.dialog.close();
   }
 }

@@ -16,10 +16,11 @@ use omma_common::filter::{all_of, ids};
 use omma_common::limits::EXACT_ACCURACY;
 use omma_proto::internal::v1::{GroupHit, GroupQuery, Summaries};
 
-use self::summaries::{Overview, PageRequest, ResultSet};
+pub(super) use self::summaries::Overview;
+use self::summaries::{PageRequest, ResultSet};
 use super::plan::{Ranking, ResultSetPlan, Stage};
 use super::ranker::Ranker;
-use super::stages::{QueryStages, Verify, boxed};
+use super::stages::{MergeMoments, QueryStages, Verify, boxed};
 use super::{Plan, Threshold};
 use crate::router::GroupReader;
 
@@ -33,6 +34,16 @@ pub(super) async fn execute(
     set_plan: &ResultSetPlan,
 ) -> Result<(Ranking, Overview), ApiError> {
     let (page, overview) = select_page(ranker, plan, set_plan).await?;
+    // An empty page would wrongly signal the end of the results.
+    if page.hits.is_empty() && overview.has_more {
+        let max_total = set_plan.options.max_total;
+        let problem = format!(
+            "leads beyond the moments of the best {max_total} images: \
+             search again with a higher max_total, or narrow the search with a filter"
+        );
+        return Err(ApiError::invalid_field("page_token", problem).with_limit("result set hits", max_total));
+    }
+
     let ranking = fetch_page(ranker, plan, set_plan, page).await?;
     Ok((ranking, overview))
 }
@@ -59,6 +70,7 @@ async fn select_page(
     let request = PageRequest {
         k: plan.k,
         candidate_count: diversify.map_or(plan.k, |stage| stage.candidate_count(plan.k)),
+        omits_counts: plan.result_set.is_none(),
         previous_pages: plan.query.previous_pages.clone(),
         collapse: plan.query.collapse.clone(),
     };
@@ -69,12 +81,23 @@ async fn select_page(
         ranking = prepend_verified_hits(&mut ranker, &summary_plan.query, verified, ranking.hits).await?;
     }
 
+    let mut is_truncated = false;
+    if let Some(stage) = &set_plan.merge_moments {
+        let started = Instant::now();
+        is_truncated = ranking.hits.len() >= summary_plan.k;
+        ranking.hits.truncate(summary_plan.k.saturating_sub(1));
+        let hit_count = ranking.hits.len();
+        ranking = stage.run(&context, &plan.query, ranking).await?;
+        ranker.steps.record("moments", started, hit_count);
+    }
+
     let started = Instant::now();
     let hit_count = ranking.hits.len();
     let result_set = ResultSet {
         hits: std::mem::take(&mut ranking.hits),
         attributes: summary_plan.query.summaries.unwrap_or_default().attributes,
         options: set_plan.options.clone(),
+        is_truncated,
     };
     let (hits, overview) = if result_set.bytes_to_process() <= MAX_INLINE_BYTES {
         result_set.evaluate(&request)
@@ -88,7 +111,7 @@ async fn select_page(
 /// Builds the plan that retrieves the whole result set, including the hits of earlier pages. With `group_by`, each page
 /// of a sorted search thus sees the same representative of a group.
 fn build_summary_plan(plan: &Plan, set_plan: &ResultSetPlan, candidate_count: usize) -> Plan {
-    let ResultSetPlan { options, stages } = set_plan;
+    let ResultSetPlan { options, stages, .. } = set_plan;
     let mut attributes: Vec<String> = options.attributes().cloned().collect();
     if stages.drop_hidden.is_some() {
         attributes.push(KEPT_COPY_ATTRIBUTE.to_owned());
@@ -100,15 +123,19 @@ fn build_summary_plan(plan: &Plan, set_plan: &ResultSetPlan, candidate_count: us
     let exact_hits = if options.order_by.is_some() { 0 } else { candidate_count };
     // One more hit reveals whether the set is capped, and whether another page follows.
     let hit_count = options.max_total.max(exact_hits) + 1;
+    let mut query = GroupQuery {
+        summaries: Some(Summaries {
+            attributes,
+            exact_hits: exact_hits as u32,
+        }),
+        min_unboosted_score: stages.threshold.map(Threshold::min_unverified_score),
+        ..base_query(&plan.query)
+    };
+    if set_plan.merge_moments.is_some() {
+        MergeMoments::request_frames(&mut query, hit_count);
+    }
     Plan {
-        query: GroupQuery {
-            summaries: Some(Summaries {
-                attributes,
-                exact_hits: exact_hits as u32,
-            }),
-            min_unboosted_score: stages.threshold.map(Threshold::min_unverified_score),
-            ..base_query(&plan.query)
-        },
+        query,
         k: if plan.k == 0 { 0 } else { hit_count },
         stages: stages.drop_hidden.into_iter().map(boxed).collect(),
         ..Plan::default()

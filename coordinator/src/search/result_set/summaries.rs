@@ -9,6 +9,7 @@ use prost::Message;
 
 use super::facets;
 use crate::search::page::PlanResult;
+use crate::search::stages::has_frames;
 use crate::validate::ResultSetOptions;
 
 /// The maximum size of the facet values in one response. Each facet gets an equal share.
@@ -21,6 +22,8 @@ pub(super) struct ResultSet {
     /// The names of the values in each hit's `attributes`.
     pub(super) attributes: Vec<String>,
     pub(super) options: ResultSetOptions,
+    /// Whether the set reached its cap before its frames were merged into moments, so that more moments may exist.
+    pub(super) is_truncated: bool,
 }
 
 /// Selects one page of a result set.
@@ -30,11 +33,13 @@ pub(super) struct PageRequest {
     pub(super) k: usize,
     /// The number of hits to select. It exceeds `k` if they are diversified afterwards.
     pub(super) candidate_count: usize,
+    /// Whether the query has no use for a total and facets.
+    pub(super) omits_counts: bool,
     pub(super) previous_pages: Option<PreviousPages>,
     pub(super) collapse: Option<Collapse>,
 }
 
-/// What a response reports about the result set as a whole. Later pages only report `has_more`.
+/// What a response reports about the result set as a whole. Later pages have no total and no facets.
 #[derive(Default)]
 pub(in crate::search) struct Overview {
     total: Option<Total>,
@@ -42,7 +47,9 @@ pub(in crate::search) struct Overview {
     /// The attributes to count or sort by that no hit has.
     absent_attributes: Vec<String>,
     /// Whether another page follows.
-    has_more: bool,
+    pub(super) has_more: bool,
+    /// Whether the result set contains a video frame.
+    pub(in crate::search) has_frames: bool,
 }
 
 impl Overview {
@@ -64,9 +71,10 @@ impl ResultSet {
     /// Returns the candidates for the requested page in order, and the total and facets.
     pub(super) fn evaluate(mut self, request: &PageRequest) -> (Vec<GroupHit>, Overview) {
         let mut overview = match request.previous_pages {
-            None => self.count(),
-            Some(_) => Overview::default(),
+            None if !request.omits_counts => self.count(),
+            _ => Overview::default(),
         };
+        overview.has_frames = has_frames(&self.hits);
         let order = match &self.options.order_by {
             Some(order_by) => self.sorted_positions(order_by),
             None => (0..self.hits.len()).collect(),
@@ -84,7 +92,8 @@ impl ResultSet {
             .take(request.candidate_count + 1)
             .collect();
 
-        overview.has_more = page.len() > request.k;
+        // A sorted search ends at the cap.
+        overview.has_more = page.len() > request.k || (self.is_truncated && self.options.order_by.is_none());
         page.truncate(request.candidate_count);
         (page, overview)
     }
@@ -97,11 +106,11 @@ impl ResultSet {
         Overview {
             total: Some(Total {
                 count: self.capped_hits().len() as u32,
-                capped: self.hits.len() > options.max_total,
+                capped: self.is_truncated || self.hits.len() > options.max_total,
             }),
             facets: options.facets.iter().map(count_facet).collect(),
             absent_attributes: options.attributes().filter(is_absent).cloned().collect(),
-            has_more: false,
+            ..Overview::default()
         }
     }
 
@@ -160,6 +169,7 @@ mod tests {
         });
         ResultSet {
             hits: hits.into(),
+            is_truncated: false,
             attributes: vec!["price".into()],
             options: ResultSetOptions {
                 max_total,

@@ -3,10 +3,12 @@
 //!
 //! [`DropHidden`] removes duplicates that were hidden in favor of another copy. [`DemoteHubs`] lowers the rank of hits
 //! that resemble most other top hits. [`Verify`] confirms hits by locating the query image in their thumbnails.
+//! [`MergeMoments`] merges neighboring video frames. It needs a whole result set, so [`super::result_set`] runs it.
 
 mod diversify;
 mod hidden;
 mod hubs;
+mod moments;
 mod threshold;
 mod verify;
 
@@ -15,6 +17,7 @@ use omma_proto::v1::Boost;
 pub(super) use self::diversify::Diversify;
 pub(super) use self::hidden::DropHidden;
 pub(super) use self::hubs::DemoteHubs;
+pub(super) use self::moments::{MergeMoments, has_frames};
 pub(crate) use self::threshold::Threshold;
 pub(super) use self::verify::Verify;
 use super::plan::Stage;

@@ -2,7 +2,7 @@
 //! date histograms and original files.
 
 mod fields;
-mod originals;
+pub(crate) mod originals;
 
 use anyhow::{Result, ensure};
 use serde_json::json;

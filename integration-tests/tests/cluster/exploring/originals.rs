@@ -19,10 +19,14 @@ use tokio::net::TcpStream;
 use crate::home::wait_for_log;
 
 /// Sends a GET request, and returns the head and the body of the response.
-async fn fetch(http: &str, key: &str, path: &str) -> Result<(String, Vec<u8>)> {
+pub(crate) async fn fetch(http: &str, key: &str, path: &str) -> Result<(String, Vec<u8>)> {
+    fetch_with_header(http, &format!("authorization: Bearer {key}"), path).await
+}
+
+pub(crate) async fn fetch_with_header(http: &str, header: &str, path: &str) -> Result<(String, Vec<u8>)> {
     let mut stream = TcpStream::connect(http).await?;
     let mut response = Vec::new();
-    let request = format!("GET /v1/collections/{path} HTTP/1.0\r\nhost: {http}\r\nauthorization: Bearer {key}\r\n\r\n");
+    let request = format!("GET /v1/collections/{path} HTTP/1.0\r\nhost: {http}\r\n{header}\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
     stream.read_to_end(&mut response).await?;
     let body_start = response

@@ -21,7 +21,8 @@ pub(super) async fn check(rest: &RestClient) -> Result<()> {
     ensure!(page.status() == StatusCode::OK && page.headers()[header::X_CONTENT_TYPE_OPTIONS] == "nosniff");
     let policy = page.headers()[header::CONTENT_SECURITY_POLICY].to_str()?;
     ensure!(
-        policy.ends_with("; img-src 'self' blob: data: https://images.example"),
+        policy
+            .ends_with("; img-src 'self' blob: data: https://images.example; media-src 'self' https://images.example"),
         "{policy}"
     );
     ensure!(policy.starts_with("default-src 'self';"), "{policy}");

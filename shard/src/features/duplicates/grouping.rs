@@ -8,12 +8,14 @@
 //! representative, and its duplicates join its group. Every member is verified against the representative itself. If A
 //! matches B and B matches C, then C is only a candidate for the group of A, so groups never form transitive chains.
 //!
-//! A second pass groups the remaining images with their similar shots, such as the photos of a burst.
+//! A second pass groups the remaining images with their similar shots, such as the photos of a burst. A group has at
+//! most one frame of each video.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 
 use omma_common::duplicates::FileQuality;
 use omma_common::duplicates::relation::{can_share_group, identical, is_copy, is_unedited_copy, reversed};
+use omma_common::ids::{are_frames_of_one_video, parse_frame_id, video_of};
 use omma_common::limits::MAX_DUPLICATE_GROUP_SIZE;
 use omma_proto::internal::v1::{DuplicateState, Matches};
 use omma_proto::v1::{DuplicateKind, Relation};
@@ -194,6 +196,7 @@ impl Graph {
         let is_available = |index: &usize| {
             groups.representatives[*index].is_none()
                 && (*index > representative || (*index < representative && is_second_pass))
+                && !are_frames_of_one_video(&self.images[*index].id, &self.images[representative].id)
         };
 
         let mut visited_hashes = HashSet::from([representative_hash]);
@@ -242,26 +245,44 @@ impl Graph {
         }
         groups.unverified_pairs.extend(unverified_pairs);
 
-        // Add the best candidates first. Images that a user has marked as "not duplicates" share an entry in
-        // `separations`, and must not end up in the same group.
-        candidates.sort_unstable();
-        let mut separations: HashSet<_> = members
-            .iter()
-            .flat_map(|index| &self.images[*index].state.separations)
-            .collect();
+        candidates.sort_by_cached_key(|index| (self.frame_distance(representative, *index), *index));
+        for index in self.select_new_members(&members, candidates) {
+            groups.representatives[index] = Some(representative);
+            groups.representatives[representative] = Some(representative);
+        }
+    }
+
+    /// Returns a sort key that pairs the corresponding frames of two copies of a video: identical frames come first,
+    /// and then those that are closest in time. It is `None` unless both images are frames.
+    fn frame_distance(&self, a: usize, b: usize) -> Option<(bool, u64)> {
+        let (_, second_of_a) = parse_frame_id(&self.images[a].id)?;
+        let (_, second_of_b) = parse_frame_id(&self.images[b].id)?;
+        let is_different = self.images[a].content_hash != self.images[b].content_hash;
+        let milliseconds = (second_of_a - second_of_b).abs() * 1000.0;
+        Some((is_different, milliseconds as u64))
+    }
+
+    /// Returns the `candidates` that can join `members`, preferring earlier ones. Two images cannot share a group if
+    /// they are frames of one video, or if a user has marked them as "not duplicates", which gives them a common entry
+    /// in `separations`.
+    fn select_new_members(&self, members: &[usize], candidates: Vec<usize>) -> Vec<usize> {
+        let member_images = members.iter().map(|index| &self.images[*index]);
+        let mut videos: HashSet<_> = member_images.clone().filter_map(|image| video_of(&image.id)).collect();
+        let mut separations: HashSet<_> = member_images.flat_map(|image| &image.state.separations).collect();
+
+        let mut new_members = Vec::new();
         for index in candidates {
-            let image_separations = &self.images[index].state.separations;
-            if members.len() < MAX_DUPLICATE_GROUP_SIZE
-                && !image_separations
-                    .iter()
-                    .any(|separation| separations.contains(separation))
-            {
-                separations.extend(image_separations);
-                members.push(index);
-                groups.representatives[index] = Some(representative);
-                groups.representatives[representative] = Some(representative);
+            let image = &self.images[index];
+            let video = video_of(&image.id);
+            let is_separated = image.state.separations.iter().any(|entry| separations.contains(entry))
+                || video.is_some_and(|video| videos.contains(video));
+            if !is_separated && members.len() + new_members.len() < MAX_DUPLICATE_GROUP_SIZE {
+                separations.extend(&image.state.separations);
+                videos.extend(video);
+                new_members.push(index);
             }
         }
+        new_members
     }
 }
 

@@ -65,8 +65,8 @@ fn form_groups(images: Vec<MatchedImage>) -> BTreeMap<usize, usize> {
 }
 
 #[test]
-fn video_frames_do_not_chain_and_indirect_matches_are_verified() {
-    let video = (0..9).map(|index| {
+fn similar_images_do_not_chain_and_indirect_matches_are_verified() {
+    let sequence = (0..9).map(|index| {
         image(
             index,
             index as u8,
@@ -75,7 +75,22 @@ fn video_frames_do_not_chain_and_indirect_matches_are_verified() {
         )
     });
     let expected = [0, 0, 4, 4, 4, 4, 4, 7, 7];
-    assert_eq!(form_groups(video.collect()), expected.into_iter().enumerate().collect());
+    assert_eq!(
+        form_groups(sequence.collect()),
+        expected.into_iter().enumerate().collect()
+    );
+}
+
+#[test]
+fn frames_are_grouped_only_with_the_corresponding_frames_of_other_videos() {
+    let ids = ["a#t=0.0", "a#t=1.0", "a#t=2.0", "b#t=0.0", "b#t=2.0"];
+    let points = [1, 2, 1, 1, 1];
+    let frames = ids.into_iter().zip(points).map(|(id, point)| MatchedImage {
+        id: id.to_owned(),
+        ..image(0, point, 1, std::iter::empty())
+    });
+    let representatives = Graph::new(frames.collect()).groups().representatives;
+    assert_eq!(representatives, [Some(0), None, Some(2), Some(0), Some(2)]);
 }
 
 #[test]

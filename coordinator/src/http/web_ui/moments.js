@@ -1,0 +1,39 @@
+// Describes video frames, and moments: the parts of a video that match a search.
+
+/**
+ * Splits the ID of a frame, such as `clip.mp4#t=12.0`, into its video and its time. Returns null for other images.
+ * @param {string} id
+ */
+export function parseFrameId(id) {
+  const match = /^(.*)#t=(\d+\.\d)$/.exec(id);
+  return match && { video: match[1], second: Number(match[2]) };
+}
+
+/**
+ * Formats a position in a video, such as "1:34". The seconds of a live camera are a Unix time, and become a time of day.
+ * @param {number} seconds
+ */
+export function formatTime(seconds, isLive = false) {
+  if (isLive) return new Date(seconds * 1000).toLocaleTimeString('en-GB');
+  const [hours, minutes, rest] = [seconds / 3600, (seconds / 60) % 60, seconds % 60].map(Math.floor);
+  const pad = (/** @type {number} */ n) => `${n}`.padStart(2, '0');
+  return hours ? `${hours}:${pad(minutes)}:${pad(rest)}` : `${minutes}:${pad(rest)}`;
+}
+
+/**
+ * Formats the start and the end of a moment, such as "1:34–1:58".
+ * @param {Rest.Moment} moment
+ */
+export function formatSpan(moment) {
+  const start = formatTime(moment.start_second, moment.live);
+  const end = formatTime(moment.end_second, moment.live);
+  return start === end ? start : `${start}–${end}`;
+}
+
+/**
+ * Returns the name under which a hit is shown, such as "cam2.mp4, 1:34–1:58".
+ * @param {Hit} hit
+ */
+export function hitTitle({ id, moment }) {
+  return moment ? `${moment.video}, ${formatSpan(moment)}` : (parseFrameId(id)?.video ?? id);
+}
