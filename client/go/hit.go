@@ -17,12 +17,16 @@ type Hit struct {
 	Relevance *float32
 	// Attributes, FileAttributes and Fields are as in an [Image].
 	Attributes, FileAttributes, Fields Attributes
+	// Objects is as in an [Image].
+	Objects []*DetectedObject
 	// Matches lists the keyword matches, for example for highlighting.
 	Matches []Match
 	// Box is the best-matching region of the image, or nil for the whole image.
 	Box *Box
 	// Verified reports whether geometric verification located the query image at Box.
 	Verified bool
+	// Moment requires [Query.Moments], and is nil unless the hit is a video frame.
+	Moment *Moment
 	// SeedID is the liked image that a recommendation is based on.
 	SeedID string
 	// Thumbnail is a small JPEG. It requires [Query.IncludeThumbnail].
@@ -34,6 +38,9 @@ type Hit struct {
 // An Explanation has the parts of a hit's score: Semantic, Keywords and Boosts add up to [Hit.Score]. Terms has the
 // BM25 score of each matching query term.
 type Explanation = ommav1.Explanation
+
+// A Moment is the part of a video from StartSecond to EndSecond that matches a query. Its hit is its best frame.
+type Moment = ommav1.Moment
 
 // A Match describes the keyword matches in one attribute or field.
 type Match struct {
@@ -67,8 +74,10 @@ func decodeHit(h *ommav1.Hit) Hit {
 		FileAttributes: DecodeAttributes(h.FileAttributes),
 		Fields:         DecodeAttributes(h.Fields),
 		Matches:        mapSlice(h.Matches, decodeMatch),
+		Objects:        h.Objects,
 		Box:            h.Box,
 		Verified:       h.Verified,
+		Moment:         h.Moment,
 		SeedID:         h.SeedId,
 		Thumbnail:      h.Thumbnail,
 		Explanation:    h.Explanation,

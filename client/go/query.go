@@ -43,11 +43,15 @@ type Query struct {
 	GroupSize uint32
 	// CollapseDuplicates keeps only the best hit of each group of duplicates.
 	CollapseDuplicates bool
+	// Moments merges neighboring video frames into one hit: see [Hit.Moment].
+	Moments bool
 	// IncludeHidden also returns hidden duplicates.
 	IncludeHidden bool
 
 	// Fields lists the fields to search, which determine the models. Empty means the collection's default field.
 	Fields []WeightedField
+	// Objects detects objects in the query image, and also searches for each of them: see [Page.Objects].
+	Objects *ObjectQuery
 	// WithoutRegions compares whole images only.
 	WithoutRegions bool
 	// TextWeight is the weight of keyword matches: 0 to 100; nil means 1. With 0, the search is purely semantic.
@@ -91,8 +95,10 @@ func (q Query) encode() (*ommav1.Query, error) {
 		MinScore:           q.MinScore,
 		MinRelevance:       q.MinRelevance,
 		CollapseDuplicates: q.CollapseDuplicates,
+		Moments:            q.Moments,
 		IncludeHidden:      q.IncludeHidden,
 		Fields:             mapSlice(q.Fields, WeightedField.encode),
+		Objects:            q.Objects,
 		WithoutRegions:     q.WithoutRegions,
 		TextWeight:         q.TextWeight,
 		Boosts:             boosts,

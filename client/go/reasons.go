@@ -18,8 +18,8 @@ const (
 	ErrCollectionNotFound Reason = "COLLECTION_NOT_FOUND"
 	// A collection with this name already exists.
 	ErrCollectionExists Reason = "COLLECTION_EXISTS"
-	// The name belongs to a collection that is still being deleted.
-	ErrCollectionDeleting Reason = "COLLECTION_DELETING"
+	// No deleted collection has this name and UID, or it has already been purged.
+	ErrDeletedCollectionNotFound Reason = "DELETED_COLLECTION_NOT_FOUND"
 	// The tenant, the collection or the cluster has reached a quota. Metadata: `limit_name`, `limit`.
 	ErrQuotaExceeded Reason = "QUOTA_EXCEEDED"
 	// An alias points to the collection. Switch or delete the alias first. Metadata: `alias`.
@@ -78,7 +78,7 @@ const (
 	ErrPartialResult Reason = "PARTIAL_RESULT"
 	// A node could not be reached.
 	ErrNodeUnreachable Reason = "NODE_UNREACHABLE"
-	// The cluster is not formed yet.
+	// The cluster is not formed yet, or is being recovered from quorum loss.
 	ErrClusterForming Reason = "CLUSTER_FORMING"
 	// The child process that worked on an image was killed, for example because memory was short or it made no progress.
 	ErrWorkerKilled Reason = "WORKER_KILLED"
@@ -86,6 +86,8 @@ const (
 	ErrShuttingDown Reason = "SHUTTING_DOWN"
 	// The credentials are missing, unknown or expired.
 	ErrUnauthenticated Reason = "UNAUTHENTICATED"
+	// The token cannot be verified, because its signing key is not cached and cannot be fetched from the OIDC issuer.
+	ErrIssuerUnavailable Reason = "ISSUER_UNAVAILABLE"
 	// The caller lacks permission for this operation or this collection.
 	ErrPermissionDenied Reason = "PERMISSION_DENIED"
 	// The server has too many requests, or this client has used up its share.

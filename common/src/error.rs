@@ -70,8 +70,8 @@ reasons! {
     CollectionNotFound = "COLLECTION_NOT_FOUND", NotFound, None;
     /// A collection with this name already exists.
     CollectionExists = "COLLECTION_EXISTS", AlreadyExists, None;
-    /// The name belongs to a collection that is still being deleted.
-    CollectionDeleting = "COLLECTION_DELETING", Aborted, Some(200);
+    /// No deleted collection has this name and UID, or it has already been purged.
+    DeletedCollectionNotFound = "DELETED_COLLECTION_NOT_FOUND", NotFound, None;
     /// The tenant, the collection or the cluster has reached a quota. Metadata: `limit_name`, `limit`.
     QuotaExceeded = "QUOTA_EXCEEDED", FailedPrecondition, None;
     /// An alias points to the collection. Switch or delete the alias first. Metadata: `alias`.
@@ -130,7 +130,7 @@ reasons! {
     PartialResult = "PARTIAL_RESULT", Unavailable, Some(100);
     /// A node could not be reached.
     NodeUnreachable = "NODE_UNREACHABLE", Unavailable, Some(100);
-    /// The cluster is not formed yet.
+    /// The cluster is not formed yet, or is being recovered from quorum loss.
     ClusterForming = "CLUSTER_FORMING", Unavailable, Some(500);
     /// The child process that worked on an image was killed, for example because memory was short or it made no
     /// progress.
@@ -139,6 +139,8 @@ reasons! {
     ShuttingDown = "SHUTTING_DOWN", Unavailable, Some(200);
     /// The credentials are missing, unknown or expired.
     Unauthenticated = "UNAUTHENTICATED", Unauthenticated, None;
+    /// The token cannot be verified, because its signing key is not cached and cannot be fetched from the OIDC issuer.
+    IssuerUnavailable = "ISSUER_UNAVAILABLE", Unavailable, Some(1_000);
     /// The caller lacks permission for this operation or this collection.
     PermissionDenied = "PERMISSION_DENIED", PermissionDenied, None;
     /// The server has too many requests, or this client has used up its share.

@@ -19,6 +19,7 @@ use serde_json::{Map, Value};
 pub(crate) use self::dates::differ_only_by_time_zone;
 pub use self::dates::{SOURCE_CREATION_TIME, SOURCE_FILE_NAME, SOURCE_UTC, TAKEN_SOURCE};
 use crate::boxes;
+use crate::frames::{self, MAX_SUBTITLE_BYTES};
 use crate::limits::{MAX_BOXES, MAX_EXTRACTED_TEXT_BYTES};
 
 /// Attribute values by name.
@@ -54,6 +55,8 @@ pub const SIDECAR_DIGESTS: &str = "evidence.sidecar_notes";
 pub const FROM_INDEXER: &str = "evidence.from_indexer";
 /// The BLAKE3 digest of the original file in hex, if the uploaded content is a downscaled copy or a part of it.
 pub const FILE_DIGEST: &str = "file_digest";
+/// Proves that whoever stored a video frame had the video file. `omma serve` requires it before it plays the file.
+pub const FILE_PROOF: &str = "file_proof";
 /// The file was not there when its folder was last indexed.
 pub const MISSING_FLAG: &str = "missing";
 /// The file is a symbolic link.
@@ -67,21 +70,26 @@ enum Type {
     LongString,
     /// The text of a document page.
     PageText,
+    Subtitles,
     StringList,
     Integer,
     /// A latitude or longitude, as a float.
     Degrees,
+    /// A position in a video or its length, as a number.
+    Seconds,
     Time,
     Boxes,
 }
 
-const ATTRIBUTE_TYPES: [(&str, Type); 41] = [
+const ATTRIBUTE_TYPES: &[(&str, Type)] = &[
     // `body_part`, `modality` and `series` come from medical images in the DICOM format.
     ("body_part", Type::String),
     (BOXES, Type::Boxes),
     ("bytes", Type::Integer),
     ("camera", Type::String),
     ("caption", Type::LongString),
+    (frames::DURATION, Type::Seconds),
+    (frames::END_SECOND, Type::Seconds),
     (FROM_INDEXER, Type::Flag),
     (FILE_SYSTEM_ID, Type::Integer),
     // 1 if the image has the dimensions that its camera recorded.
@@ -98,6 +106,7 @@ const ATTRIBUTE_TYPES: [(&str, Type); 41] = [
     ("evidence.upright", Type::Integer),
     ("exposure", Type::String),
     (FILE_DIGEST, Type::String),
+    (FILE_PROOF, Type::String),
     ("folder", Type::String),
     ("format", Type::String),
     // The file has a GPS location, even if the collection does not store it.
@@ -106,6 +115,7 @@ const ATTRIBUTE_TYPES: [(&str, Type); 41] = [
     ("height", Type::Integer),
     ("keywords", Type::StringList),
     (SYMLINK_FLAG, Type::Flag),
+    (frames::LIVE, Type::Flag),
     (MISSING_FLAG, Type::Flag),
     ("modality", Type::String),
     ("page", Type::Integer),
@@ -118,6 +128,7 @@ const ATTRIBUTE_TYPES: [(&str, Type); 41] = [
     ("rating", Type::Integer),
     ("series", Type::String),
     ("software", Type::String),
+    (frames::SUBTITLES, Type::Subtitles),
     (TAKEN_ATTRIBUTE, Type::Time),
     (TAKEN_SOURCE, Type::String),
     ("title", Type::String),
@@ -180,6 +191,14 @@ pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
             matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_EXTRACTED_TEXT_BYTES),
             "a string of at most 16 KiB",
         ),
+        (Type::Subtitles, kind) => (
+            matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_SUBTITLE_BYTES),
+            "a string of at most 4 KiB",
+        ),
+        (Type::Seconds, kind) => (
+            matches!(kind, Some(Kind::FloatValue(0.0..=f64::MAX) | Kind::IntegerValue(0..))),
+            "a number of seconds, at least 0",
+        ),
         (Type::Flag, kind) => (matches!(kind, Some(Kind::BoolValue(_))), "true or false"),
         (Type::StringList, kind) => (
             matches!(kind, Some(Kind::StringListValue(list))
@@ -214,12 +233,12 @@ pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
 pub fn from_json(values: &Map<String, Value>) -> Attributes {
     let convert = |kind, value: &Value| match kind {
         Type::Flag => value.as_bool().map(boolean),
-        Type::String | Type::PageText => value.as_str().map(string),
+        Type::String | Type::PageText | Type::Subtitles => value.as_str().map(string),
         Type::LongString => value
             .as_str()
             .map(|text| string(&text[..text.floor_char_boundary(MAX_LONG_STRING_BYTES)])),
         Type::Integer => value.as_i64().map(integer),
-        Type::Degrees => value.as_f64().map(float),
+        Type::Degrees | Type::Seconds => value.as_f64().map(float),
         Type::Time if value.is_string() => parse_timestamp(value.as_str()?).map(timestamp),
         Type::Time => Some(timestamp(Timestamp {
             seconds: value.as_i64()?,

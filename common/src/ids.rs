@@ -14,6 +14,9 @@ pub type FieldId = u32;
 /// The group that owns collections, nodes and the cluster map. Shard groups have IDs from 1.
 pub const METADATA_GROUP: GroupId = 0;
 
+/// Ends the first segment of an image ID, which is the image's namespace: `seller1/shoe.jpg` is in `seller1`.
+pub const NAMESPACE_DELIMITER: char = '/';
+
 /// Why a name is invalid. The text says what is allowed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidName {
@@ -108,6 +111,29 @@ pub fn check_request_id(id: &str) -> Result<(), InvalidName> {
     }
     check_length(id, MAX_REQUEST_ID_BYTES)?;
     check_characters(id, "visible ASCII characters", |_, c| c.is_ascii_graphic())
+}
+
+/// Splits the ID of a video frame, such as `clip.mp4#t=12.0`, into the video's ID and the time in seconds. The time has
+/// exactly one decimal. Returns `None` for other IDs.
+pub fn parse_frame_id(id: &str) -> Option<(&str, f64)> {
+    let (video, second) = id.rsplit_once("#t=")?;
+    let (whole, tenths) = second.split_once('.')?;
+    let is_time =
+        tenths.len() == 1 && !whole.is_empty() && whole.bytes().chain(tenths.bytes()).all(|b| b.is_ascii_digit());
+    if !is_time {
+        return None;
+    }
+    Some((video, second.parse().ok()?))
+}
+
+/// Returns the ID of the video that the image `id` is a frame of, or `None` if it is not a frame.
+pub fn video_of(id: &str) -> Option<&str> {
+    parse_frame_id(id).map(|(video, _)| video)
+}
+
+/// Whether two IDs name frames of the same video.
+pub fn are_frames_of_one_video(a: &str, b: &str) -> bool {
+    video_of(a).is_some_and(|video| video_of(b) == Some(video))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | Data model | [`ids`], [`schema`], [`file_attributes`], [`embeddings`], [`vector`], [`boxes`], [`duplicates`] |
 //! | Search | [`plan`], [`filter`], [`topk`] |
-//! | Cluster | [`slot`], [`session`], [`tenant`], [`models`] |
+//! | Cluster | [`slot`], [`session`], [`generation`], [`tenant`], [`models`] |
 //! | Requests | [`error`], [`limits`], [`deadline`], [`retry`], [`rpc_span`], [`ingest_batch`] |
 //! | Process | [`shutdown`], [`log_limit`], [`panics`], [`cache`] |
 //!
@@ -28,6 +28,7 @@ pub mod admin;
 pub mod attribute_keys;
 pub mod attribute_order;
 pub mod attribute_types;
+pub mod backup;
 pub mod boxes;
 pub mod cache;
 pub mod deadline;
@@ -40,6 +41,8 @@ pub mod fair;
 pub mod fetch;
 pub mod file_attributes;
 pub mod filter;
+pub mod frames;
+pub mod generation;
 pub mod ids;
 pub mod ingest_batch;
 pub mod limits;
@@ -48,6 +51,7 @@ pub mod log_limit;
 pub mod metrics;
 pub mod model_files;
 pub mod models;
+pub mod objects;
 pub mod panics;
 pub mod plan;
 pub mod retry;

@@ -115,15 +115,29 @@ pub struct AccessArgs {
     /// File of hashed API keys, as created by `omma keys new`. Reloaded when it changes.
     #[arg(long, env = "OMMA_API_KEYS", value_name = "FILE")]
     pub api_keys: Option<PathBuf>,
-    /// Required issuer ("iss" claim) of JSON Web Tokens.
-    #[arg(long, env = "OMMA_JWT_ISSUER", value_name = "TEXT", requires_all = ["jwt_audience", "jwt_jwks"])]
+    /// Accept JSON Web Tokens from this issuer ("iss" claim). Its keys are found by OIDC discovery, unless --jwt-jwks
+    /// is set.
+    #[arg(long, env = "OMMA_JWT_ISSUER", value_name = "URL", requires = "jwt_audience")]
     pub jwt_issuer: Option<String>,
     /// Required audience ("aud" claim) of JSON Web Tokens.
-    #[arg(long, env = "OMMA_JWT_AUDIENCE", value_name = "TEXT", requires_all = ["jwt_issuer", "jwt_jwks"])]
+    #[arg(long, env = "OMMA_JWT_AUDIENCE", value_name = "TEXT", requires = "jwt_issuer")]
     pub jwt_audience: Option<String>,
-    /// The issuer's public keys, as a JSON Web Key Set. Reloaded when it changes.
-    #[arg(long, env = "OMMA_JWT_JWKS", value_name = "FILE", requires_all = ["jwt_issuer", "jwt_audience"])]
+    /// The issuer's public keys as a JSON Web Key Set, instead of OIDC discovery. Reloaded when it changes.
+    #[arg(long, env = "OMMA_JWT_JWKS", value_name = "FILE", requires = "jwt_issuer")]
     pub jwt_jwks: Option<PathBuf>,
+    /// Certificate authorities (PEM) for connections to the issuer. Defaults to those of the system.
+    #[arg(
+        long,
+        env = "OMMA_JWT_ISSUER_CA",
+        value_name = "FILE",
+        requires = "jwt_issuer",
+        conflicts_with = "jwt_jwks"
+    )]
+    pub jwt_issuer_ca: Option<PathBuf>,
+    /// A JSON list of rules that map claims, such as groups or scope, to roles, collections and namespaces. Without it,
+    /// tokens need the claims omma_roles and omma_collections. See "Single sign-on" in the manual.
+    #[arg(long, env = "OMMA_JWT_CLAIM_MAPPING", value_name = "JSON", requires = "jwt_issuer")]
+    pub jwt_claim_mapping: Option<String>,
 }
 
 impl AccessArgs {
@@ -134,7 +148,9 @@ impl AccessArgs {
         Some(JwtConfig {
             issuer,
             audience,
-            jwks: self.jwt_jwks.clone()?,
+            jwks: self.jwt_jwks.clone(),
+            issuer_ca: self.jwt_issuer_ca.clone(),
+            claim_mapping: self.jwt_claim_mapping.clone(),
         })
     }
 }
@@ -146,8 +162,12 @@ pub(crate) struct JwtConfig {
     pub(crate) issuer: String,
     /// A value that the `aud` claim must contain.
     pub(crate) audience: String,
-    /// The file with the issuer's public keys, as a JSON Web Key Set (RFC 7517).
-    pub(crate) jwks: PathBuf,
+    /// The file with the issuer's public keys, as a JSON Web Key Set (RFC 7517). `None` selects OIDC discovery.
+    pub(crate) jwks: Option<PathBuf>,
+    /// The certificate authorities for OIDC discovery. `None` selects those of the system.
+    pub(crate) issuer_ca: Option<PathBuf>,
+    /// The rules that map claims to permissions, as JSON.
+    pub(crate) claim_mapping: Option<String>,
 }
 
 /// Returns a parser that accepts values from `min` to `max`. It is used for limits that shard nodes also enforce,
@@ -162,6 +182,14 @@ fn parse_in_range(min: usize, max: usize) -> impl Fn(&str) -> Result<usize, Stri
 /// Returns a parser that raises values below `min` to `min`.
 fn parse_with_floor<T: FromStr + Ord + Copy>(min: T) -> impl Fn(&str) -> Result<T, T::Err> + Clone {
     move |text| text.parse().map(|limit: T| limit.max(min))
+}
+
+fn parse_retention(text: &str) -> Result<Duration, String> {
+    const MAX_RETENTION: Duration = Duration::from_hours(365 * 24);
+    match humantime::parse_duration(text) {
+        Ok(retention) if retention <= MAX_RETENTION => Ok(retention),
+        _ => Err("only durations from 0s to 365d are allowed, such as 12h".to_owned()),
+    }
 }
 
 /// Request limits.
@@ -225,6 +253,19 @@ pub struct Limits {
     /// Close an ingest stream if its client sends no images, or reads no responses, for this long.
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = parse_with_floor(1_u64))]
     pub idle_stream_seconds: u64,
+    /// How long a deleted collection can be undeleted, up to 365d. It keeps its memory and disk space until then. With
+    /// 0s, every deletion is permanent.
+    #[arg(long, env = "OMMA_DELETED_COLLECTION_RETENTION", value_name = "DURATION", default_value = "7d",
+          value_parser = parse_retention)]
+    pub deleted_collection_retention: Duration,
+    /// Log searches and other queries that take at least this long, with the log target slow_query. 0 logs all of them.
+    #[arg(
+        long,
+        value_name = "MILLISECONDS",
+        default_value_t = 1000,
+        env = "OMMA_SLOW_QUERY_MS"
+    )]
+    pub slow_query_ms: u64,
 }
 
 #[cfg(any(test, fuzzing))]
@@ -281,6 +322,7 @@ mod tests {
             ["--max-k", "1001"],
             ["--max-k", "0"],
             ["--max-queries", "x"],
+            ["--deleted-collection-retention", "366d"],
             // One byte less than `MIN_MESSAGE_BYTES`.
             ["--max-message-bytes", "17825791"],
         ] {

@@ -27,8 +27,10 @@ mod error;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod http;
+mod log_format;
 mod metrics;
 mod node_client;
+mod node_latency;
 mod originals;
 mod probes;
 mod reads;
@@ -40,5 +42,5 @@ mod validate;
 
 pub use activities::{Activities, ActivityKind};
 pub use config::{AccessArgs, Args, HttpArgs, Limits};
-pub use originals::{OriginalFile, Originals};
+pub use originals::{OriginalFile, OriginalVideo, Originals};
 pub use server::run;

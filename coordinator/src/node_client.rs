@@ -7,11 +7,13 @@ use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_common::generation::Generation;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::rpc::InProcessChannel;
 use omma_common::rpc_span::RpcSpan;
 use omma_common::tls::Dialer;
 use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
+use omma_proto::internal::v1::recovery_service_client::RecoveryServiceClient;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
 use omma_proto::internal::v1::{self as node};
 use parking_lot::Mutex;
@@ -24,6 +26,7 @@ use tower::util::BoxCloneSyncService;
 use tracing::Instrument;
 
 use crate::error::{NodeRequestError, classify_node_error};
+use crate::node_latency;
 
 /// A node is considered unreachable if its connection is not ready for a request within this time.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -46,6 +49,7 @@ pub(crate) struct NodeClient {
     /// `host:port`.
     pub(crate) address: String,
     transport: Transport,
+    generation: Generation,
     in_flight: AtomicUsize,
     completed_requests: AtomicU64,
     failed_requests: AtomicU64,
@@ -59,16 +63,20 @@ pub(crate) struct NodeClient {
 /// Counts a request while it is in flight, and detects on drop whether it was abandoned.
 struct InFlightGuard<'client> {
     node: &'client NodeClient,
+    rpc: &'static str,
+    started_at: Instant,
     /// When the request was sent. `None` while it waits for the connection, which does not count as node latency.
     sent_at: Option<Instant>,
     has_response: bool,
 }
 
 impl<'client> InFlightGuard<'client> {
-    fn enter(node: &'client NodeClient) -> Self {
+    fn enter(node: &'client NodeClient, rpc: &'static str) -> Self {
         node.in_flight.fetch_add(1, Ordering::Relaxed);
         Self {
             node,
+            rpc,
+            started_at: Instant::now(),
             sent_at: None,
             has_response: false,
         }
@@ -78,6 +86,7 @@ impl<'client> InFlightGuard<'client> {
 impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
         self.node.in_flight.fetch_sub(1, Ordering::Relaxed);
+        node_latency::record(&self.node.address, self.rpc, self.started_at.elapsed());
         let Some(sent_at) = self.sent_at else { return };
         self.node.completed_requests.fetch_add(1, Ordering::Relaxed);
         if !self.has_response {
@@ -167,6 +176,9 @@ requests! {
         Lookup poll_events(PollEventsRequest.header) -> PollEventsResponse;
         Read get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse;
     }
+    RecoveryServiceClient {
+        Write run_recovery(RunRecoveryRequest) -> RunRecoveryResponse;
+    }
     MetadataServiceClient {
         Write propose_metadata(ProposeMetadataRequest) -> ProposeMetadataResponse;
         Read get_metadata(GetMetadataRequest) -> GetMetadataResponse;
@@ -181,12 +193,15 @@ impl NodeClient {
         request: R,
     ) -> Result<R::Response, NodeRequestError> {
         let attempt = async {
-            let mut in_flight = InFlightGuard::enter(self);
+            let mut in_flight = InFlightGuard::enter(self, R::RPC);
             let transport = self.wait_until_ready(deadline).await?;
             in_flight.sent_at = Some(Instant::now());
 
             let result = deadline
-                .run(R::RPC, R::send(deadline.wrap_request(request), transport))
+                .run(
+                    R::RPC,
+                    R::send(self.generation.stamp(deadline.wrap_request(request)), transport),
+                )
                 .await?;
             let result = self.record_outcome(result);
             in_flight.has_response = !result
@@ -281,6 +296,11 @@ impl NodePool {
         }
     }
 
+    /// Returns the cluster generation that all requests carry.
+    pub(crate) fn generation(&self) -> &Generation {
+        self.dialer.generation()
+    }
+
     /// Returns the client for `address`, which connects lazily. Must be called within a tokio runtime.
     pub(crate) fn get(&self, address: &str) -> Result<Arc<NodeClient>, ApiError> {
         let mut clients = self.clients.lock();
@@ -297,6 +317,7 @@ impl NodePool {
         let client = Arc::new(NodeClient {
             address: address.to_owned(),
             transport,
+            generation: self.generation().clone(),
             in_flight: AtomicUsize::default(),
             completed_requests: AtomicU64::default(),
             failed_requests: AtomicU64::default(),

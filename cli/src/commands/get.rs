@@ -6,10 +6,11 @@ use clap::Args;
 use omma_client::ReadOptions;
 use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::{Consistency, Image};
-use omma_common::file_attributes::{Attributes, FILE_DIGEST};
+use omma_common::file_attributes::{Attributes, FILE_DIGEST, FILE_PROOF};
 use serde_json::json;
 
 use super::Context;
+use super::hit_table::format_object;
 use super::image_cells::{computed_values, file_cells, format_time};
 use super::search::consistency_parser;
 use crate::args::CollectionArg;
@@ -101,13 +102,31 @@ fn describe_image(image: &Image) -> String {
 
     let mut file_attributes = image.file_attributes.clone();
     file_attributes.remove(FILE_DIGEST);
+    file_attributes.remove(FILE_PROOF);
     format!(
-        "{}\n{}{}{}",
+        "{}\n{}{}{}{}",
         summary.join(", "),
         describe_values("Attributes", &image.attributes),
         describe_values("Fields", &computed_values(image)),
+        describe_objects(image),
         describe_values("File metadata", &file_attributes)
     )
+}
+
+/// Formats one line for each detected object, below a heading. Returns an empty string if there are none.
+fn describe_objects(image: &Image) -> String {
+    if image.objects.is_empty() {
+        return String::new();
+    }
+
+    let mut section = "  Objects:\n".to_owned();
+    for object in &image.objects {
+        section.push_str(&format!(
+            "    {}\n",
+            format_object(&object.label, object.score, object.r#box)
+        ));
+    }
+    section
 }
 
 /// Formats one line for each value, below a heading. Returns an empty string if there are no values.

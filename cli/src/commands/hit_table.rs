@@ -1,9 +1,10 @@
 //! Prints hits as a table.
 
-use omma_client::proto::{Hit, TextMatch};
+use omma_client::proto::{BoundingBox, Hit, TextMatch};
 use omma_common::boxes;
 
 use super::image_cells::{file_cells, file_columns, format_attributes};
+use super::moments;
 use crate::table::{Column, Table};
 
 /// Renders the hits, omitting the columns for which no hit has a value.
@@ -14,6 +15,7 @@ pub(super) fn hit_table(hits: &[Hit]) -> String {
         // Relevance is the score on a calibrated scale from 0 to 1. Only some models are calibrated.
         Column::right("relevance"),
         Column::left("id"),
+        Column::left("best frame"),
         // In recommendations, a hit's seed is the liked image that led to the hit.
         Column::left("because of"),
         Column::left("box"),
@@ -28,12 +30,13 @@ pub(super) fn hit_table(hits: &[Hit]) -> String {
             (index + 1).to_string(),
             format!("{:.4}", hit.score),
             relevance.unwrap_or_default(),
-            hit.id.clone(),
+            hit.moment.as_ref().map_or_else(|| hit.id.clone(), moments::describe),
+            hit.moment.as_ref().map(moments::best_frame).unwrap_or_default(),
             hit.seed_id.clone(),
             format_box(hit),
         ];
         cells.extend(file_cells(&hit.file_attributes));
-        cells.extend([format_matches(hit), format_attributes(&hit.attributes)]);
+        cells.extend([format_matches(hit), format_attributes(&moments::other_attributes(hit))]);
         table.add_row(cells);
     }
     table.without_empty_columns().render()
@@ -56,11 +59,23 @@ fn format_matches(hit: &Hit) -> String {
 /// aligning the two images (geometric verification), and "around" if it is only approximate.
 fn format_box(hit: &Hit) -> String {
     let Some(region) = hit.r#box else { return String::new() };
-    // Adding 0.01 keeps floating-point error from turning a value such as 0.29 into 0.28.
-    let coordinates = boxes::to_array(region)
-        .map(|value| format!("{:.2}", (value * 100.0 + 0.01).floor() / 100.0))
-        .join(",");
+    let coordinates = format_coordinates(region);
     format!("{} {coordinates}", if hit.verified { "exactly" } else { "around" })
+}
+
+/// Formats a detected object, as in "car (0.62) at 0.10,0.45,0.30,0.20".
+pub(super) fn format_object(label: &str, score: f32, bounds: Option<BoundingBox>) -> String {
+    format!(
+        "{label} ({score:.2}) at {}",
+        format_coordinates(bounds.unwrap_or_default())
+    )
+}
+
+fn format_coordinates(region: BoundingBox) -> String {
+    // Adding 0.01 keeps floating-point error from turning a value such as 0.29 into 0.28.
+    boxes::to_array(region)
+        .map(|value| format!("{:.2}", (value * 100.0 + 0.01).floor() / 100.0))
+        .join(",")
 }
 
 #[cfg(test)]

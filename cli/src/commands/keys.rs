@@ -16,7 +16,7 @@ pub(crate) enum KeysCommand {
     New {
         /// Name of the key in the audit log: 1 to 64 characters from a-z, 0-9, '-' and '_'.
         id: String,
-        /// Roles to grant: read, write, admin. No role implies another.
+        /// Roles to grant: read, write, admin, backup. No role implies another.
         #[arg(long, value_name = "ROLE,…", value_delimiter = ',', required = true)]
         roles: Vec<Role>,
         /// Collections that the key gives access to: names, or * for all.
@@ -28,6 +28,9 @@ pub(crate) enum KeysCommand {
         /// Tenant that owns the key. A tenant's keys, and the collections that they create, share one set of quotas.
         #[arg(long, value_name = "NAME")]
         tenant: Option<String>,
+        /// Confine the key to the images whose IDs begin with "NAME/".
+        #[arg(long, value_name = "NAME")]
+        namespace: Option<String>,
     },
 }
 
@@ -38,12 +41,16 @@ pub(crate) fn run(context: &Context, command: KeysCommand) -> Result<(), CliErro
         collections,
         days,
         tenant,
+        namespace,
     } = command;
     let expire_time = days.map(|days| SystemTime::now() + Duration::from_hours(24 * days));
-    let api_key = new_key(&id, &roles, &collections, expire_time).and_then(|key| match &tenant {
-        Some(tenant) => key.with_tenant(tenant),
-        None => Ok(key),
-    });
+    let mut api_key = new_key(&id, &roles, &collections, expire_time);
+    if let Some(tenant) = &tenant {
+        api_key = api_key.and_then(|key| key.with_tenant(tenant));
+    }
+    if let Some(namespace) = &namespace {
+        api_key = api_key.and_then(|key| key.with_namespace(namespace));
+    }
     let api_key = api_key.map_err(|error| CliError::Usage(error.to_string()))?;
     let render_text = || {
         format!(

@@ -108,6 +108,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "omma collection show               # Show the default collection",
             "omma collection add-model siglip2  # Enable search by whole sentences",
             "omma collection delete -c shop     # Delete a collection, after confirmation",
+            "omma collection undelete -c shop   # Recover a deleted collection",
         ],
     ),
     (
@@ -136,8 +137,9 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "omma backup",
         &[
-            "omma backup -c shop --to ~/backups/shop            # Back up one collection",
-            "omma backup --all --to s3://backups/omma --keep 7  # Back up everything, and keep 7 backups",
+            "omma backup -c shop --to ~/backups/shop             # Back up one collection",
+            "omma backup --all --to s3://backups/omma --keep 30  # Back up everything, and keep 30 backups",
+            "omma backup verify s3://backups/omma                # Check that all backups are intact",
         ],
     ),
     (

@@ -29,6 +29,8 @@ pub struct ContainerOutcome {
     pub part_count: u64,
     /// The file's size and modification time, if this pass decoded it.
     pub(crate) stat_when_decoded: Option<FileStat>,
+    /// See [`crate::SourceFile::sidecar_fingerprint`].
+    pub(crate) sidecar_fingerprint: u64,
 }
 
 /// The reason why an image is kept although its file is missing.
@@ -213,7 +215,6 @@ fn is_fatal(error: &ClientError) -> bool {
                 | Reason::Unauthenticated
                 | Reason::PermissionDenied
                 | Reason::CollectionNotFound
-                | Reason::CollectionDeleting
                 | Reason::VectorSpaceMismatch
                 | Reason::NoEncoder
         )

@@ -58,13 +58,15 @@ class Field:
     cluster_names: tuple[str, ...] = ()
     """For the source `map`, a 2D layout of the embeddings: the names of its clusters."""
     min_score: float | None = None
-    """For the source `tags`: the minimum score at which a tag is assigned."""
+    """For the sources `tags` and `objects`: the minimum score of a tag or an object."""
     labels: str = ""
     """For the source `mislabeled`: the attribute with the labels."""
     attributes: tuple[str, ...] = ()
     """For the kind `attributes`: the names of the values in filters, such as `map.x`."""
     query_sample_size: int = 0
     """The number of queries in the query sample that you supplied, or 0."""
+    object_labels: tuple[str, ...] = ()
+    """For the source `objects`: the objects that are detected."""
 
     @staticmethod
     def _from_proto(message: pb.Field) -> Field:
@@ -83,7 +85,8 @@ class Field:
             images=message.image_count if message.HasField("image_count") else None,
             tags=tuple(message.tags.names),
             cluster_names=tuple(message.map.cluster_names),
-            min_score=message.tags.min_score if message.source == "tags" else None,
+            min_score={"tags": message.tags.min_score, "objects": message.objects.min_score}.get(message.source),
+            object_labels=tuple(message.objects.labels),
             labels=message.mislabeled.label_attribute,
             attributes=tuple(message.attributes),
             query_sample_size=message.query_sample.size_bytes // embedding_bytes if embedding_bytes else 0,
@@ -204,18 +207,22 @@ class Status:
     dimension: int
     """Number of floats per embedding."""
     nodes: list[Node]
-    healthy: bool
-    """Whether all nodes are reachable, all Raft groups have a leader, and all replicas are in sync."""
+    health: str
+    """`healthy`, `degraded` (something needs repair) or `unavailable` (a Raft group has no leader with a quorum)."""
+    problems: list[str]
+    """Why the cluster is not healthy, the most serious problem first."""
+    warnings: list[str]
+    """Risks that do not affect `health`, such as a quorum that depends on one zone."""
 
     @staticmethod
     def _from_proto(response: pb.GetClusterStatusResponse) -> Status:
         nodes = [Node._from_proto(node) for node in response.nodes]
-        groups_healthy = all(
-            group.leader_node_id and group.sync_state != pb.SYNC_STATE_DIVERGED for group in response.groups
-        )
-        healthy = groups_healthy and all(node.reachable for node in nodes)
+        health = response.health
+        state = pb.HealthState.Name(health.state).removeprefix("HEALTH_STATE_").lower()
         space = response.vector_space
-        return Status(response.version, space.id, space.dimension, nodes, healthy)
+        return Status(
+            response.version, space.id, space.dimension, nodes, state, list(health.problems), list(health.warnings)
+        )
 
 
 @dataclass(frozen=True)
@@ -296,4 +303,31 @@ class Job:
             last_error=job.last_error,
             created=to_datetime(job.create_time),
             ended=to_datetime(job.end_time) if job.HasField("end_time") else None,
+        )
+
+
+@dataclass(frozen=True)
+class DeletedCollection:
+    """A collection that was deleted, but can still be undeleted."""
+
+    name: str
+    uid: int
+    """Distinguishes deleted collections that have the same name."""
+    tenant: str
+    """The tenant whose quota the collection still counts against."""
+    images: int | None
+    """Number of images just before the deletion. None if they could not be counted."""
+    deleted: datetime
+    purge_time: datetime
+    """When the data will be removed permanently."""
+
+    @staticmethod
+    def _from_proto(collection: pb.DeletedCollection) -> DeletedCollection:
+        return DeletedCollection(
+            name=collection.name,
+            uid=collection.uid,
+            tenant=collection.tenant,
+            images=collection.image_count if collection.HasField("image_count") else None,
+            deleted=to_datetime(collection.delete_time),
+            purge_time=to_datetime(collection.purge_time),
         )

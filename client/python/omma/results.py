@@ -16,9 +16,11 @@ from omma._bulk.report import ImportReport
 from omma._evaluation import Evaluation
 from omma._explanations import Explanation, SearchStep, TermScore
 from omma._facets import FacetCounts, FacetRange, Total
-from omma._info import CollectionInfo, Field, IndexType, Job, Node, Quantization, Status
+from omma._info import CollectionInfo, DeletedCollection, Field, IndexType, Job, Node, Quantization, Status
 from omma._learning import Event, LearnResult, ProjectionMethod, RankingMetrics, Subscription
 from omma._matrices import Classification, Embeddings
+from omma._moments import Moment
+from omma._objects import DetectedObject, object_from_proto
 from omma._proto import api_pb2 as pb
 from omma._relations import Duplicate, DuplicateCount, DuplicateGroup, DuplicateImage, DuplicateKind, Relation
 from omma._reports import DeleteResult, Effect, Failure, Report, WriteResult
@@ -41,6 +43,8 @@ __all__ = [
     "Classification",
     "CollectionInfo",
     "DeleteResult",
+    "DeletedCollection",
+    "DetectedObject",
     "Duplicate",
     "DuplicateCount",
     "DuplicateGroup",
@@ -64,7 +68,9 @@ __all__ = [
     "IndexType",
     "Job",
     "LearnResult",
+    "Moment",
     "Node",
+    "ObjectHits",
     "ProjectionMethod",
     "Quantization",
     "RankingMetrics",
@@ -131,6 +137,10 @@ class Hit(_Displayable):
     """The keyword matches in the ID, title, keywords and other text. They increase the score, which can then exceed 1."""
     explanation: Explanation | None = field(default=None, repr=False)
     """The parts of the score, if the search used `explain=True`."""
+    moment: Moment | None = field(default=None, repr=False)
+    """The part of a video that this hit is the best frame of, if the search used `moments=True`."""
+    objects: tuple[DetectedObject, ...] = field(default=(), repr=False)
+    """See `Image.objects`."""
 
     def __getitem__(self, name: str) -> Value:
         """Looks up `name` in the attributes, the computed fields and the file metadata, in this order. Raises KeyError."""
@@ -140,6 +150,8 @@ class Hit(_Displayable):
         cells = {"id": self.id, "score": self.score, "relevance": self.relevance, "seed_id": self.seed_id or None}
         position = {"box": self.box, "verified": self.verified if self.box else None, "thumbnail": self.thumbnail}
         cells["matched"] = "; ".join(map(str, self.matches)) or None
+        if self.moment:
+            cells |= {"moment_start": self.moment.start_second, "moment_end": self.moment.end_second}
         scores = {f"score_{name}": score for name, score in sorted(self.scores.items())}
         if self.explanation:
             scores |= self.explanation._columns()
@@ -162,9 +174,11 @@ class Hit(_Displayable):
             box=box_from_proto(hit),
             verified=hit.verified,
             seed_id=hit.seed_id,
+            moment=Moment._from_proto(hit.moment) if hit.HasField("moment") else None,
             fields=attributes_from_proto(hit.fields),
             scores=dict(hit.scores),
             thumbnail=hit.thumbnail or None,
+            objects=tuple(map(object_from_proto, hit.objects)),
             matches=tuple(map(TextMatch._from_proto, hit.matches)),
             explanation=Explanation._from_proto(hit.explanation) if hit.HasField("explanation") else None,
         )
@@ -198,6 +212,8 @@ class Image(_Displayable):
     """The lines of text that OCR recognized."""
     external_version: int | None = field(default=None, repr=False)
     """The version of the latest write that had one. See `CollectionWrites.upsert`."""
+    objects: tuple[DetectedObject, ...] = field(default=(), repr=False)
+    """The objects that the collection's detector has found, the most confident first."""
 
     @property
     def embedding(self) -> Sequence[float] | None:
@@ -232,6 +248,7 @@ class Image(_Displayable):
             needs_content=image.needs_content,
             file_attributes=attributes_from_proto(image.file_attributes),
             fields=attributes_from_proto(image.fields),
+            objects=tuple(map(object_from_proto, image.objects)),
             lines=tuple(map(TextLine._from_proto, image.lines)),
             external_version=image.external_version if image.HasField("external_version") else None,
         )
@@ -272,6 +289,7 @@ class Gallery(list[_Record]):
 
         - `id` and `thumbnail`;
         - for hits: `score`, `relevance`, `seed_id`, `box`, `verified`, `matched`, and `score_NAME` for several fields;
+        - with `moments=True`: `moment_start` and `moment_end`, in seconds;
         - with `explain=True`: `semantic_score`, `keyword_score`, and `boost_0`, `boost_1` and so on;
         - for images: `embedding`, or `embedding_NAME` for each of several fields;
         - attributes, computed fields and file metadata. Conflicting names get a prefix, as in `attribute_id` or
@@ -332,8 +350,10 @@ def _format_relevance(record: object) -> list[str]:
     return [f"relevance {record.relevance:.2f}"] if isinstance(record, Hit) and record.relevance is not None else []
 
 
-def _format_seed(record: object) -> list[str]:
-    """The liked image that led to a hit, for display; empty unless the hit is a recommendation."""
+def _format_origin(record: object) -> list[str]:
+    """The moment of a hit, or the liked image that led to it, for display; empty if it has neither."""
+    if isinstance(record, Hit) and record.moment:
+        return [record.moment.span]
     return [f"because of {record.seed_id}"] if isinstance(record, Hit) and record.seed_id else []
 
 
@@ -348,7 +368,7 @@ def _format_line(record: Hit | Image) -> str:
     score = f"{record.score:.3f}  " if isinstance(record, Hit) else ""
     details = [f"{name}={value}" for name, value in record.attributes.items()]
     return "  ".join(
-        [f"{score}{record.id}", *_format_relevance(record), *_format_seed(record), *_format_box(record), *details]
+        [f"{score}{record.id}", *_format_relevance(record), *_format_origin(record), *_format_box(record), *details]
     )
 
 
@@ -364,7 +384,7 @@ def _render_card(record: Hit | Image, thumbnail: bytes | None) -> str:
         outline = f'<div style="position:absolute;{position};border-radius:3px;box-shadow:0 0 0 1px #fffc,0 0 0 2px #0005">'
         image_html = f'<div style="position:relative;width:fit-content">{image_html}{outline}</div></div>'
 
-    details = [f"{record.score:.3f}", *_format_relevance(record), *_format_seed(record)] if isinstance(record, Hit) else []
+    details = [f"{record.score:.3f}", *_format_relevance(record), *_format_origin(record)] if isinstance(record, Hit) else []
     details += [f"{name}: {value}" for name, value in list(record.attributes.items())[:_MAX_CAPTION_ATTRIBUTES]]
     text = html.escape(" · ".join(details))
     return f'<figure style="margin:0;max-width:260px">{image_html}<figcaption><b>{title}</b><br>{text}</figcaption></figure>'
@@ -377,6 +397,21 @@ class Images(Gallery[Image]):
     """Pass this to `Collection.page` as `after` to get the next page. Empty on the last page."""
 
 
+@dataclass(frozen=True)
+class ObjectHits(DetectedObject):
+    """An object in a query image, and the images that are similar to it."""
+
+    hits: Gallery[Hit]
+    truncated: bool = False
+    """Whether some hits did not fit into the response. Search with `box` to get them."""
+
+    @staticmethod
+    def _from_proto(message: pb.ObjectHits, thumbnails: ThumbnailLoader) -> ObjectHits:
+        detected = object_from_proto(message)
+        hits = Gallery(map(Hit._from_proto, message.hits), thumbnails)
+        return ObjectHits(detected.label, detected.score, detected.box, hits, message.truncated)
+
+
 class Hits(Gallery[Hit]):
     """Search results: verified hits first, then by descending score, then by ID. `order_by`, diversification and
     recommendations use a different order.
@@ -386,6 +421,8 @@ class Hits(Gallery[Hit]):
     """The number of hits on all pages. Only on the first page of a search with `include_total`, `facets` or `order_by`."""
     facets: Mapping[str, FacetCounts] = MappingProxyType({})
     """The requested facets by attribute. Only on the first page."""
+    objects: tuple[ObjectHits, ...] = ()
+    """The objects in the query image with their own hits, if the search used `objects`. Only on the first page."""
     steps: tuple[SearchStep, ...] = ()
     """The work of each step, if the search used `explain=True`."""
     unknown_words: tuple[str, ...] = ()
@@ -425,6 +462,7 @@ class Hits(Gallery[Hit]):
         hits = Hits(map(Hit._from_proto, response.hits), thumbnails)
         hits.total = Total(response.total.count, response.total.capped) if response.HasField("total") else None
         hits.facets = {counts.attribute: FacetCounts._from_search(counts) for counts in response.facets}
+        hits.objects = tuple(ObjectHits._from_proto(message, thumbnails) for message in response.objects)
         hits.steps = tuple(map(SearchStep._from_proto, response.steps))
         hits.unknown_words = tuple(response.unknown_words)
         hits.next_page = response.next_page_token

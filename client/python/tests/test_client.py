@@ -185,7 +185,22 @@ def test_collection_with_supplied_embeddings(db: omma.Client) -> None:
 
     db.delete_collection("vectors")
     assert "vectors" not in [entry.name for entry in db.collections()]
-    assert db.status().healthy and db.status().nodes[0].device == "cpu"
+    assert db.status().health == "healthy" and db.status().nodes[0].device == "cpu"
+
+
+def test_a_deleted_collection_can_be_undeleted_until_it_is_purged(db: omma.Client) -> None:
+    db.collection("mistake", create=True).upsert("a", draw(1))
+    db.delete_collection("mistake")
+    [deleted] = [entry for entry in db.deleted_collections() if entry.name == "mistake"]
+    assert (deleted.purge_time - deleted.deleted).days == 7
+    assert db.undelete_collection("mistake", uid=deleted.uid, new_name="recovered").count() == 1
+    db.delete_collection("recovered")
+    db.purge_collection("recovered")
+
+    db.collection("recovered", create=True)
+    db.delete_collection("recovered", purge=True)
+    with pytest.raises(errors.NotFoundError, match="deleted_collections"):
+        db.undelete_collection("recovered")
 
 
 def test_results_render_as_html_text_and_tables(photos: omma.Collection) -> None:

@@ -56,6 +56,7 @@ impl ClusterService for Shared {
             slot_count: if group_id == 0 { 0 } else { 4096 / GROUPS },
             replicas: [11, 12, 13].map(replica).to_vec(),
             sync_state: SyncState::InSync.into(),
+            health: HealthState::Healthy.into(),
         };
         let node = |node_id: u64| NodeStatus {
             node_id,
@@ -83,6 +84,10 @@ impl ClusterService for Shared {
             version: "0.1.0".into(),
             moves_paused: state.moves_paused,
             target_group_count: 3,
+            health: Some(ClusterHealth {
+                state: HealthState::Healthy.into(),
+                ..Default::default()
+            }),
         }))
     }
 
@@ -117,6 +122,16 @@ impl ClusterService for Shared {
     async fn resume_moves(&self, _: Request<ResumeMovesRequest>) -> Result<Response<ResumeMovesResponse>, Status> {
         self.lock().moves_paused = false;
         Ok(Response::new(ResumeMovesResponse {}))
+    }
+
+    async fn recover_cluster(
+        &self,
+        _: Request<RecoverClusterRequest>,
+    ) -> Result<Response<RecoverClusterResponse>, Status> {
+        Ok(Response::new(RecoverClusterResponse {
+            state: RecoveryState::NotNeeded.into(),
+            ..Default::default()
+        }))
     }
 
     async fn set_group_count(

@@ -46,6 +46,11 @@ export type EventQuery = Pick<
 >;
 export type Image = Schemas["Image"];
 export type Hit = Schemas["Hit"];
+/** The part of a video that a hit is the best frame of. Requires `moments: true`. */
+export type Moment = Schemas["Moment"];
+export type DetectedObject = Schemas["DetectedObject"];
+/** An object in a query image, with its own hits. Search with `objects: true` to get them. */
+export type ObjectHits = Schemas["ObjectHits"];
 export type SearchResponse = Schemas["SearchResponse"];
 export type FacetCounts = Schemas["FacetCounts"];
 export type Job = Schemas["Job"];

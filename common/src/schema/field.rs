@@ -29,6 +29,12 @@ pub mod source {
     pub const TAGS: &str = "tags";
     /// The position of the input embedding on a two-dimensional map.
     pub const MAP: &str = "map";
+    /// A model detects objects in the image.
+    pub const OBJECTS: &str = "objects";
+    /// The distance to the image's nearest neighbors.
+    pub const OUTLIER: &str = "outlier";
+    /// The label that the image's nearest neighbors suggest.
+    pub const MISLABELED: &str = "mislabeled";
 }
 
 /// A field together with the schema that it belongs to. It dereferences to the [`Field`].
@@ -114,6 +120,29 @@ impl<'a> FieldView<'a> {
         self.kind() == FieldKind::Text
     }
 
+    /// Whether an image's value reveals something about other images, such as their IDs, labels or similarity.
+    pub fn depends_on_other_images(self) -> bool {
+        self.origin() == Origin::Annotation
+            || [source::MAP, source::OUTLIER, source::MISLABELED].contains(&self.source.as_str())
+    }
+
+    /// Whether the field holds detected objects: see [`crate::objects`].
+    pub fn is_objects(self) -> bool {
+        self.source == source::OBJECTS
+    }
+
+    /// Whether the field's values come from a model that computes no embeddings: an OCR model or a detector.
+    pub fn uses_recognition_model(self) -> bool {
+        self.is_ocr_text() || self.is_objects()
+    }
+
+    /// For a regions field, returns the field whose detected objects are the regions, if there is one.
+    pub fn objects_field(self) -> Option<Self> {
+        let name = &self.field.regions.as_ref()?.objects_field;
+        self.sibling_fields()
+            .find(|other| other.is_objects() && other.name == *name)
+    }
+
     /// Whether the field's backfill is complete.
     pub fn is_ready(self) -> bool {
         self.state() == FieldState::Ready
@@ -187,9 +216,9 @@ impl<'a> FieldView<'a> {
             Some(origin) => origin,
             None if self.computed_from().is_some() => Origin::InputField,
             None if self.has_embeddings() && !self.has_model() => Origin::Client,
-            // The cluster cannot recompute an OCR field that was restored from a backup without its model, so the
+            // The cluster cannot recompute a field that was restored from a backup without its model, so the
             // values are treated as if a client had sent them.
-            None if self.is_ocr_text() && self.model.is_empty() => Origin::Client,
+            None if self.uses_recognition_model() && self.model.is_empty() => Origin::Client,
             None => Origin::Content,
         }
     }

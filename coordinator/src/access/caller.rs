@@ -1,5 +1,6 @@
-//! Callers and their permissions: roles, collections and tenants.
+//! Callers and their permissions: roles, collections, namespaces and tenants.
 
+use std::any::Any;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
@@ -7,8 +8,10 @@ use std::str::FromStr;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{check_collection_name, truncate_collection_name};
+use omma_common::schema::Schema;
 use omma_common::serve::client_network;
 
+use super::namespace::{Namespace, NamespaceView, Restrict};
 use super::scope::Scope;
 
 /// A set of permissions. No role includes another.
@@ -20,6 +23,8 @@ pub enum Role {
     Write,
     /// Create and delete collections, and see the cluster's state.
     Admin,
+    /// Back up collections, without permission to change anything.
+    Backup,
 }
 
 impl Role {
@@ -29,6 +34,7 @@ impl Role {
             Role::Read => "read",
             Role::Write => "write",
             Role::Admin => "admin",
+            Role::Backup => "backup",
         }
     }
 }
@@ -37,15 +43,15 @@ impl FromStr for Role {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let role = [Role::Read, Role::Write, Role::Admin]
+        let role = [Role::Read, Role::Write, Role::Admin, Role::Backup]
             .into_iter()
             .find(|role| role.name() == text);
-        role.ok_or_else(|| format!("{text:?} is not a role; the roles are read, write and admin"))
+        role.ok_or_else(|| format!("{text:?} is not a role; the roles are read, write, admin and backup"))
     }
 }
 
 /// The collections that a caller may use.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum AllowedCollections {
     /// All collections, including future ones.
     All,
@@ -87,6 +93,8 @@ pub(crate) struct Caller {
     pub(crate) collections: AllowedCollections,
     /// The tenant that the credentials belong to. Per-client limits treat all callers of a tenant as a single client.
     pub(crate) tenant: Option<String>,
+    /// The images that the caller is confined to in each of its collections. `None` means all images.
+    pub(crate) namespace: Option<Namespace>,
 }
 
 impl Caller {
@@ -98,6 +106,7 @@ impl Caller {
             roles,
             collections: AllowedCollections::All,
             tenant: None,
+            namespace: None,
         }
     }
 
@@ -108,13 +117,17 @@ impl Caller {
             roles: BTreeSet::new(),
             collections: AllowedCollections::Named(BTreeSet::new()),
             tenant: None,
+            namespace: None,
         }
     }
 
-    /// Returns a hash of the caller's name and `context` that is the same on all coordinators.
+    /// Returns a hash of the caller's name, its namespace and `context` that is the same on all coordinators.
     pub(crate) fn stable_hash(&self, context: &str) -> u64 {
         let name = self.name.as_deref().unwrap_or_default();
+        let namespace = self.namespace.as_ref().map_or("", Namespace::name);
         let hash = blake3::Hasher::new()
+            .update(namespace.as_bytes())
+            .update(b"\0")
             .update(name.as_bytes())
             .update(b"\0")
             .update(context.as_bytes())
@@ -135,7 +148,7 @@ impl Caller {
     /// restoring backups: a tenant's quota shrinks as the other tenants use more, so data that fit when it was first
     /// written could exceed the quota if the tenants are restored in a different order.
     pub(crate) fn is_cluster_admin(&self) -> bool {
-        self.has_all_collections() && self.roles.contains(&Role::Admin)
+        self.has_all_collections() && self.namespace.is_none() && self.roles.contains(&Role::Admin)
     }
 
     /// Returns the collections that the credentials list. Empty if they cover all collections.
@@ -190,6 +203,28 @@ impl Caller {
         Err(ApiError::new(Reason::PermissionDenied, message).with_metadata("collection", name))
     }
 
+    /// Checks that the request message of a write stays within the caller's namespace, if it has one.
+    pub(crate) fn authorize_write(&self, request: &dyn Any) -> Result<(), ApiError> {
+        match &self.namespace {
+            Some(namespace) => namespace.check_write(request),
+            None => Ok(()),
+        }
+    }
+
+    /// Restricts a read of a collection with this `schema` to the caller's namespace, if it has one.
+    pub(crate) fn restrict_read(&self, schema: Schema<'_>, read: &mut dyn Restrict) {
+        if let Some(namespace) = &self.namespace {
+            read.restrict(NamespaceView { namespace, schema });
+        }
+    }
+
+    /// Removes information about the whole collection from a response message, if the caller has a namespace.
+    pub(crate) fn redact_response(&self, response: &mut dyn Any) {
+        if self.namespace.is_some() {
+            Namespace::redact_response(response);
+        }
+    }
+
     /// Checks that the caller has access to `scope`. Unlike [`crate::context::Context::authorize`], it resolves no
     /// aliases.
     pub(crate) fn authorize(&self, scope: &Scope<'_>) -> Result<(), ApiError> {
@@ -210,7 +245,7 @@ impl Caller {
 }
 
 /// Identifies a client for per-client limits. It is a hash of the first of these that is known: the caller's tenant,
-/// the caller's name, and the network address.
+/// its namespace, its name, and the network address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct ClientId(pub(crate) u64);
 
@@ -219,12 +254,19 @@ impl ClientId {
         if let Some(tenant) = &caller.tenant {
             return Self(omma_common::tenant::id(tenant));
         }
+
+        let mut hasher = DefaultHasher::new();
+        if let Some(namespace) = &caller.namespace {
+            // Unrelated collections may use the same names for their namespaces.
+            (namespace, &caller.collections).hash(&mut hasher);
+            return Self(hasher.finish());
+        }
+
         let network = if caller.name.is_none() {
             address.map(|address| client_network(address.ip()))
         } else {
             None
         };
-        let mut hasher = DefaultHasher::new();
         (&caller.name, network).hash(&mut hasher);
         Self(hasher.finish())
     }
@@ -272,6 +314,25 @@ mod tests {
         );
     }
 
+    fn caller_in(namespace: &str, name: &str) -> Caller {
+        Caller {
+            name: Some(name.into()),
+            namespace: Some(Namespace::parse(namespace).unwrap()),
+            ..Caller::unrestricted()
+        }
+    }
+
+    #[test]
+    fn a_namespace_is_one_client_unless_it_has_a_tenant() {
+        let client = |namespace, name| ClientId::new(&caller_in(namespace, name), None);
+        assert_eq!(client("a", "alice"), client("a", "bob"));
+        assert_ne!(client("a", "backend"), client("b", "backend"));
+
+        let mut caller = caller_in("a", "alice");
+        caller.tenant = Some("acme".into());
+        assert_eq!(ClientId::new(&caller, None).0, omma_common::tenant::id("acme"));
+    }
+
     fn caller(collections: &[&str]) -> Caller {
         let collections = AllowedCollections::parse(collections.iter().copied()).unwrap();
         Caller {
@@ -279,6 +340,7 @@ mod tests {
             roles: [Role::Read].into(),
             collections,
             tenant: None,
+            namespace: None,
         }
     }
 

@@ -69,14 +69,21 @@ impl AdmissionLayer {
         }
 
         let caller = self.authenticator.authenticate(request.headers());
-        let caller = caller.inspect_err(|error| audit_rejection(request, Some("unknown"), error))?;
+        let caller = caller.inspect_err(|error| audit_rejection(request, None, error))?;
         // Any of the roles is sufficient. If the caller has none, the error names the first role.
         if let Some([primary_role, other_roles @ ..]) = roles
             && other_roles.iter().all(|role| caller.check_role(*role).is_err())
         {
             caller
                 .check_role(*primary_role)
-                .inspect_err(|error| audit_rejection(request, caller.name.as_deref(), error))?;
+                .inspect_err(|error| audit_rejection(request, Some(&*caller), error))?;
+        }
+        if let Some(namespace) = &caller.namespace
+            && roles.is_some()
+        {
+            namespace
+                .check_method(request)
+                .inspect_err(|error| audit_rejection(request, Some(&*caller), error))?;
         }
         Ok(caller)
     }
@@ -84,6 +91,10 @@ impl AdmissionLayer {
     /// Admits a request, and adds an [`AdmittedRequest`] to its extensions. The body has not been read yet. The
     /// returned [`BodyAdmission`] applies the limits to each message of the body as it arrives.
     async fn admit(&self, request: &mut Request<Body>) -> Result<BodyAdmission, ApiError> {
+        if request.uri().path() != HEALTH_CHECK_PATH {
+            let headers = request.headers();
+            self.authenticator.wait_for_token_key(headers).await?;
+        }
         let caller = self.authenticate(request)?;
         let address = request.extensions().get::<ConnectInfo>().map(|info| info.address);
         let client = ClientId::new(&caller, address);

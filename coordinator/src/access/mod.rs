@@ -13,6 +13,7 @@ pub mod keys;
 mod layer;
 mod limiters;
 mod messages;
+mod namespace;
 mod rejections;
 mod request_timeout;
 mod scheduler;
@@ -30,6 +31,7 @@ pub use caller::Role;
 pub(crate) use caller::{Caller, ClientId};
 pub(crate) use layer::{AdmissionLayer, AdmittedRequest};
 pub(crate) use limiters::{Limiters, RequestMemory, out_of_memory};
+pub(crate) use namespace::{Namespace, REST_ROUTE_HEADER, Restrict};
 pub(crate) use rejections::RejectionCost;
 pub(crate) use request_timeout::RequestTimeout;
 pub(crate) use scheduler::WorkKind;
@@ -38,7 +40,7 @@ pub(crate) use scope::Scope;
 use jwt::TokenValidator;
 use keys::Keys;
 
-use crate::config::{AccessArgs, JwtConfig};
+use crate::config::AccessArgs;
 
 /// The error for an API key file or JWT key set that cannot be loaded.
 #[derive(Debug, thiserror::Error)]
@@ -48,19 +50,19 @@ pub struct AccessError {
     problem: String,
 }
 
-/// Checks credentials. All clones share the API keys and the JWT key set, which are reloaded when their files change.
+/// Checks credentials. All clones share the API keys and the JWT key set, which are reloaded when they change.
 #[derive(Debug, Clone)]
 pub(crate) struct Authenticator {
     keys: Option<Reloadable<Keys>>,
-    token_validator: Option<Reloadable<TokenValidator>>,
+    token_validator: Option<Arc<TokenValidator>>,
     /// The caller of all requests if authentication is disabled.
     unrestricted: Arc<Caller>,
 }
 
 impl Authenticator {
-    pub(crate) fn new(args: &AccessArgs) -> Result<Self, AccessError> {
+    pub(crate) fn new(args: &AccessArgs) -> Result<Self, tower::BoxError> {
         let keys = args.api_keys.as_ref().map(|file| Keys::watch(file)).transpose()?;
-        let token_validator = args.jwt_config().as_ref().map(JwtConfig::watch).transpose()?;
+        let token_validator = args.jwt_config().map(TokenValidator::new).transpose()?.map(Arc::new);
         Ok(Self {
             keys,
             token_validator,
@@ -73,29 +75,61 @@ impl Authenticator {
         self.keys.is_some() || self.token_validator.is_some()
     }
 
-    /// Authenticates a request by its headers.
+    /// Prepares [`Self::authenticate`] for a new request. If the request's token names an unknown key, waits until the
+    /// issuer's keys have been refreshed.
+    ///
+    /// # Errors
+    /// `ISSUER_UNAVAILABLE` if the refresh fails. Clients retry, because the token may be valid.
+    async fn wait_for_token_key(&self, headers: &HeaderMap) -> Result<(), ApiError> {
+        let Some((validator, token)) = self.validator_and_token(headers) else {
+            return Ok(());
+        };
+        validator.wait_for_key(token).await.map_err(|reason| {
+            jwt::log_rejection(token, &reason);
+            let message = "the token's signing key cannot be fetched from its issuer: try again, or use an API key";
+            ApiError::new(Reason::IssuerUnavailable, message)
+        })
+    }
+
+    fn validator_and_token<'a>(&self, headers: &'a HeaderMap) -> Option<(&TokenValidator, &'a str)> {
+        let validator = self.token_validator.as_deref()?;
+        let token = bearer_credential(headers).filter(|credential| !keys::is_api_key(credential))?;
+        Some((validator, token))
+    }
+
+    /// Authenticates a request by its headers. If it rejects a token, it logs the reason.
     pub(crate) fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Caller>, ApiError> {
+        self.check_credentials(headers, jwt::log_rejection)
+    }
+
+    /// Returns the caller of a request that is authenticated elsewhere, and so does not log a rejection again.
+    pub(crate) fn identify(&self, headers: &HeaderMap) -> Option<Arc<Caller>> {
+        self.check_credentials(headers, |_, _| ()).ok()
+    }
+
+    fn check_credentials(
+        &self,
+        headers: &HeaderMap,
+        report_rejection: fn(token: &str, reason: &str),
+    ) -> Result<Arc<Caller>, ApiError> {
         if !self.requires_credentials() {
             return Ok(self.unrestricted.clone());
         }
 
-        let credential = bearer_credential(headers).ok_or_else(|| unauthenticated("it has no credentials"))?;
-        let caller = if keys::is_api_key(credential) {
-            self.keys.as_ref().and_then(|keys| keys.get().authenticate(credential))
-        } else if let Some(token_validator) = &self.token_validator {
-            token_validator
-                .get()
-                .authenticate(credential)
-                .inspect_err(|problem| tracing::debug!(%problem, "rejected a token"))
+        let caller = if let Some((validator, token)) = self.validator_and_token(headers) {
+            validator
+                .authenticate(token)
+                .inspect_err(|reason| report_rejection(token, reason))
                 .ok()
         } else {
-            None
+            let key = bearer_credential(headers).ok_or_else(|| unauthenticated("it has no credentials"))?;
+            self.keys
+                .as_ref()
+                .and_then(|keys| keys.get().authenticate(key))
+                .map(Arc::new)
         };
-
         // The error is the same in all cases, so that it tells an attacker nothing.
-        caller
-            .map(Arc::new)
-            .ok_or_else(|| unauthenticated("its credentials are invalid or have expired"))
+        caller.ok_or_else(|| unauthenticated("its credentials are invalid or have expired"))
     }
 }
 

@@ -162,6 +162,15 @@ mod tests {
             collection: collection.clone(),
             ..Default::default()
         });
+        seed!(ListDeletedCollectionsRequest {});
+        seed!(UndeleteCollectionRequest {
+            collection: collection.clone(),
+            ..Default::default()
+        });
+        seed!(PurgeCollectionRequest {
+            collection: collection.clone(),
+            ..Default::default()
+        });
         seed!(BeginBackupRequest {
             collection: collection.clone(),
             group_ids: vec![1, 2]
@@ -170,6 +179,7 @@ mod tests {
             collection: collection.clone(),
             backup_token: "7-2-1f-1".into(),
             page_token: "4096".into(),
+            ..Default::default()
         });
         seed!(RestoreImagesRequest {
             collection,
@@ -194,6 +204,7 @@ mod tests {
             ..Default::default()
         });
         seed!(GetClusterStatusRequest {});
+        seed!(RecoverClusterRequest { ..Default::default() });
         seed!(PauseMovesRequest { ..Default::default() });
         seed!(ResumeMovesRequest { ..Default::default() });
         let order = Some(pb::ImageOrder {

@@ -14,13 +14,13 @@ use std::sync::LazyLock;
 use axum::http::Method;
 
 use super::backup::{restore, snapshots};
-use super::cluster::{self, models, nodes};
-use super::collections::{aliases, fields, learn, manage as collections, stored_weights};
+use super::cluster::{self, models, nodes, recovery};
+use super::collections::{aliases, deletion, fields, learn, manage as collections, stored_weights};
 use super::images::{delete, ingest, matching, read, update, upsert};
 use super::rpc::table::RpcTable;
 use super::subscriptions::{events, manage as subscriptions};
 use super::{duplicates, jobs, search};
-use crate::access::Role::{Admin, Read, Write};
+use crate::access::Role::{Admin, Backup, Read, Write};
 use crate::access::Scope::{self, Cluster, Collection, CollectionOrAlias, Deferred};
 use crate::http;
 use crate::search::PageToken;
@@ -44,6 +44,7 @@ pub(crate) static RPC_TABLE: LazyLock<RpcTable> = LazyLock::new(|| {
     add_learning_rpcs(&mut table);
     add_subscription_rpcs(&mut table);
     add_update_rpcs(&mut table);
+    add_deleted_collection_rpcs(&mut table);
     table
 });
 
@@ -106,6 +107,16 @@ fn add_image_rpcs(table: &mut RpcTable) {
             GET,
             "/v1/collections/{collection}/images/{id}/download",
             http::originals::download_endpoint(),
+        )
+        .route(
+            GET,
+            "/v1/collections/{collection}/images/{id}/playback",
+            http::playback::playback_endpoint(),
+        )
+        .route(
+            GET,
+            "/v1/collections/{collection}/images/{id}/playback-ticket",
+            http::playback::ticket_endpoint(),
         );
     table
         .unary_in_collection(Read, read::batch_get_images, |request| {
@@ -168,10 +179,12 @@ fn add_backup_rpcs(table: &mut RpcTable) {
         .unary_in_collection(Admin, snapshots::begin, |request| {
             CollectionOrAlias(&request.collection)
         })
+        .or_role(Backup)
         .json_route(POST, "/v1/collections/{collection}/backup");
     table
         .unary_in_collection(Admin, snapshots::read, snapshots::scope_of_read_request)
-        .json_route(GET, "/v1/collections/{collection}/backup");
+        .or_role(Backup)
+        .json_route(POST, "/v1/collections/{collection}/backup/read");
     table
         .unary_in_collection(Admin, restore::restore_images, |request| {
             Scope::new(&request.collection, request.collection_uid)
@@ -189,6 +202,7 @@ fn add_cluster_rpcs(table: &mut RpcTable) {
     table
         .unary(Admin, cluster::cluster_status, |_| Cluster)
         .treat_as_read()
+        .or_role(Backup)
         .route(GET, "/v1/cluster", http::cluster::status_endpoint());
     table
         .unary(Admin, nodes::list_moves, |_| Cluster)
@@ -203,6 +217,10 @@ fn add_cluster_rpcs(table: &mut RpcTable) {
     table
         .idempotent(Admin, nodes::set_group_count, |_| Cluster)
         .json_route(PUT, "/v1/cluster/group-count");
+    // A recovery cannot save its response without a quorum. It needs no request ID, because repeating it has no effect.
+    table
+        .unary(Admin, recovery::recover, |_| Cluster)
+        .json_route(POST, "/v1/cluster/recover");
     table
         .idempotent(Admin, nodes::drain, |_| Cluster)
         .json_route(POST, "/v1/cluster/nodes/{node}/drain");
@@ -221,6 +239,7 @@ fn add_cluster_rpcs(table: &mut RpcTable) {
 fn add_collection_rpcs(table: &mut RpcTable) {
     table
         .unary(Read, collections::list, |_| Deferred)
+        .or_role(Backup)
         .json_route(GET, "/v1/collections");
     table
         .unary(Read, collections::get, |request| CollectionOrAlias(&request.collection))
@@ -237,10 +256,11 @@ fn add_collection_rpcs(table: &mut RpcTable) {
         .idempotent(Admin, collections::update, |request| Collection(&request.collection))
         .json_route(PATCH, "/v1/collections/{collection}");
     table
-        .idempotent(Admin, collections::delete, |request| Collection(&request.collection))
+        .idempotent(Admin, deletion::delete, |request| Collection(&request.collection))
         .json_route(DELETE, "/v1/collections/{collection}");
     table
         .unary(Read, aliases::list, |_| Deferred)
+        .or_role(Backup)
         .json_route(GET, "/v1/aliases");
     table
         .idempotent(Admin, aliases::set, |request| Collection(&request.collection))
@@ -251,6 +271,19 @@ fn add_collection_rpcs(table: &mut RpcTable) {
     table
         .unary(Read, aliases::get, |request| CollectionOrAlias(&request.alias))
         .json_route(GET, "/v1/aliases/{alias}");
+}
+
+fn add_deleted_collection_rpcs(table: &mut RpcTable) {
+    table
+        .unary(Admin, deletion::list, |_| Deferred)
+        .treat_as_read()
+        .json_route(GET, "/v1/deleted-collections");
+    table
+        .idempotent(Admin, deletion::undelete, |request| Collection(&request.collection))
+        .json_route(POST, "/v1/deleted-collections/{collection}/undelete");
+    table
+        .idempotent(Admin, deletion::purge, |request| Collection(&request.collection))
+        .json_route(DELETE, "/v1/deleted-collections/{collection}");
 }
 
 fn add_model_rpcs(table: &mut RpcTable) {
@@ -360,6 +393,7 @@ fn add_learning_rpcs(table: &mut RpcTable) {
             CollectionOrAlias(&request.collection)
         })
         .or_role(Admin)
+        .or_role(Backup)
         .json_route(GET, "/v1/collections/{collection}/fields/{field}/weights");
     table
         .unary_in_collection(Read, search::embed, |request| CollectionOrAlias(&request.collection))
@@ -423,6 +457,21 @@ mod tests {
             proto_paths, table_paths,
             "every RPC needs an entry with the least privileged role that suffices"
         );
+    }
+
+    #[test]
+    fn the_backup_role_only_grants_access_to_what_a_backup_reads() {
+        let allowed = RPC_TABLE.entries.iter().filter(|entry| entry.roles.contains(&Backup));
+        let names: Vec<_> = allowed.map(|entry| entry.info.name).collect();
+        let expected = [
+            "BeginBackup",
+            "ReadBackup",
+            "GetClusterStatus",
+            "ListCollections",
+            "ListAliases",
+            "GetFieldWeights",
+        ];
+        assert_eq!(names, expected);
     }
 
     #[test]

@@ -27,16 +27,17 @@ use super::form::{self, Form};
 use super::originals::OriginalSource;
 use super::request::RestRequest;
 use super::response::{RestResult, json_response};
-use crate::access::{Authenticator, Caller, ClientId, Limiters, WorkKind, gzip, out_of_memory};
+use crate::access::{Authenticator, Caller, ClientId, Limiters, REST_ROUTE_HEADER, WorkKind, gzip, out_of_memory};
 use crate::activities::Activities;
 use crate::router::to_outcome_unknown;
 
 /// The gRPC services, wrapped in the same middleware as on the gRPC port.
 type Services = BoxCloneSyncService<http::Request<GrpcBody>, http::Response<GrpcBody>, Infallible>;
 
-/// The headers that are copied to the gRPC request: credentials, deadline and trace context.
-const FORWARDED_HEADERS: [&str; 5] = [
+/// The headers that are copied to the gRPC request: credentials, route, deadline and trace context.
+const FORWARDED_HEADERS: [&str; 6] = [
     "authorization",
+    REST_ROUTE_HEADER,
     TIMEOUT_HEADER,
     MESSAGE_TIMEOUT_HEADER,
     "traceparent",
@@ -102,8 +103,8 @@ impl Gateway {
     pub(super) fn client_id(&self, headers: &HeaderMap, connection: Option<&ConnectInfo>) -> ClientId {
         let caller = self
             .authenticator
-            .authenticate(headers)
-            .unwrap_or_else(|_| Arc::new(Caller::anonymous()));
+            .identify(headers)
+            .unwrap_or_else(|| Arc::new(Caller::anonymous()));
         ClientId::new(&caller, connection.map(|connection| connection.address))
     }
 

@@ -66,10 +66,23 @@ struct JsonQuery {
     group_size: u32,
     /// Returns only the best hit of each duplicate group.
     collapse_duplicates: bool,
+    /// Merges neighboring video frames into one hit, whose `moment` has their start and end.
+    moments: bool,
     /// Includes hidden duplicates.
     include_hidden: bool,
     /// Compares only whole images, even if the collection has regions.
     without_regions: bool,
+    /// Detects objects in the query image, and also returns the hits for each of them. Implied by the next four options.
+    objects: bool,
+    /// The field whose detector and labels to use. Defaults to the newest field of detected objects.
+    object_field: Option<String>,
+    /// Up to 100 objects to detect, such as `shoe`, instead of the field's labels.
+    #[serde(deserialize_with = "json::list")]
+    object_labels: Vec<String>,
+    /// The minimum score of a detected object: 0 to 1, default 0.01.
+    min_object_score: Option<f32>,
+    /// The maximum number of objects to search for: 1 to 16, default 8.
+    max_objects: Option<u32>,
     /// Searches as if the image `image_id` had never been indexed. Used to measure recall.
     treat_as_unseen: bool,
     /// Up to 8 boosts, which raise or lower hits by their attributes.
@@ -245,6 +258,11 @@ impl JsonQuery {
             r#box: self.r#box.or(defaults.r#box),
             without_regions: self.without_regions || defaults.without_regions,
             treat_as_unseen: self.treat_as_unseen || defaults.treat_as_unseen,
+            objects: self.objects || defaults.objects,
+            object_field: self.object_field.or(defaults.object_field),
+            object_labels: non_empty_or(self.object_labels, defaults.object_labels),
+            min_object_score: self.min_object_score.or(defaults.min_object_score),
+            max_objects: self.max_objects.or(defaults.max_objects),
             targets: self.targets,
             keywords: self.keywords.or(defaults.keywords),
             fields: non_empty_or(self.fields, defaults.fields),
@@ -263,6 +281,7 @@ impl JsonQuery {
                 self.group_size
             },
             collapse_duplicates: self.collapse_duplicates || defaults.collapse_duplicates,
+            moments: self.moments || defaults.moments,
             include_hidden: self.include_hidden || defaults.include_hidden,
             boosts: non_empty_or(self.boosts, defaults.boosts),
             include_total: self.include_total || defaults.include_total,
@@ -313,6 +332,14 @@ impl JsonQuery {
             .into_iter()
             .map(|WeightedField { name, weight }| pb::WeightedField { name, weight });
 
+        let objects = pb::ObjectQuery {
+            field: self.object_field.unwrap_or_default(),
+            labels: self.object_labels,
+            min_score: self.min_object_score,
+            max_objects: self.max_objects.unwrap_or_default(),
+        };
+        let detects_objects = self.objects || objects != pb::ObjectQuery::default();
+
         Ok(pb::Query {
             target,
             targets,
@@ -327,6 +354,7 @@ impl JsonQuery {
             filter: self.filter,
             group_by,
             collapse_duplicates: self.collapse_duplicates,
+            moments: self.moments,
             include_hidden: self.include_hidden,
             r#box: self.r#box.map(|json_box| json_box.0),
             without_regions: self.without_regions,
@@ -338,6 +366,7 @@ impl JsonQuery {
             order_by: self.order_by.as_deref().map(parse_order_by),
             max_total: self.max_total.unwrap_or_default(),
             explain: self.explain,
+            objects: detects_objects.then(|| Box::new(objects)),
         })
     }
 }

@@ -15,9 +15,9 @@ use prost::Message;
 use super::hybrid::{self, HybridPlan};
 use super::inputs::QueryInputs;
 use super::plan::ResultSetPlan;
-use super::stages::{Diversify, DropHidden, QueryStages, Verify};
+use super::stages::{Diversify, DropHidden, MergeMoments, QueryStages, Verify};
 use super::statistics::StatisticsSource;
-use super::{Plan, Threshold, boosts, keywords};
+use super::{PageToken, Plan, SearchOptions, Threshold, boosts, keywords};
 use crate::reads::hidden;
 use crate::router::GroupReader;
 use crate::validate::{self, QueryTarget, ResultSetOptions, filter};
@@ -26,6 +26,20 @@ use crate::validate::{self, QueryTarget, ResultSetOptions, filter};
 /// without a minimum, totals and facets would mostly count unrelated images. A search without a semantic part
 /// returns only matches, so it needs no minimum.
 const DEFAULT_RESULT_SET_RELEVANCE: f32 = 0.5;
+
+/// Plans the page of a search that starts at `token`.
+pub(crate) async fn plan_page(
+    reader: GroupReader<'_>,
+    options: SearchOptions<'_>,
+    query: &pb::Query,
+    token: &PageToken,
+) -> Result<Plan, ApiError> {
+    let inputs = QueryInputs::new(reader, "query", query)?;
+    let statistics = StatisticsSource::new([&inputs], options).resume(token.keyword_statistics.as_deref());
+    let mut plan = plan(reader, "query", query, &inputs, &statistics).await?;
+    plan.start_at(token);
+    Ok(plan)
+}
 
 /// Validates a query, encodes its targets, and builds its plan. `path` is the query's location in the request.
 pub(crate) async fn plan(
@@ -92,9 +106,16 @@ async fn build_plan(
     };
     boosts::scale_weights(&mut plan.query.boosts, score_span);
     plan.stages = stages.to_list();
-    plan.result_set = options
-        .result_set
-        .map(|options| Box::new(ResultSetPlan { options, stages }));
+
+    let set_plan = |merge_moments| {
+        Box::new(ResultSetPlan {
+            options: options.result_set.clone(),
+            stages: stages.clone(),
+            merge_moments,
+        })
+    };
+    plan.result_set = options.needs_result_set.then(|| set_plan(None));
+    plan.moments = query.moments.then(|| set_plan(Some(MergeMoments::new(score_span))));
     Ok(plan)
 }
 
@@ -109,7 +130,9 @@ struct QueryOptions {
     collapse: Option<Collapse>,
     include_hidden: bool,
     boosts: Vec<pb::Boost>,
-    result_set: Option<ResultSetOptions>,
+    result_set: ResultSetOptions,
+    /// Whether the query asks for a total, facets or sorting.
+    needs_result_set: bool,
 }
 
 impl QueryOptions {
@@ -127,6 +150,7 @@ impl QueryOptions {
             include_hidden: query.include_hidden,
             boosts: validate::boosts(&field_path("boosts"), &query.boosts, types)?,
             result_set: validate::result_set(path, query)?,
+            needs_result_set: ResultSetOptions::are_requested_by(query),
         };
 
         // Substituting parameters can make a filter much larger than the request.
@@ -170,7 +194,7 @@ impl QueryOptions {
     fn threshold(&self, path: &str, hybrid_plan: &HybridPlan<'_>) -> Result<Option<Threshold>, ApiError> {
         let scale = hybrid_plan.plan.scale;
         let is_semantic = !hybrid_plan.encodings.is_empty();
-        let needs_minimum = is_semantic && self.result_set.is_some();
+        let needs_minimum = is_semantic && self.needs_result_set;
         let min_relevance = match (self.min_score, self.min_relevance) {
             (None, None) if needs_minimum && scale.is_some() => Some(DEFAULT_RESULT_SET_RELEVANCE),
             (None, None) => return Ok(None),

@@ -11,6 +11,7 @@ mod fields;
 pub(crate) mod filter;
 mod images;
 pub(crate) mod mistyped;
+mod objects;
 mod projection;
 mod query_sample;
 mod reads;
@@ -244,7 +245,6 @@ pub(crate) mod tests {
         };
         Collection {
             entry,
-            is_deleting: false,
             last_field_id: 16,
             cluster_id: "x".into(),
         }

@@ -10,16 +10,15 @@ use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_FIELDS};
 use omma_common::schema::image::timestamp_to_micros;
-use omma_common::schema::values::{self, Values};
+use omma_common::schema::values::{self, Values, decode_bounded};
 use omma_common::schema::{FieldView, built_in};
 use omma_proto::internal::v1::{RenameToken, StoredField, UpsertRecord};
 use omma_proto::v1::new_image::Data;
 use omma_proto::v1::{AttributesValue, BackupImage, BackupValue, FieldKind, NewImage};
 use prost::Message;
-use prost::encoding::{DecodeContext, decode_key, skip_field};
 
 use super::attributes::{check_attributes, check_file_attributes};
-use super::{NamedLimit, bytes_at_most, check_entry_count, external_version, image_id, resource_name};
+use super::{NamedLimit, bytes_at_most, check_entry_count, external_version, image_id, objects, resource_name};
 use crate::cluster_map::Collection;
 use crate::config::Limits;
 
@@ -31,6 +30,8 @@ const MAX_PAYLOAD_BYTES: usize = 256 << 10;
 const MAX_SCALAR_BYTES: usize = 1 << 10;
 /// The maximum size of OCR text, including its boxes.
 const MAX_TEXT_VALUE_BYTES: usize = 32 << 10;
+/// The maximum size of an image's detected objects, including their attributes.
+pub(super) const MAX_OBJECTS_VALUE_BYTES: usize = 48 << 10;
 /// The maximum size of `NewImage.rename_token`, which holds embeddings and two `AttributesValue` messages.
 const MAX_RENAME_TOKEN_BYTES: usize = 2 << 20;
 /// The end of the year 9999, and of the range of a `Timestamp`.
@@ -148,23 +149,6 @@ pub(super) fn check_rename_token(
     Ok(())
 }
 
-/// Decodes a message, unless it has too many protobuf fields. The gRPC codec limits the number of protobuf fields in a
-/// request to bound its memory, but cannot see into this message, which arrives inside a `bytes` value.
-fn decode_bounded<M: Message + Default>(encoded: &[u8]) -> Option<M> {
-    const TOP_LEVEL_FIELD_LIMIT: usize = 4 * MAX_ATTRIBUTES;
-
-    // Skip one field at a time, and decode the message only if it ends before the limit is reached.
-    let mut rest = encoded;
-    for _ in 0..TOP_LEVEL_FIELD_LIMIT {
-        if rest.is_empty() {
-            return M::decode(encoded).ok();
-        }
-        let (number, wire_type) = decode_key(&mut rest).ok()?;
-        skip_field(wire_type, number, &mut rest, DecodeContext::default()).ok()?;
-    }
-    None
-}
-
 /// Decodes attributes, and rejects encodings with redundant data such as duplicate keys. The bytes are stored
 /// unchanged, so replicas would have to decode that data on every read.
 fn decode_attributes(encoded: &[u8]) -> Option<AttributesValue> {
@@ -186,6 +170,14 @@ fn check_stored_value(path: &str, field: FieldView, value: &Bytes, limits: &Limi
     bytes_at_most(path, value.len(), "value bytes", MAX_VALUE_BYTES)?;
     match field.kind() {
         FieldKind::Vector | FieldKind::MultiVector => check_embeddings(path, field, value),
+        FieldKind::Attributes if field.is_objects() => {
+            bytes_at_most(path, value.len(), "value bytes", MAX_OBJECTS_VALUE_BYTES)?;
+            if objects::is_valid_value(field, value) {
+                Ok(())
+            } else {
+                Err(invalid_value())
+            }
+        }
         FieldKind::Attributes => check_attributes_value(
             path,
             field,

@@ -336,7 +336,9 @@ async fn every_documented_metric_becomes_positive() -> Result<()> {
     let options = options
         .secured()
         .shard_flags(FLAGS)
-        .coordinator_flags(&["--max-requests", "15"]);
+        // Nothing listens on this port, which triggers `omma_oidc_issuer_unavailable`.
+        .coordinator_flags(&["--jwt-issuer=http://127.0.0.1:1", "--jwt-audience=omma"])
+        .coordinator_flags(&["--max-requests", "15", "--slow-query-ms", "0"]);
     let cluster = Cluster::start(options).await?;
     let client = cluster.client()?;
     let mut rng = generator(seed("every_metric"), 0);

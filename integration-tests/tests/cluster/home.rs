@@ -22,7 +22,7 @@ pub(crate) const SAMPLE_IMAGE_COUNT: u64 = 6;
 /// A server and a working directory. The directory has sample images in `pictures`, and tiny models in `tiny`.
 pub(crate) struct Home {
     pub(crate) folder: PathBuf,
-    endpoint: String,
+    pub(crate) endpoint: String,
     pub(crate) server: Process,
     _watchdog: Watchdog,
 }
@@ -39,7 +39,7 @@ impl Home {
             .join(format!("commands-{name}-{}", std::process::id()));
         std::fs::create_dir_all(folder.join("pictures"))?;
         let watchdog = Watchdog::start(&folder)?;
-        for name in ["siglip", "clip", "dinov2"] {
+        for name in ["siglip", "clip", "dinov2", "owlvit"] {
             copy_model(name, &folder.join("tiny").join(name))?;
         }
 
@@ -50,8 +50,10 @@ impl Home {
             format!("--listen={address}"),
             format!("--shard-listen=127.0.0.1:{}", free_port()?),
             format!("--onnxruntime={}", onnxruntime().await?.display()),
-            "--http=off".to_owned(),
         ];
+        if !flags.iter().any(|flag| flag.starts_with("--http=")) {
+            arguments.push("--http=off".to_owned());
+        }
         arguments.extend(flags.iter().map(|flag| (*flag).to_owned()));
 
         let server = Process::new(

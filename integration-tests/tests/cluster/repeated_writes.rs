@@ -18,8 +18,9 @@ use serde_json::{Value, json};
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Routes that only read, although their method is not GET.
-const READ_ROUTES: [&str; 9] = [
+const READ_ROUTES: [&str; 10] = [
     "POST /v1/collections/{collection}/backup",
+    "POST /v1/collections/{collection}/backup/read",
     "POST /v1/collections/{collection}/duplicates/search",
     "POST /v1/collections/{collection}/count",
     "POST /v1/collections/{collection}/embed",
@@ -33,8 +34,8 @@ const READ_ROUTES: [&str; 9] = [
 /// Write routes that need no request ID, because they are content-addressed.
 const CONTENT_ADDRESSED_ROUTES: [&str; 2] = ["POST /v1/model-files", "PUT /v1/models/{model}"];
 
-/// Routes that need many images; `learning.rs` repeats them.
-const ROUTES_TESTED_ELSEWHERE: [&str; 1] = ["POST /v1/collections/{collection}/learn"];
+/// Routes that need many images or a lost quorum. `learning.rs` and `quorum_loss` repeat them.
+const ROUTES_TESTED_ELSEWHERE: [&str; 2] = ["POST /v1/cluster/recover", "POST /v1/collections/{collection}/learn"];
 
 /// Requests are written as "METHOD PATH BODY", with `$` for a name that only this case uses.
 struct Case {
@@ -64,6 +65,7 @@ const RESUME: &str = "POST jobs/JOB/resume";
 const SUBSCRIBE: &str = r#"PUT collections/$/subscriptions/s {"embedding": [1, 0], "min_score": 0}"#;
 const UNSUBSCRIBE: &str = "DELETE collections/$/subscriptions/s";
 const DELETE: &str = "DELETE collections/$";
+const UNDELETE: &str = "POST deleted-collections/$/undelete {}";
 const REMOVE: &str = "DELETE collections/$/images/a";
 const PUT_COPY: &str = r#"PUT collections/$/images/b {"embedding": [1, 0]}"#;
 const FIND: &str = "POST collections/$/duplicates {}";
@@ -138,6 +140,8 @@ const OTHER_WRITES: &[Case] = &[
     Case { route: "PATCH /v1/collections/{collection}", before: &[CREATE], write: r#"PATCH collections/$ {"expiry_attribute": "a"}"#,
         between: &[r#"PATCH collections/$ {"expiry_attribute": "b"}"#] },
     Case { route: "DELETE /v1/collections/{collection}", before: &[CREATE], write: "DELETE collections/$", between: &[CREATE, PUT] },
+    Case { route: "POST /v1/deleted-collections/{collection}/undelete", before: &[CREATE, DELETE], write: UNDELETE, between: &[DELETE] },
+    Case { route: "DELETE /v1/deleted-collections/{collection}", before: &[CREATE, DELETE], write: "DELETE deleted-collections/$", between: &[CREATE, PUT] },
     Case { route: "PUT /v1/aliases/{alias}", before: &[CREATE, CREATE_OTHER], write: ALIAS, between: &[SWITCH] },
     Case { route: "DELETE /v1/aliases/{alias}", before: &[CREATE, ALIAS], write: "DELETE aliases/$-live", between: &[ALIAS] },
     Case { route: "POST /v1/cluster/moves/pause", before: &[], write: "POST cluster/moves/pause", between: &["POST cluster/moves/resume"] },

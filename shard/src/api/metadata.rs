@@ -4,8 +4,11 @@
 //! leader is the *metadata leader*. A *feature level* is a version number for the behavior of metadata commands. The
 //! cluster raises its level only when all nodes support the new one, which makes rolling upgrades safe.
 
+use std::collections::HashSet;
+
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_common::generation::GENERATION_HEADER;
 use omma_common::tls::Dialer;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
@@ -22,6 +25,7 @@ use super::shard_api::{ApiResult, RpcResult};
 use crate::cluster::peers;
 use crate::features;
 use crate::group::Barrier;
+use crate::metadata::deletion::uid_of;
 use crate::metadata::saved_responses;
 use crate::node::Node;
 
@@ -29,10 +33,24 @@ use crate::node::Node;
 impl MetadataService for Node {
     async fn get_metadata(&self, request: Request<GetMetadataRequest>) -> RpcResult<GetMetadataResponse> {
         let deadline = Deadline::from_metadata(request.metadata());
-        let request = request.into_inner();
+        let (headers, _, request) = request.into_parts();
+        if request.min_version > 0 {
+            let mut changes = self.cluster.metadata.watch();
+            let catch_up = async {
+                drop(
+                    changes
+                        .wait_for(|metadata| metadata.version >= request.min_version)
+                        .await,
+                )
+            };
+            deadline.run("waiting for newer metadata", catch_up).await?;
+        }
         if request.linearizable {
+            let generation = headers.get(GENERATION_HEADER);
+            self.cluster
+                .check_generation(generation.map(|value| value.as_bytes()))?;
             self.replicas
-                .metadata
+                .metadata()
                 .read_barrier(Barrier::Linearizable, deadline)
                 .await?;
         }
@@ -132,6 +150,10 @@ fn trim_for_coordinators(metadata: &Metadata, backup_uid: u64) -> Metadata {
         saved_responses: Vec::new(),
         ..metadata.clone()
     };
+    // Access to a job is checked by the name of its collection. Hide the jobs of deleted collections, because their
+    // names may have been given to other users.
+    let deleted_uids: HashSet<u64> = metadata.deleted_collections.iter().map(uid_of).collect();
+    metadata.jobs.retain(|job| !deleted_uids.contains(&job.collection_uid));
     for entry in &mut metadata.subscriptions {
         if entry.collection_uid != backup_uid {
             entry.embedding.clear();

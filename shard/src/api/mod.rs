@@ -11,11 +11,14 @@ mod events;
 mod group_commit;
 mod keyword_statistics;
 mod list;
+mod masked_fields;
 mod metadata;
+mod missing_counts;
 mod models;
 mod offload;
 mod placement;
 mod read;
+mod recovery;
 mod replay;
 mod search;
 mod search_groups;
@@ -36,6 +39,7 @@ use omma_proto::internal::v1::metadata_service_server::MetadataServiceServer;
 use omma_proto::internal::v1::offload_service_server::OffloadServiceServer;
 use omma_proto::internal::v1::placement_service_server::PlacementServiceServer;
 use omma_proto::internal::v1::raft_service_server::RaftServiceServer;
+use omma_proto::internal::v1::recovery_service_server::RecoveryServiceServer;
 use omma_proto::internal::v1::shard_service_server::{ShardService, ShardServiceServer};
 use omma_proto::internal::v1::{
     AnnounceSchemaRequest, AnnounceSchemaResponse, BeginGroupBackupRequest, BeginGroupBackupResponse,
@@ -92,8 +96,12 @@ pub(crate) async fn serve(
         .build_v1()?;
 
     let check_certificates = !matches!(security, Security::Plain);
+    let cluster = node.cluster.clone();
     let authorization = layer_fn(move |routes: Routes| {
-        service_fn(move |request| access::authorize_and_serve(routes.clone(), request, check_certificates))
+        let cluster = cluster.clone();
+        service_fn(move |request| {
+            access::authorize_and_serve(routes.clone(), cluster.clone(), request, check_certificates)
+        })
     });
     let connections = node.config.flags.connections;
 
@@ -114,6 +122,7 @@ pub(crate) async fn serve(
         })))
         .add_service(with_message_limits!(MetadataServiceServer::from_arc(node.clone())))
         .add_service(with_message_limits!(PlacementServiceServer::from_arc(node.clone())))
+        .add_service(with_message_limits!(RecoveryServiceServer::from_arc(node.clone())))
         .add_service(with_message_limits!(RaftServiceServer::new(RaftApi(
             node.replicas.storage.raft_groups.clone()
         ))))

@@ -8,6 +8,8 @@ use tonic::{Response, Status};
 
 use super::errors::{self, cluster_forming};
 use crate::group::GroupError;
+use crate::group::state_machine::StateError;
+use crate::metadata::deletion::is_deleted_since;
 use crate::node::Node;
 use crate::replicas::LocalReplica;
 
@@ -25,11 +27,28 @@ pub(super) type RpcResult<T> = Result<Response<T>, Status>;
 
 impl ShardApi {
     /// Validates a request header, and returns it with this node's replica of the requested group.
+    ///
+    /// Rejects requests for a deleted collection. Its images are retained, so a coordinator with a stale cluster map
+    /// could otherwise write to it instead of to a new collection with the same name.
     pub(super) fn local_replica(
         &self,
         header: Option<GroupRequestHeader>,
     ) -> ApiResult<(LocalReplica, GroupRequestHeader)> {
+        let (replica, header) = self.local_replica_for_any_collection(header)?;
+        let metadata = self.node.cluster.metadata.current();
+        if is_deleted_since(&metadata, header.collection_uid, header.live_at_version) {
+            return Err(StateError::CollectionDropped.into());
+        }
+        Ok((replica, header))
+    }
+
+    /// Like [`Self::local_replica`], but also accepts requests for a deleted collection.
+    pub(super) fn local_replica_for_any_collection(
+        &self,
+        header: Option<GroupRequestHeader>,
+    ) -> ApiResult<(LocalReplica, GroupRequestHeader)> {
         let header = header.ok_or_else(|| errors::missing_field("header"))?;
+        self.node.cluster.check_not_recovering()?;
         check_cluster(&header.cluster_id, &self.node.cluster.metadata.current().cluster_id)?;
 
         let replica = self

@@ -4,11 +4,13 @@
 //! Raft group that stores the cluster's nodes, collections and replica placement.
 
 pub(crate) mod bootstrap;
+pub(crate) mod fence;
 mod observe;
 pub(crate) mod peers;
 pub(crate) mod placement;
 pub(crate) mod proposals;
 pub(crate) mod reconcile;
+pub(crate) mod recovery;
 pub(crate) mod remote_collection;
 pub(crate) mod replica_safety;
 pub(crate) mod slot_moves;
@@ -25,6 +27,7 @@ use parking_lot::Mutex;
 use prost::Message;
 use tonic::transport::Channel;
 
+use self::fence::FenceStore;
 use self::peers::Connections;
 use crate::config::ShardConfig;
 use crate::group::AddressBook;
@@ -47,6 +50,7 @@ pub(crate) struct Cluster {
     pub(crate) addresses: AddressBook,
     pub(crate) dialer: Dialer,
     pub(crate) connections: Connections,
+    pub(crate) fence: Arc<FenceStore>,
     /// The reason why the last attempt to join or form a cluster failed.
     pub(crate) join_error: Mutex<Option<String>>,
 }
@@ -113,8 +117,9 @@ impl Cluster {
             zone: self.config.flags.zone.clone(),
             // If the Raft state cannot be read, claim that a cluster is forming, so that peers do not form a second
             // one.
-            forming: self.replicas.metadata.is_initialized().await.unwrap_or(true),
+            forming: self.replicas.metadata().is_initialized().await.unwrap_or(true),
             feature_level: MAX_FEATURE_LEVEL,
+            fence: Some(self.fence.current()),
         }
     }
 
@@ -136,6 +141,7 @@ impl Cluster {
             .ok_or(StateError::CollectionDropped)?;
         Ok(GroupRequestHeader {
             cluster_id: metadata.cluster_id.clone(),
+            live_at_version: metadata.version,
             ..omma_common::schema::group_request_header(collection, last_field_id)
         })
     }

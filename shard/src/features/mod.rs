@@ -13,6 +13,7 @@ mod emptiness;
 mod file;
 mod map;
 mod mislabeled;
+mod objects;
 mod ocr;
 pub(crate) mod on_write;
 mod outlier;
@@ -39,6 +40,7 @@ const SOURCES: &[Source] = &[
     file::SOURCE,
     map::SOURCE,
     mislabeled::SOURCE,
+    objects::SOURCE,
     ocr::SOURCE,
     outlier::SOURCE,
     overexposure::SOURCE,
@@ -84,4 +86,27 @@ pub(crate) fn user_addable_sources() -> Vec<FieldSource> {
         })
     };
     SOURCES.iter().filter_map(describe).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_common::schema::Schema;
+    use omma_proto::v1::Field;
+
+    use super::*;
+
+    /// Such fields must be hidden from callers with a namespace.
+    #[test]
+    fn sources_that_use_neighbors_are_known_to_depend_on_other_images() {
+        for source in user_addable_sources()
+            .into_iter()
+            .filter(|source| source.uses_neighbors)
+        {
+            let field = Field {
+                source: source.name,
+                ..Field::default()
+            };
+            assert!(Schema::default().view(&field).depends_on_other_images(), "{field:?}");
+        }
+    }
 }

@@ -16,6 +16,7 @@ use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{AddField, CollectionEntry, DropField, JobEntry, Metadata, MetadataRejection, Origin};
 use omma_proto::v1::{Collection, Field, FieldState, JobState, Model, Weights};
 
+use super::deletion::stored_collections;
 use super::effect::{CommandResult, Effect, live_entry};
 use super::{jobs, models, subscriptions};
 
@@ -76,8 +77,11 @@ fn validate(field: FieldView, models: &[Model], collection: &Collection) -> Resu
     if !field.definition().input.is_empty() && field.input().is_none() {
         return Err(MetadataRejection::FieldNotFound);
     }
+    if field.regions.is_some() && field.objects_field().is_none() {
+        return Err(MetadataRejection::FieldNotFound);
+    }
 
-    let needs_model = field.has_model() || (field.is_ocr_text() && field.is_computed());
+    let needs_model = field.has_model() || (field.uses_recognition_model() && field.is_computed());
     let matches_field = |model: &Model| {
         model.name == field.model
             && field
@@ -153,13 +157,9 @@ fn has_valid_weights(field: FieldView, weights: &Weights) -> bool {
         && field.is_valid_weight_count(size_bytes / size_of::<f32>())
 }
 
-/// Returns the weights of all fields of all collections.
+/// Returns the weights of all fields of all collections, including deleted ones.
 pub(crate) fn all_weights(metadata: &Metadata) -> impl Iterator<Item = &Weights> {
-    metadata
-        .collections
-        .iter()
-        .flat_map(|entry| &entry.collection)
-        .flat_map(collection_weights)
+    stored_collections(metadata).flat_map(collection_weights)
 }
 
 fn collection_weights(collection: &Collection) -> impl Iterator<Item = &Weights> {
@@ -182,7 +182,7 @@ pub(super) fn check_weights_size(collection: &Collection) -> Result<(), Metadata
 /// backfill.
 ///
 /// # Errors
-/// Fails if the collection does not exist or is being deleted, or if [`insert`] or [`check_weights_size`] fails.
+/// Fails if the collection does not exist, or if [`insert`] or [`check_weights_size`] fails.
 pub(super) fn add(metadata: &mut Metadata, add: AddField) -> CommandResult {
     let mut field = add.field.ok_or(MetadataRejection::Invalid)?;
     field.id = 0;
@@ -236,7 +236,7 @@ pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
         .any(|entry| entry.field_id == field.id);
     let has_dependent_field = schema
         .user_fields()
-        .filter_map(FieldView::computed_from)
+        .filter_map(|other| other.computed_from().or(other.objects_field()))
         .any(|input| input.id == field.id);
     if has_subscription || has_dependent_field {
         return Err(MetadataRejection::FieldNeeded);

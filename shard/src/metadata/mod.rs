@@ -10,6 +10,7 @@
 
 mod aliases;
 mod collections;
+pub(crate) mod deletion;
 mod effect;
 pub(crate) mod feature_level;
 pub(crate) mod fields;
@@ -22,6 +23,7 @@ mod moves;
 mod nodes;
 pub(crate) mod planner;
 pub(crate) mod quotas;
+pub(crate) mod recovery;
 mod requests;
 pub(crate) mod saved_responses;
 mod state;

@@ -9,8 +9,8 @@ use omma_proto::v1::{Collection, Model};
 
 use super::effect::{ChangeResult, CommandResult, Effect};
 use super::{
-    aliases, collections, feature_level, fields, groups, jobs, models, moves, nodes, requests, saved_responses,
-    subscriptions,
+    aliases, collections, deletion, feature_level, fields, groups, jobs, models, moves, nodes, recovery, requests,
+    saved_responses, subscriptions,
 };
 
 /// The job ID in the outcome of a command that started no job.
@@ -67,8 +67,11 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> CommandResult {
         Some(Command::PutNode(upsert)) => without_collection(nodes::upsert(metadata, upsert)),
         Some(Command::CreateCollection(create)) => collections::create(metadata, create.collection),
         Some(Command::RestoreCollection(restore)) => collections::restore(metadata, restore),
-        Some(Command::MarkCollectionDeleting(mark)) => collections::mark_deleting(metadata, &mark),
-        Some(Command::RemoveCollection(remove)) => collections::remove(metadata, &remove),
+        Some(Command::DeleteCollection(delete)) => deletion::delete(metadata, delete),
+        Some(Command::UndeleteCollection(undelete)) => deletion::undelete(metadata, undelete),
+        Some(Command::PurgeCollection(purge)) => deletion::purge(metadata, purge),
+        Some(Command::PurgeExpiredCollections(purge)) => without_collection(deletion::purge_expired(metadata, purge)),
+        Some(Command::RemoveCollection(remove)) => deletion::remove(metadata, &remove),
         Some(Command::SetNodeState(set)) => without_collection(nodes::set_state(metadata, &set)),
         Some(Command::RemoveNode(remove)) => without_collection(nodes::remove(metadata, remove.node_id)),
         Some(Command::SetMovesPaused(set)) => {
@@ -85,6 +88,7 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> CommandResult {
         Some(Command::SwitchSlots(switch)) => without_collection(groups::switch_slots(metadata, &switch)),
         Some(Command::EndSlotMove(end)) => without_collection(groups::end_slot_move(metadata, end.move_id)),
         Some(Command::RetireGroup(retire)) => without_collection(groups::retire(metadata, &retire)),
+        Some(Command::CompleteRecovery(command)) => without_collection(Ok(recovery::complete(metadata, command))),
         Some(Command::RaiseFeatureLevel(raise)) => {
             without_collection(Ok(feature_level::raise(metadata, raise.feature_level)))
         }

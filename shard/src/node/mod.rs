@@ -16,7 +16,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use omma_common::tls::Dialer;
-use omma_encoder::Encoder;
 use parking_lot::Mutex;
 
 use self::identity::NodeIdentity;
@@ -25,11 +24,12 @@ use crate::admission::Admission;
 use crate::background::digest_comparison::Divergence;
 use crate::background::recall_sampler::RecallSampler;
 use crate::cluster::Cluster;
+use crate::cluster::fence::FenceStore;
 use crate::cluster::peers::Connections;
 use crate::config::ShardConfig;
 use crate::error::NodeError;
 use crate::group::AddressBook;
-use crate::inference::Inference;
+use crate::inference::{Inference, start_encoder};
 use crate::models::{Loader, ModelFiles, Models};
 use crate::offload::worker::EncoderWorker;
 use crate::replicas::Replicas;
@@ -66,10 +66,13 @@ impl Node {
         let encoder_config = config.encoder.clone();
         config.probes.set_startup_step("locking the data folder");
         let identity = blocking(move || NodeIdentity::open(&data_dir)).await?;
+        let data_dir = config.flags.data_dir.clone();
+        let generation = dialer.generation().clone();
+        let fence = blocking(move || FenceStore::open(data_dir, generation)).await?;
 
         // Loading the model and opening the stores each keep a core busy, so they run at the same time.
         let encoder = async {
-            blocking(move || Encoder::start(encoder_config))
+            blocking(move || start_encoder(encoder_config))
                 .await
                 .map_err(NodeError::Encoder)
         };
@@ -109,6 +112,7 @@ impl Node {
             addresses,
             dialer,
             connections: Connections::default(),
+            fence: Arc::new(fence),
             join_error: Mutex::default(),
         });
         let admission = Arc::new(Admission::new(cluster.clone(), accounts));

@@ -9,7 +9,7 @@ use omma_proto::v1::{NodeStatus, ReplicaStatus};
 
 use super::Node;
 use crate::cluster::metadata_digest;
-use crate::group::RaftStatus;
+use crate::group::{RaftStatus, Replica};
 use crate::images::StateStats;
 
 /// The node ID that is reported for a group whose leader is unknown.
@@ -34,12 +34,12 @@ impl Node {
             digest: metadata_digest(&self.cluster.metadata.current()),
             ..StateStats::default()
         };
-        let mut replicas = vec![self.replica_state(&self.replicas.metadata.status(), metadata_stats)];
+        let mut replicas = vec![self.replica_state(&self.replicas.metadata(), metadata_stats)];
         replicas.extend(
             self.replicas
                 .shard_replicas()
                 .iter()
-                .map(|replica| self.replica_state(&replica.raft.status(), replica.state.stats())),
+                .map(|replica| self.replica_state(&replica.raft, replica.state.stats())),
         );
 
         let encoder_nodes = self.inference.encoder_nodes.lock().values().cloned().collect();
@@ -48,6 +48,8 @@ impl Node {
             replicas,
             collections: Vec::new(),
             encoder_nodes,
+            is_disk_full: self.config.disk_space.check_room_for_images().is_err(),
+            is_memory_full: self.config.images.memory.check_room_for_images().is_err(),
         }
     }
 
@@ -58,7 +60,7 @@ impl Node {
         for replica in self.replicas.shard_replicas() {
             let state = replica.raft.status();
             status.replicas.push(self.replica_state(
-                &state,
+                &replica.raft,
                 StateStats {
                     applied_index: state.applied_index,
                     ..StateStats::default()
@@ -101,7 +103,8 @@ impl Node {
             .collect()
     }
 
-    fn replica_state(&self, state: &RaftStatus, stats: StateStats) -> ReplicaState {
+    fn replica_state(&self, replica: &Replica, stats: StateStats) -> ReplicaState {
+        let state = replica.status();
         // For a shard group, report the log index at which `stats` were read, so that it matches their counts and
         // digest. The stats of the metadata group have no log index, so use Raft's.
         let applied_index = if state.group == METADATA_GROUP {
@@ -131,6 +134,8 @@ impl Node {
             leader_node_id: state.leader.unwrap_or(UNKNOWN_LEADER),
             status: Some(status),
             slot_move: stats.slot_move,
+            voter_node_ids: state.voters,
+            is_active_leader: replica.is_active_leader(),
         }
     }
 }

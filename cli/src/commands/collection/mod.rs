@@ -8,6 +8,7 @@
 
 mod attribute_settings;
 mod delete;
+mod deleted;
 mod estimate;
 mod fields;
 mod incomplete;
@@ -44,7 +45,11 @@ pub(crate) enum CollectionCommand {
     #[command(visible_alias = "show")]
     Get(CollectionArg),
     /// List all collections
-    List,
+    List {
+        /// List the deleted collections that can still be undeleted.
+        #[arg(long)]
+        deleted: bool,
+    },
     /// Change settings of a collection
     Update {
         #[command(flatten)]
@@ -73,8 +78,17 @@ pub(crate) enum CollectionCommand {
     DropModel(fields::DropArgs),
     /// Delete a collection and every image in it
     ///
-    /// Asks for confirmation first. The original files are not deleted.
+    /// Asks for confirmation first. The original files are not deleted. Without --purge, the collection can be undeleted
+    /// until the cluster's retention period ends, by default after 7 days.
     Delete(delete::DeleteArgs),
+    /// Recover a deleted collection
+    ///
+    /// `omma collection list --deleted` shows which collections can be recovered.
+    Undelete(deleted::UndeleteArgs),
+    /// Permanently remove a deleted collection, to free its memory and disk space
+    ///
+    /// Asks for confirmation first. Never affects a collection that has not been deleted.
+    Purge(deleted::PurgeArgs),
 }
 
 #[derive(Debug, Args)]
@@ -172,6 +186,9 @@ pub(crate) struct UpdateArgs {
     tenant: Option<String>,
     #[arg(long, value_name = "WHEN", help = regions::HELP, requires_if("off", "collection"))]
     regions: Option<RegionsMode>,
+    /// With --regions: use the boxes in this field of detected objects as the regions, instead of a grid.
+    #[arg(long, value_name = "FIELD", requires = "regions")]
+    regions_from: Option<String>,
     /// With --regions, return as soon as the job has started. Use `omma jobs` to check its progress.
     #[arg(long, requires = "regions")]
     no_wait: bool,
@@ -215,13 +232,14 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
             let text = describe_with_expired_count(&omma, &collection, expired_count).await;
             context.output.print_result(render_json, || text)
         }
-        CollectionCommand::List => {
+        CollectionCommand::List { deleted: true } => deleted::list(context, &omma).await,
+        CollectionCommand::List { deleted: false } => {
             let mut collections = omma.list_collections().await?;
             if !context.output.json {
                 collections = with_counts(&omma, collections).await;
             }
             let text = if collections.is_empty() {
-                "There are no collections yet.".to_owned()
+                "There are no collections. To list deleted ones, add --deleted.".to_owned()
             } else {
                 field_table(&omma, &collections).await
             };
@@ -234,6 +252,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
             changes,
         } => {
             let regions = changes.regions;
+            let objects_field = changes.regions_from.clone();
             let no_wait = changes.no_wait;
             let changes = CollectionChanges {
                 // `None` leaves a setting unchanged. An empty attribute name disables expiration.
@@ -248,7 +267,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
             };
             let collection = omma.update_collection(&collection_arg.collection, changes).await?;
             match regions {
-                Some(regions) => regions::set_mode(context, &omma, collection, regions, no_wait).await,
+                Some(regions) => regions::set_mode(context, &omma, collection, regions, objects_field, no_wait).await,
                 None => {
                     let text = describe_collection(&omma, &collection).await;
                     context.output.print_result(|| json!(collection), || text)
@@ -260,6 +279,8 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
         CollectionCommand::AddField(args) => fields::add_field(context, &omma, args).await,
         CollectionCommand::DropModel(args) => fields::drop_field(context, &omma, args).await,
         CollectionCommand::Delete(args) => delete::run(context, &omma, args).await,
+        CollectionCommand::Undelete(args) => deleted::undelete(context, &omma, args).await,
+        CollectionCommand::Purge(args) => deleted::purge(context, &omma, args).await,
     }
 }
 

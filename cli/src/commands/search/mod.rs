@@ -9,6 +9,7 @@
 mod boosts;
 mod explanation;
 mod keywords;
+mod objects;
 mod output;
 mod result_set;
 mod targets;
@@ -28,6 +29,7 @@ use serde_json::json;
 use self::boosts::BoostArgs;
 use self::keywords::KeywordArgs;
 pub(crate) use self::keywords::expand_exclusions;
+use self::objects::ObjectArgs;
 use self::output::render_text;
 use self::result_set::ResultSetArgs;
 pub(super) use self::result_set::parse_order_by;
@@ -38,6 +40,7 @@ use super::{Context, duplicates, model_advice, nothing_found};
 use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::originals::print_paths;
+use crate::output::print_note;
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("target").required(true).multiple(true), after_long_help = filter_help())]
@@ -64,6 +67,8 @@ pub(crate) struct SearchArgs {
     /// 0.5,0,0.5,0.5 is the top right quarter.
     #[arg(long = "box", value_name = "LEFT,TOP,WIDTH,HEIGHT", value_parser = parse_box)]
     crop: Option<BoundingBox>,
+    #[command(flatten)]
+    object_args: ObjectArgs,
     /// Compare only whole images, even if the collection also has embeddings for regions within images.
     #[arg(long)]
     without_regions: bool,
@@ -116,6 +121,9 @@ pub(crate) struct SearchArgs {
     /// Return only the best hit of each group that `omma duplicates` has found.
     #[arg(long, conflicts_with = "group_by")]
     distinct: bool,
+    /// Return each video frame as a separate hit, instead of merging neighboring frames into moments.
+    #[arg(long, conflicts_with = "copies")]
+    frames: bool,
     /// Include hidden duplicates.
     #[arg(long)]
     hidden: bool,
@@ -136,6 +144,8 @@ pub(crate) struct SearchArgs {
     #[arg(long)]
     allow_partial: bool,
     /// Print only file paths, one per line. The folder must have been indexed from this machine.
+    ///
+    /// The path of a video ends with the moment's start and end in seconds, as in cam2.mp4#t=94,118.
     #[arg(long, conflicts_with_all = ["copies", "json", "facets", "total", "explain"])]
     paths: bool,
     /// Show the parts of each hit's score, and the work of each step of the search.
@@ -215,6 +225,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
 
     let mut query = Query {
         collapse_duplicates: args.distinct,
+        moments: !args.frames,
         include_hidden: args.hidden,
         without_regions: args.without_regions,
         min_score: args.min_score,
@@ -234,6 +245,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         keywords,
         boosts: args.boosts.into_boosts(),
         explain: args.explain,
+        objects: args.object_args.into_query(),
         ..build_query(targets.clone(), args.crop, args.k)?
     };
     args.result_set.apply_to(&mut query);
@@ -261,8 +273,15 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     }
 
     let response = response?;
+    super::moments::print_note_if_capped(&query, &response);
     if args.paths {
-        return print_paths(&omma, collection, response.hits.into_iter().map(|hit| hit.id).collect()).await;
+        let times = super::moments::media_fragments(&response.hits);
+        let ids = response.hits.into_iter().map(|hit| hit.id).collect();
+        return print_paths(&omma, collection, ids, &times).await;
+    }
+
+    if query.objects.is_some() && response.objects.is_empty() && page_token.is_empty() {
+        print_note("omma: no objects were detected: try other labels, or a lower --min-object-score");
     }
 
     let advice = if has_text && page_token.is_empty() && !context.output.json {

@@ -29,7 +29,7 @@ from omma.errors import (
     UnavailableError,
     invalid_argument,
 )
-from omma.results import CollectionInfo, IndexType, Quantization, Status
+from omma.results import CollectionInfo, DeletedCollection, IndexType, Quantization, Status
 
 if TYPE_CHECKING:
     from typing import Self
@@ -268,10 +268,35 @@ class Client:
                 return collections
             request.page_token = response.next_page_token
 
-    def delete_collection(self, name: str) -> None:
-        """Deletes a collection and all its images. Raises NotFoundError if it does not exist."""
-        request = pb.DeleteCollectionRequest(collection=name, request_id=new_request_id())
+    def delete_collection(self, name: str, *, purge: bool = False) -> None:
+        """Deletes a collection. Raises NotFoundError if it does not exist.
+
+        `undelete_collection` can recover it until the server's retention period ends, by default after 7 days. With
+        `purge=True`, its data is removed at once, which frees its memory, disk space and quota.
+        """
+        request = pb.DeleteCollectionRequest(collection=name, purge=purge, request_id=new_request_id())
         self._connection.call("CollectionService/DeleteCollection", request, pb.DeleteCollectionResponse)
+
+    def deleted_collections(self) -> list[DeletedCollection]:
+        """Returns the collections that can be undeleted, sorted by UID."""
+        request = pb.ListDeletedCollectionsRequest()
+        method = "CollectionService/ListDeletedCollections"
+        response = self._connection.call(method, request, pb.ListDeletedCollectionsResponse)
+        return [DeletedCollection._from_proto(deleted) for deleted in response.collections]
+
+    def undelete_collection(self, name: str, *, uid: int | None = None, new_name: str | None = None) -> Collection:
+        """Recovers and returns a deleted collection. Pass `uid` if several deleted collections have this name.
+
+        Raises NotFoundError if it has been purged, and AlreadyExistsError if its name is taken: pass `new_name` then.
+        """
+        request = pb.UndeleteCollectionRequest(collection=name, uid=uid, new_name=new_name, request_id=new_request_id())
+        self._connection.call("CollectionService/UndeleteCollection", request, pb.UndeleteCollectionResponse)
+        return self.collection(new_name or name)
+
+    def purge_collection(self, name: str, *, uid: int | None = None) -> None:
+        """Permanently removes the data of a deleted collection. Pass `uid` if several have this name."""
+        request = pb.PurgeCollectionRequest(collection=name, uid=uid, request_id=new_request_id())
+        self._connection.call("CollectionService/PurgeCollection", request, pb.PurgeCollectionResponse)
 
     def set_alias(self, name: str, collection: str) -> str | None:
         """Creates an alias, or atomically points it to another collection. Returns its previous collection, if any.

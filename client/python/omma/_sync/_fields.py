@@ -45,6 +45,8 @@ class CollectionFields(CollectionEmbeddings):
         name: str = "",
         as_published: bool = False,
         prefilter: bool = False,
+        labels: Iterable[str] = (),
+        min_score: float | None = None,
         query_sample: Any = None,
         background: bool = False,
         wait: bool = True,
@@ -62,6 +64,8 @@ class CollectionFields(CollectionEmbeddings):
           compatible with embeddings from other programs. By default, the whole image is embedded.
         - `prefilter`: only for the `ocr` model, which reads the original files. Skips images whose thumbnail shows no
           text. This is much faster, but misses small text.
+        - `labels`, `min_score`: only for a detector such as `owlvit`: the objects to detect, and their lowest score
+          (default: 0.2). The field is named `objects` by default. See `Image.objects`.
         - `query_sample`: the embeddings of typical queries: see `Client.collection`.
         - `background`: compute embeddings in the background instead of during writes. `Hits.missing_counts` shows the
           backlog.
@@ -76,6 +80,9 @@ class CollectionFields(CollectionEmbeddings):
         field = pb.Field(name=check_string("name=", name), background=background)
         if prefilter:
             field.ocr.prefilter = True
+        object_labels = to_string_list("labels=", labels)
+        if object_labels or min_score is not None:
+            field.objects.CopyFrom(pb.ObjectSettings(labels=object_labels, min_score=min_score))
 
         field.model = ensure_model(self._connection, model, progress)
         if as_published:
@@ -84,14 +91,19 @@ class CollectionFields(CollectionEmbeddings):
             set_query_sample(self._connection, field, query_sample)
         return self._add_and_backfill(field, wait, progress)
 
-    def add_regions(self, *, background: bool = False, wait: bool = True, progress: bool | None = None) -> Job:
+    def add_regions(
+        self, *, objects_field: str = "", background: bool = False, wait: bool = True, progress: bool | None = None
+    ) -> Job:
         """Indexes regions of each image, so that searches find objects within images. `Hit.box` gives their position.
         Writes take about five times as long, and the index needs ten times as much memory.
 
-        The default model embeds the regions, and a job backfills existing images. See `add_model` for the arguments and
-        the result.
+        The default model embeds the regions, and a job backfills existing images. The regions are the detected objects
+        in `objects_field`, or else a grid. See `add_model` for the other arguments and the result.
         """
-        return self._add_and_backfill(pb.Field(source="regions", background=background), wait, progress)
+        field = pb.Field(source="regions", background=background)
+        if objects_field:
+            field.regions.objects_field = check_string("objects_field=", objects_field)
+        return self._add_and_backfill(field, wait, progress)
 
     def drop_regions(self) -> CollectionInfo:
         """Drops the regions of all models, if there are any."""

@@ -14,6 +14,7 @@ from omma._boosts import Boost
 from omma._facets import Facet, Period, period_to_proto
 from omma._filters import Filter
 from omma._images import Array, ImageInput, to_embedding_matrix
+from omma._objects import ObjectQuery, object_query_to_proto
 from omma._proto import api_pb2 as pb
 from omma._queries import Fields, Order, Query, WeightedTarget
 from omma._settings import new_request_id
@@ -127,6 +128,7 @@ class Collection(
         keywords: str | None = None,
         embedding: Any = None,
         box: Iterable[float] | None = None,
+        objects: bool | Iterable[str] | ObjectQuery = False,
         more: Iterable[str] = (),
         less: Iterable[str] = (),
         targets: Iterable[WeightedTarget | Mapping[str, Any]] = (),
@@ -138,6 +140,7 @@ class Collection(
         group_by: str | None = None,
         group_size: int = 1,
         collapse_duplicates: bool = False,
+        moments: bool = False,
         diversity: float | None = None,
         include_hidden: bool = False,
         without_regions: bool = False,
@@ -173,6 +176,8 @@ class Collection(
 
         - `box`: search for only this part of `image` or `image_id`: (left, top, width, height) in fractions from 0 to
           1, such as a `Hit.box`.
+        - `objects`: detect objects in `image` or `image_id`, and also search for each of them: see `Hits.objects`. Pass
+          True for the labels of the collection's detector, other labels, or an `omma.ObjectQuery`.
         - `fields`: the fields to search, such as `"siglip2"` or `{"siglip2": 1, "dinov2-small": 0.5}`. By default,
           images use the collection's default field, text uses a field with a text encoder, and embeddings use the first
           field.
@@ -184,6 +189,7 @@ class Collection(
           product.
         - `collapse_duplicates`: return only the best hit from each duplicate group that `duplicates.find` has found.
           Cannot be combined with `group_by`.
+        - `moments`: merge neighboring video frames into one hit. `Hit.moment` has its start and end.
         - `diversity`: prefer hits that differ from each other, 0 to 1. With 0.5, diversity and score have equal weight.
         - `include_hidden`: also find images that `duplicates.hide` has hidden.
         - `without_regions`: compare only whole images, even if `add_regions` has also indexed parts of images.
@@ -231,12 +237,15 @@ class Collection(
             "group_by": group_by,
             "group_size": group_size,
             "collapse_duplicates": collapse_duplicates,
+            "moments": moments,
             "include_hidden": include_hidden,
         }
         regions = {"box": box, "without_regions": without_regions}
 
         # Reading and encoding an image would block the event loop.
         query = await to_thread(_queries.create_query, target | options | thresholds | text_options | grouping | regions)
+        if objects:
+            query.objects.CopyFrom(object_query_to_proto(objects))
         request_options = _queries.hit_include_options(attributes, thumbnail) | self._consistency_options()
         request = pb.SearchRequest(
             collection=self.name, query=query, allow_partial=allow_partial, page_token=after, **request_options

@@ -1,8 +1,10 @@
 //! Handlers for cluster administration: status, nodes, models, and the progress of rebalancing and resharding.
 
+mod health;
 pub(super) mod models;
 mod moves;
 pub(super) mod nodes;
+pub(super) mod recovery;
 pub(super) mod status;
 
 use omma_common::error::ApiError;
@@ -27,5 +29,6 @@ pub(crate) async fn cluster_status(
         version: env!("CARGO_PKG_VERSION").to_owned(),
         moves_paused: map.moves_paused,
         target_group_count: map.target_groups,
+        health: Some(health::assess(&map, &responses)),
     })
 }

@@ -1,27 +1,23 @@
-//! Handlers that create, get, list, update and delete collections. Changes are proposed to the metadata group, and a
-//! deletion is also sent to every shard group.
+//! Handlers that create, get, list and update collections. Changes are proposed to the metadata group.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use futures::future::try_join_all;
-use omma_common::error::{ApiError, Reason};
-use omma_common::ids::GroupId;
+use omma_common::error::ApiError;
 use omma_common::limits::MAX_PAGE_BYTES;
+use omma_proto::internal::v1 as node;
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
 
 use super::{define, expiry};
-use crate::api::cluster::{models, status};
-use crate::api::rpc::propose::{AppliedCommand, change_collection, propose, refresh_cluster_map};
-use crate::api::rpc::rejections::{collection_error, creation_error};
+use crate::api::cluster::status;
+use crate::api::rpc::propose::{change_collection, propose, refresh_cluster_map};
+use crate::api::rpc::rejections::creation_error;
 use crate::api::rpc::request_id::build_idempotency_key;
+use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;
-use crate::cluster_map::{Collection, send_to_leader};
 use crate::context::Context;
-use crate::reads::pages;
+use crate::reads::{count, pages};
 use crate::validate;
 
 pub(crate) async fn create(
@@ -108,6 +104,13 @@ pub(crate) async fn get(
         .caller
         .authorize_collection(&collection.entry.name, &request.collection)?;
 
+    // The nodes' statistics and digests cover all namespaces.
+    if context.caller.namespace.is_some() {
+        return Ok(pb::GetCollectionResponse {
+            collection: Some(Box::pin(count::describe_with_counts(&context, collection)).await?),
+        });
+    }
+
     let nodes = status::fetch_node_statuses(context.cluster(), &map, Some(collection.entry.uid)).await;
     let cached_leader = |group| context.cluster().leaders.borrow().get(group).node_id;
     let collection = status::with_statistics(collection.entry.clone(), &map, &nodes, cached_leader)?;
@@ -126,9 +129,7 @@ pub(crate) async fn list(
     let map = context.cluster().fresh_map(context.deadline).await?;
 
     let is_listed = |collection: &&Arc<Collection>| {
-        !collection.is_deleting
-            && collection.entry.name.as_bytes() > &after_name[..]
-            && context.caller.can_access(&collection.entry.name)
+        collection.entry.name.as_bytes() > &after_name[..] && context.caller.can_access(&collection.entry.name)
     };
     let mut entries = map
         .collections
@@ -208,129 +209,4 @@ fn to_update_command(mut request: pb::UpdateCollectionRequest) -> Result<node::U
             values: request.attribute_types,
         }),
     })
-}
-
-/// Deletes a collection in three steps: marks it as being deleted in the metadata, drops its images in every shard
-/// group, and removes it from the metadata.
-pub(crate) async fn delete(
-    context: Context,
-    request: pb::DeleteCollectionRequest,
-) -> Result<pb::DeleteCollectionResponse, ApiError> {
-    let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
-    let name = request.collection;
-    validate::resource_name("collection", &name)?;
-
-    let cluster_id = context.cluster().map().await?.cluster_id.clone();
-    let mark_command = Command::MarkCollectionDeleting(node::MarkCollectionDeleting {
-        name: name.clone(),
-        time: Some(SystemTime::now().into()),
-    });
-    let collection = match propose(&context, Some(&idempotency_key), mark_command).await? {
-        // On a retry, this is the collection that the first attempt marked.
-        Ok(AppliedCommand { collection: entry, .. }) => Collection {
-            entry,
-            is_deleting: true,
-            cluster_id,
-            ..Collection::default()
-        },
-        // An earlier request started the deletion, but did not finish it.
-        Err(MetadataRejection::CollectionDeleting) => {
-            let map = context.cluster().fresh_map(context.deadline).await?;
-            let marked_collection = map.collections.get(&name).filter(|collection| collection.is_deleting);
-            Collection::clone(marked_collection.ok_or_else(|| unknown_collection(&name))?)
-        }
-        Err(MetadataRejection::HasAlias) => return Err(has_alias_error(&context, &name).await),
-        Err(rejection) => return Err(collection_error(rejection, &name)),
-    };
-
-    drop_in_all_groups(&context, &collection).await?;
-    // Remove the collection from the cached cluster map, but do not wait long. If the refresh times out, the periodic
-    // poll updates the cache. Until then, the shard groups reject requests for the collection.
-    refresh_cluster_map(&context.with_deadline(context.deadline.capped_at(Duration::from_secs(1)))).await;
-    Ok(pb::DeleteCollectionResponse {})
-}
-
-/// Returns the error for a collection that cannot be deleted because it has an alias.
-async fn has_alias_error(context: &Context, name: &str) -> ApiError {
-    // The map is only needed to name the alias in the message.
-    refresh_cluster_map(context).await;
-    let map = context.cluster().cached_map();
-    let alias = map.and_then(|map| {
-        let (alias, _) = map.aliases.iter().find(|(_, collection)| *collection == name)?;
-        Some(alias.clone())
-    });
-    let alias = alias.unwrap_or_default();
-
-    let message = format!(
-        "collection {name:?} has the alias {alias:?}: switch the alias to another collection, or delete it first"
-    );
-    ApiError::new(Reason::CollectionInUse, message)
-        .with_metadata("collection", name)
-        .with_metadata("alias", alias)
-}
-
-/// Drops the collection in all shard groups, and then removes it from the metadata. The collection is also dropped in
-/// groups that are added in the meantime, because resharding may have moved some of its images to them.
-async fn drop_in_all_groups(context: &Context, collection: &Collection) -> Result<(), ApiError> {
-    let cluster = context.cluster();
-    let deadline = context.deadline;
-    let mut finished_groups = BTreeSet::new();
-    loop {
-        let map = cluster.fresh_map(deadline).await?;
-        let new_groups: Vec<GroupId> = map
-            .groups
-            .keys()
-            .copied()
-            .filter(|group| !finished_groups.contains(group))
-            .collect();
-        try_join_all(new_groups.iter().map(|&group| async move {
-            let request = node::DropCollectionRequest {
-                header: Some(collection.request_header(group)),
-            };
-            match send_to_leader(cluster, group, deadline, request).await {
-                // An earlier attempt has already dropped it.
-                Err(error) if error.reason == Reason::CollectionNotFound => Ok(()),
-                response => response.map(drop),
-            }
-        }))
-        .await?;
-        finished_groups.extend(new_groups);
-
-        let collection_uid = collection.entry.uid;
-        let last_group_id = finished_groups.last().copied().unwrap_or_default();
-        let remove = Command::RemoveCollection(node::RemoveCollection {
-            collection_uid,
-            last_group_id,
-        });
-        match propose(context, None, remove).await? {
-            Ok(removal) => {
-                models::delete_unused(context, &removal.collection.fields).await;
-                return Ok(());
-            }
-            Err(MetadataRejection::CollectionNotFound) => return Ok(()),
-            // A group with an ID above `last_group_id` has been added. Repeat, to drop the collection there too. The
-            // request's deadline bounds the loop.
-            Err(MetadataRejection::StaleEpoch) => {}
-            Err(rejection) => return Err(collection_error(rejection, &collection.entry.name)),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn metadata_rejections_map_to_api_error_reasons() {
-        for (rejection, reason) in [
-            (MetadataRejection::CollectionExists, Reason::CollectionExists),
-            (MetadataRejection::CollectionNotFound, Reason::CollectionNotFound),
-            (MetadataRejection::CollectionDeleting, Reason::CollectionDeleting),
-            (MetadataRejection::TooManyProjections, Reason::QuotaExceeded),
-            (MetadataRejection::NoCluster, Reason::ClusterForming),
-            (MetadataRejection::Unspecified, Reason::Internal),
-        ] {
-            assert_eq!(collection_error(rejection, "c").reason, reason);
-        }
-    }
 }

@@ -17,6 +17,7 @@ use crate::access::may_have_taken_effect;
 use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
+use crate::error::PARTIALLY_APPLIED_KEY;
 use crate::router::moves::{ANY_EPOCH, Round, follow_moves, partition_by_group};
 use crate::router::{is_slots_moved_error, to_outcome_unknown};
 use crate::validate;
@@ -93,6 +94,8 @@ pub(crate) async fn delete_images(
                 }
                 Err(error) if should_retry && is_slots_moved_error(&error) => pending_ids.extend(ids),
                 Err(error) if may_have_deleted && !is_outcome_unknown(&error) => {
+                    // A permanent error keeps its reason, so the audit log depends on this key.
+                    let error = error.with_metadata(PARTIALLY_APPLIED_KEY, true);
                     return Break(Err(to_outcome_unknown(error)));
                 }
                 Err(error) => return Break(Err(error)),

@@ -11,7 +11,7 @@ mod order;
 pub(crate) mod registration;
 mod write;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::future::ready;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -34,12 +34,10 @@ use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument;
 
 use self::destination::Destination;
-use self::message::{
-    check_image_count, detach_content, image_bytes, memory_bytes, missing_collection_error, unknown_outcome_reason,
-};
+use self::message::{check_image_count, detach_content, image_bytes, memory_bytes, missing_collection_error};
 use self::order::WriteOrder;
 use self::write::{WriteOutput, write_message};
-use crate::access::{AuditEvent, CANCELLED, RejectionCost, RequestTimeout, Role};
+use crate::access::{AuditEvent, RejectionCost, RequestTimeout, Role};
 use crate::api::Api;
 use crate::api::rpc::RpcResult;
 use crate::context::Context;
@@ -70,12 +68,7 @@ struct IngestState {
     /// The current collection; empty before the first message.
     destination: Arc<Destination>,
     /// The name of the current collection in the audit log.
-    collection_name: Arc<str>,
-    /// The collections for which the audit log already has a successful write from this stream. A write can only
-    /// succeed in an existing collection, so a client cannot grow this set without bound.
-    audited_collections: BTreeSet<Arc<str>>,
-    /// The collections that had a write with an unknown outcome, and the reason, for the audit log.
-    unknown_outcomes: BTreeMap<Arc<str>, &'static str>,
+    collection_name: String,
     timeout: RequestTimeout,
     connection: Option<ConnectInfo>,
     writes: JoinSet<Result<WriteOutput, ApiError>>,
@@ -103,7 +96,7 @@ struct IngestState {
 struct PendingMessage {
     /// The client's sequence number, which the response repeats.
     sequence: u64,
-    collection: Arc<str>,
+    audit_event: AuditEvent,
     ids: Vec<String>,
     /// The size of each image in memory.
     image_sizes: Vec<usize>,
@@ -126,9 +119,7 @@ pub(crate) fn open(api: &Api, request: Request<Streaming<pb::IngestImagesRequest
         inbound: request.into_inner(),
         end_result: None,
         destination: Arc::default(),
-        collection_name: "".into(),
-        audited_collections: BTreeSet::new(),
-        unknown_outcomes: BTreeMap::new(),
+        collection_name: String::new(),
         writes: JoinSet::new(),
         pending: HashMap::new(),
         order: WriteOrder::default(),
@@ -270,20 +261,23 @@ impl IngestState {
         }
         if let Some(destination) = self.destination.new_if_changed(&message) {
             // Set these before the checks, so that the audit log names the collection that was denied.
-            self.collection_name = self.context.collection_name_for_audit(destination.scope()).into();
+            self.collection_name = self.context.collection_name_for_audit(destination.scope());
             self.destination = Arc::new(destination);
             self.context.authorize(&self.destination.scope())?;
             validate::resource_name("collection", &self.destination.name)?;
         }
 
         check_image_count(&message)?;
+        self.context.caller.authorize_write(&message)?;
         detach_content(&mut message);
 
         let context = self.context.with_deadline(self.timeout.message_deadline());
         let bytes = memory_bytes(&message);
+        let mut audit_event = self.audit_event();
+        audit_event.record_write(&message);
         let pending = PendingMessage {
             sequence: message.sequence,
-            collection: self.collection_name.clone(),
+            audit_event,
             ids: message.images.iter().map(|image| image.id.clone()).collect(),
             image_sizes: message.images.iter().map(image_bytes).collect(),
             bytes,
@@ -307,26 +301,13 @@ impl IngestState {
         Ok(())
     }
 
-    /// Returns whether the collection exists. Unknown outcomes are only logged for existing collections, so that
-    /// clients cannot flood the audit log with arbitrary names.
-    fn collection_exists(&self, collection: &str) -> bool {
-        self.context
-            .cluster()
-            .cached_map()
-            .is_some_and(|map| map.collection(collection).is_some())
-    }
-
-    fn audit(&self, collection: &str, outcome: &str) {
-        let address = self.connection.as_ref().map(|info| info.address);
-        // Dropping the event writes it to the audit log.
-        drop(AuditEvent {
-            caller_name: self.context.caller.name.as_deref(),
-            address,
-            rpc: "IngestImages",
-            is_read: false,
-            collection,
-            outcome,
-        });
+    fn audit_event(&self) -> AuditEvent {
+        AuditEvent::new(
+            &self.context.caller,
+            self.context.address,
+            "IngestImages",
+            &self.collection_name,
+        )
     }
 
     /// Periodically authenticates the caller again, because a stream can outlive its credentials.
@@ -365,9 +346,11 @@ impl IngestState {
 
         let output = write_result.unwrap_or_else(|error| WriteOutput::from_error(&error, pending.ids.len()));
         let response = output.into_response(pending.sequence, pending.ids, self.timeout);
+        pending.audit_event.finish(Ok(&response));
+
         let mut rejected_bytes = pending.bytes;
         for (result, size) in response.results.iter().zip(pending.image_sizes) {
-            self.record_result(&pending.collection, result);
+            self.end_if_collection_is_missing(result);
             if result.error.is_none() {
                 rejected_bytes -= size;
             }
@@ -381,19 +364,8 @@ impl IngestState {
         response
     }
 
-    /// Updates the audit log with the result of one image, and ends the stream if its collection no longer exists.
-    fn record_result(&mut self, collection: &Arc<str>, result: &pb::WriteResult) {
+    fn end_if_collection_is_missing(&mut self, result: &pb::WriteResult) {
         let error = result.error.as_ref();
-        // Write one audit entry for each collection, when the first image has been stored in it.
-        if error.is_none() && self.audited_collections.insert(collection.clone()) {
-            self.audit(collection, "OK");
-        }
-        if let Some(reason) = error.and_then(unknown_outcome_reason)
-            && self.collection_exists(collection)
-        {
-            self.unknown_outcomes.insert(collection.clone(), reason.name());
-        }
-        // The stream cannot continue without its collection.
         if let Some(error) = error.and_then(|error| missing_collection_error(error, &self.destination.name))
             && self.end_result.as_ref().is_none_or(|end| end.is_ok())
         {
@@ -413,28 +385,10 @@ impl Drop for IngestState {
                 .in_scope(|| tracing::info!(millis, completed_count, pending_count, skipped, "ingest stream ended"));
         }
 
-        // Writes that are still running may take effect even though the client has disconnected.
-        let mut unknown_outcomes = std::mem::take(&mut self.unknown_outcomes);
-        for PendingMessage { collection, .. } in self.pending.values() {
-            if self.collection_exists(collection) {
-                unknown_outcomes.insert(collection.clone(), CANCELLED);
-            }
-        }
-        // Skip the collections for which the audit log already shows that this stream wrote to them.
-        unknown_outcomes.retain(|name, _| !self.audited_collections.contains(name));
-        for (collection, outcome) in &unknown_outcomes {
-            self.audit(collection, outcome);
-        }
-
-        // Log the error that ended the stream, even if the client disconnected before receiving it.
-        let outcome = match &self.end_result {
-            Some(Err(error)) => error.reason.name(),
-            _ => "OK",
-        };
-        let is_logged = self.audited_collections.contains(&self.collection_name)
-            || unknown_outcomes.contains_key(&self.collection_name);
-        if outcome != "OK" || !is_logged {
-            self.audit(&self.collection_name, outcome);
+        // Log the error that ended the stream, even if the client disconnected before receiving it. The messages that
+        // are still pending log themselves as cancelled.
+        if let Some(Err(error)) = &self.end_result {
+            self.audit_event().finish(Err(error));
         }
     }
 }

@@ -1,22 +1,24 @@
 //! The steps that surround the handler of every unary RPC: authorization, the deadline, resolving the collection, and
 //! logging.
 
+use std::any::Any;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::log_limit::{LogLimit, LogPermit};
-use omma_common::serve::ConnectInfo;
 use omma_common::{rpc_span, telemetry};
 use prost::Message;
 use tonic::{Request, Response};
 
+use super::slow_query::QueryTimer;
 use super::{Api, RpcResult};
-use crate::access::{AuditEvent, CANCELLED, RejectionCost, RequestMemory, RequestTimeout, Scope, WorkKind};
+use crate::access::{AuditEvent, RejectionCost, RequestMemory, RequestTimeout, Scope, WorkKind};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::metrics::count_request;
+use crate::node_latency::NODE_LATENCY;
 use crate::validate;
 
 /// Extracts the scope from a request message: the collection, or other resource, that the request accesses.
@@ -31,7 +33,7 @@ pub(crate) struct RpcInfo {
 
 /// Serves one request: checks the caller's access to its scope, runs `handler` within the deadline, and logs the
 /// outcome.
-pub(crate) async fn serve<Req: Message, Res: Message, Fut>(
+pub(crate) async fn serve<Req: Message + 'static, Res: Message + 'static, Fut>(
     api: Api,
     RpcInfo { name: rpc, is_read }: RpcInfo,
     request: Request<Req>,
@@ -42,8 +44,6 @@ where
     Fut: Future<Output = Result<Res, ApiError>>,
 {
     let context = Context::new(&api.0, &request)?;
-    let started_at = Instant::now();
-    let address = request.extensions().get::<ConnectInfo>().map(|info| info.address);
     let timeout = RequestTimeout::from_request(&request);
     let message = request.into_inner();
     let scope = scope(&message);
@@ -51,18 +51,18 @@ where
 
     let collection = context.collection_name_for_audit(scope);
     rpc_span::record_collection_name(&collection);
-    // The event is written to the audit log when it is dropped. If the client cancels the request, this future is
-    // dropped before the real outcome is set, so the initial outcome is logged.
-    let mut audit_event = AuditEvent {
-        caller_name: context.caller.name.as_deref(),
-        address,
-        rpc,
-        is_read,
-        collection: &collection,
-        outcome: CANCELLED,
-    };
+    let mut audit_event = AuditEvent::new(&context.caller, context.address, rpc, &collection);
+    if is_read {
+        audit_event.record_read();
+    } else {
+        audit_event.record_write(&message);
+    }
 
-    let response = match context.authorize(&scope) {
+    let authorization = match context.authorize(&scope) {
+        Ok(()) if !is_read => context.caller.authorize_write(&message),
+        result => result,
+    };
+    let response = match authorization {
         Ok(()) => {
             let work_kind = if is_read { WorkKind::Read } else { WorkKind::Write };
             let scheduler = &api.0.limiters.scheduler;
@@ -77,21 +77,23 @@ where
         .and_then(|response| check_size(response, is_read.then_some(&context.memory)))
         .map_err(|error| timeout.add_limit_to_error(error));
 
-    log_outcome(rpc, started_at.elapsed(), response.as_ref().err());
-    audit_event.outcome = response.as_ref().err().map_or("OK", |error| error.reason.name());
-    count_request(context.caller.tenant.as_deref(), audit_event.outcome);
-    drop(audit_event);
+    log_outcome(rpc, context.started_at.elapsed(), response.as_ref().err());
+    let outcome = response.as_ref().err().map_or("OK", |error| error.reason.name());
+    count_request(context.caller.tenant.as_deref(), outcome);
+    audit_event.finish(response.as_ref().map(|response| response as &dyn Any));
 
     // Delay the error response to throttle clients that retry too early or send large invalid requests.
     if let Err(error) = &response {
         context.delay_rejection(RejectionCost::from_error(error, bytes)).await;
     }
-    Ok(Response::new(response?))
+    let mut response = response?;
+    context.caller.redact_response(&mut response);
+    Ok(Response::new(response))
 }
 
 /// Resolves the request's collection, and runs `handler` with it. Runs the handler again if it failed because the
-/// cached collection was stale.
-pub(crate) async fn in_collection<Req: 'static, Res, Fut>(
+/// cached collection was stale. Logs the request if it is a slow query.
+pub(crate) async fn in_collection<Req: Sync + 'static, Res: 'static, Fut>(
     context: Context,
     message: Req,
     scope: ScopeFn<Req>,
@@ -105,14 +107,20 @@ where
     validate::resource_name("collection", scope.collection_name())?;
     validate::batch_size(&*message, &context.coordinator.limits)?;
 
-    let mut collection = context.collection(scope).await?;
-    loop {
-        match handler(context.clone(), Arc::clone(&collection), Arc::clone(&message)).await {
-            // If the collection was not stale, `reload_collection` fails with `error`, which ends the loop.
-            Err(error) => collection = context.reload_collection(scope, &collection, error).await?,
-            response => return response,
+    let mut timer = Box::new(QueryTimer::new(&context, scope.collection_name(), &*message));
+    let attempts = async {
+        let mut collection = context.collection(scope).await?;
+        loop {
+            match handler(context.clone(), Arc::clone(&collection), Arc::clone(&message)).await {
+                // If the collection was not stale, `reload_collection` fails with `error`, which ends the loop.
+                Err(error) => collection = context.reload_collection(scope, &collection, error).await?,
+                response => return response,
+            }
         }
-    }
+    };
+    let response = NODE_LATENCY.scope(Arc::clone(&timer.node_latency), attempts).await;
+    timer.record_response(response.as_ref().map(|response| response as &dyn Any));
+    response
 }
 
 /// Rejects a response that exceeds the gRPC message limit, and charges its size to `memory`, if given.

@@ -42,6 +42,24 @@ impl Caller<'_> {
                 })
                 .await
                 .map(drop),
+            "ListDeletedCollections" => collections
+                .list_deleted_collections(pb::ListDeletedCollectionsRequest {})
+                .await
+                .map(drop),
+            "UndeleteCollection" => {
+                let request = pb::UndeleteCollectionRequest {
+                    collection: name(),
+                    ..Default::default()
+                };
+                collections.undelete_collection(request).await.map(drop)
+            }
+            "PurgeCollection" => {
+                let request = pb::PurgeCollectionRequest {
+                    collection: name(),
+                    ..Default::default()
+                };
+                collections.purge_collection(request).await.map(drop)
+            }
             "UpdateCollection" => {
                 let request = pb::UpdateCollectionRequest {
                     collection: name(),
@@ -204,6 +222,10 @@ impl Caller<'_> {
             }
             "PauseMoves" => cluster.pause_moves(pb::PauseMovesRequest::default()).await.map(drop),
             "ResumeMoves" => cluster.resume_moves(pb::ResumeMovesRequest::default()).await.map(drop),
+            "RecoverCluster" => cluster
+                .recover_cluster(pb::RecoverClusterRequest::default())
+                .await
+                .map(drop),
             "ListMoves" => cluster.list_moves(pb::ListMovesRequest::default()).await.map(drop),
             // A group count of zero is invalid, so an authorized request has no effect.
             "SetGroupCount" => cluster

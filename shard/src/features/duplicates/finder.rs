@@ -16,7 +16,7 @@ use omma_common::duplicates::relation::{can_share_group, identical, is_copy};
 use omma_common::duplicates::state::HAS_MATCHES_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::filter::{exists, not};
-use omma_common::ids::FieldId;
+use omma_common::ids::{FieldId, are_frames_of_one_video, video_of};
 use omma_common::limits::MAX_DUPLICATES_PER_IMAGE;
 use omma_common::schema::built_in::{DUPLICATE_MATCHES, FILE_ATTRIBUTES, THUMBNAIL};
 use omma_common::schema::{FieldView, Schema};
@@ -28,6 +28,7 @@ use omma_proto::v1::{Duplicate, DuplicatesOfImage, SkipReason};
 use super::dedup_image::{ContentHash, DedupImage, directed_relation};
 use crate::cluster::remote_collection::{RemoteCollection, Requester};
 use crate::group::state_machine::StateError;
+use crate::inference::decode_embeddings;
 use crate::node::Node;
 use crate::runtime::core_count;
 
@@ -213,7 +214,14 @@ impl<'a> DuplicateFinder<'a> {
         let mut distinct_queries = Vec::new();
         let mut query_positions = Vec::new();
         for query in queries {
-            let key = (query.content_hash, query.embedding.is_empty(), query.thumbnail.clone());
+            // The matches of a frame also depend on its video.
+            let video = video_of(&query.id).map(str::to_owned);
+            let key = (
+                query.content_hash,
+                query.embedding.is_empty(),
+                query.thumbnail.clone(),
+                video,
+            );
             let position = *position_by_content.entry(key).or_insert(distinct_queries.len());
             if position == distinct_queries.len() {
                 distinct_queries.push(query);
@@ -322,6 +330,7 @@ impl<'a> DuplicateFinder<'a> {
             .inference
             .encode_anywhere(request, self.collection.deadline)
             .await
+            .and_then(decode_embeddings)
         {
             Err(error) if error.reason.code() == tonic::Code::InvalidArgument => Ok(Bytes::new()),
             result => Ok(to_bytes(&result?.whole_image)),
@@ -375,6 +384,8 @@ impl<'a> DuplicateFinder<'a> {
         let may_be_identical = |hit: &GroupHit| hit.score >= IDENTICAL_SCORE;
         // If the query image has no thumbnail to compare, only its exact copies can be recognized.
         hits.retain(|hit| hit.id != query.id && (!query.thumbnail.is_empty() || may_be_identical(hit)));
+        // The frames of one video show different moments, however similar they look.
+        hits.retain(|hit| !are_frames_of_one_video(&hit.id, &query.id));
 
         let round_size = if self.collection.requester == Requester::Job {
             JOB_ROUND_SIZE

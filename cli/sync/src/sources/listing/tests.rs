@@ -16,6 +16,17 @@ fn ids(listing: &Listing) -> Vec<&str> {
 }
 
 #[test]
+fn subtitles_belong_to_the_video_with_the_longest_matching_name() {
+    let folder = tempfile::tempdir().unwrap();
+    for name in ["a.mp4", "a.en.srt", "a.trailer.mp4", "a.trailer.srt"] {
+        write(folder.path(), name, b"content");
+    }
+    let videos = list(folder.path()).containers;
+    let sidecar_counts: Vec<_> = videos.iter().map(|video| video.sidecars.len()).collect();
+    assert_eq!(sidecar_counts, [1, 1]);
+}
+
+#[test]
 fn images_are_found_by_name_or_content() {
     let folder = tempfile::tempdir().unwrap();
     let write = |name, bytes| write(folder.path(), name, bytes);
