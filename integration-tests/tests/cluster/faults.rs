@@ -11,6 +11,7 @@ use omma_integration_tests::client::{Client, by_vector, ids, request_id, retryin
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::convergence::image_count;
 use omma_integration_tests::ingest::{AcknowledgedWrite, Ingest, IngestOptions, longest_gap};
+use omma_integration_tests::network::{Link, Party};
 use omma_integration_tests::note;
 use omma_integration_tests::placement::group_of;
 use omma_integration_tests::replicas::{find_missing, node_metadata};
@@ -97,7 +98,8 @@ async fn time_to_first_write(client: &Client, metadata: &Metadata, group_id: u32
 
     loop {
         let mut request = Request::new(message.clone());
-        request.set_timeout(Duration::from_millis(500));
+        // The timeout grows, because every write may be slow on a busy machine.
+        request.set_timeout(Duration::from_millis(500).max(started_at.elapsed() / 4));
         let outcome = client.images().upsert_images(request).await;
         if outcome.is_ok_and(|response| {
             response
@@ -226,6 +228,35 @@ async fn a_paused_leader_is_replaced_and_serves_nothing_stale() -> Result<()> {
     let mut acknowledged = ingest.finish().await?;
     acknowledged.extend(fresh_writes);
     check_no_data_loss(&cluster, &acknowledged).await
+}
+
+/// Followers that receive heartbeats start no election, so their slow responses must renew the leader's lease.
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_continue_when_a_round_trip_exceeds_the_heartbeat_interval() -> Result<()> {
+    const ONE_WAY_DELAY: Duration = Duration::from_millis(60);
+    const LONGER_THAN_LEASE: Duration = Duration::from_secs(1);
+
+    let cluster = Cluster::start(ClusterOptions {
+        groups: 1,
+        proxied: true,
+        ..ClusterOptions::named("slow_heartbeats")
+    })
+    .await?;
+    let client = cluster.client()?;
+    client.create(COLLECTION, Some(2)).await?;
+
+    let network = cluster.network()?;
+    for from in 0..cluster.nodes() {
+        for to in 0..cluster.nodes() {
+            network.set(Party::Shard(from), Party::Shard(to), Link::Slow(ONE_WAY_DELAY));
+        }
+    }
+    // While the group is idle, only heartbeats can renew the lease.
+    tokio::time::sleep(LONGER_THAN_LEASE).await;
+
+    let image = vector_image("a", vec![1.0, 0.0]);
+    client.store(COLLECTION, vec![image], RESUME_TIMEOUT).await?;
+    Ok(())
 }
 
 /// Any replica can serve a search at level `ANY`, so none may fail. A linearizable search needs the new leader, and may

@@ -134,6 +134,7 @@ impl RaftHost {
             peers: self.peers.clone(),
             snapshot_transfers: snapshot_transfers.clone(),
             lease: lease.clone(),
+            heartbeat_timeout: self.timings.election_max,
         };
         let config = openraft::Config {
             // A restarted replica must not vote or campaign until any leader lease that it granted has expired.

@@ -56,6 +56,9 @@ pub(super) struct Network {
     pub(super) peers: Arc<Peers>,
     pub(super) snapshot_transfers: SnapshotTransfers,
     pub(super) lease: Arc<Lease>,
+    /// How long to wait for the response to a heartbeat. It must cover the lease: followers that receive heartbeats
+    /// elect no other leader, so a leader that discarded their slow responses would block its group indefinitely.
+    pub(super) heartbeat_timeout: Duration,
 }
 
 /// Sends RPCs to one other member of the group.
@@ -331,14 +334,16 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, RpcError> {
         let mut client = self.peer()?.control;
         let sent_request = SentRequest::new(&request);
         let request = wire::encode_append_request(self.network.group, self.target, &request);
 
+        // openraft suggests the heartbeat interval as the timeout, but also accepts later responses.
+        let rpc_timeout = self.network.heartbeat_timeout;
         let response = self
-            .await_response(RPCTypes::AppendEntries, option.hard_ttl(), client.append(request))
+            .await_response(RPCTypes::AppendEntries, rpc_timeout, client.append(request))
             .await?;
         let result = wire::decode_append_response(&response).map_err(malformed_response)?;
 

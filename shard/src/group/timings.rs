@@ -23,14 +23,14 @@ const MAX_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeouts and log retention for all groups of a node. All nodes of a cluster should use the same values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RaftTimings {
-    /// Interval between heartbeats to a follower that is not responding, and the timeout for each response. A
-    /// responsive follower gets heartbeats half as often.
+    /// Interval between heartbeats to a follower that is unreachable. A responsive follower gets heartbeats half as
+    /// often.
     pub heartbeat: Duration,
     /// Minimum election timeout, which is also the timeout for vote requests. Each replica draws a new random timeout
     /// before each election, so that split votes do not repeat.
     pub election_min: Duration,
     /// Maximum election timeout. It also bounds the leader lease: after hearing from the leader, a follower votes for
-    /// nobody else for this long.
+    /// nobody else for this long. The leader waits equally long for the response to a heartbeat.
     pub election_max: Duration,
     /// Number of applied entries after which a replica flushes its state machine, which allows it to purge its log.
     pub entries_per_flush: u64,
@@ -67,7 +67,7 @@ impl RaftTimings {
             cluster_name: format!("group {group}"),
             heartbeat_interval: millis(self.heartbeat),
             // Skip the heartbeat to a follower that has just responded. In an idle group, a responsive follower thus
-            // gets a heartbeat every two intervals, while an unanswered heartbeat is repeated after one interval.
+            // gets a heartbeat every two intervals, while a failed heartbeat is repeated after one interval.
             heartbeat_min_interval: Some(millis(self.heartbeat * 3 / 2)),
             election_timeout_min: millis(self.election_min),
             election_timeout_max: millis(self.election_max),
