@@ -78,7 +78,12 @@ impl Cluster {
         let target = target_folder()?;
         let logs = target.join("cluster-logs").join(&options.name);
         if logs.exists() {
-            std::fs::remove_dir_all(&logs)?;
+            // Rerunning a failed test must not destroy the logs of its failure.
+            let previous_logs = logs.with_file_name(format!("{}.previous", options.name));
+            if previous_logs.exists() {
+                std::fs::remove_dir_all(&previous_logs)?;
+            }
+            std::fs::rename(&logs, previous_logs)?;
         }
         std::fs::create_dir_all(&logs)?;
         let run = target
