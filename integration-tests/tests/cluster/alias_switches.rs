@@ -147,7 +147,9 @@ async fn later_requests_of_a_deletion_keep_its_collection() -> Result<()> {
         filter,
         ..Default::default()
     };
-    client.delete_matching_images(by_filter.clone()).await?;
+    let response = client.delete_matching_images(by_filter.clone()).await?;
+    let job = response.into_inner().job.context("no job")?;
+    tokio::time::timeout(crate::home::TIMEOUT, omma.wait_for_job(job.job_id, |_| {})).await??;
     ensure!([ids(&omma, &first).await?, ids(&omma, &second).await?] == ["", "ab"]);
 
     omma.delete_collection(&first.name).await?;

@@ -7,9 +7,12 @@ use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Evaluates to the sum of the values of all progress bars.
+const TOTAL_PROGRESS: &str = "[...document.querySelectorAll('progress')].reduce((sum, bar) => sum + bar.value, 0)";
 
 /// Starts Chromium, which reads from file descriptor 3 and writes to 4. The sandbox is disabled because it does not
 /// work as root or in most containers.
@@ -151,30 +154,37 @@ impl Browser {
         Ok(response["result"]["value"].take())
     }
 
-    /// Waits until an expression is truthy, and returns its value.
+    /// Waits until an expression is truthy, and returns its value. Fails after [`TIMEOUT`], which restarts whenever a
+    /// progress bar advances, because the duration of a job depends on the load of the machine.
     pub(crate) async fn wait(&mut self, expression: &str) -> Result<Value> {
         let guarded_expression = format!("(() => {{ try {{ return {expression}; }} catch {{ return null; }} }})()");
-        let poll = async {
-            loop {
-                // The evaluation fails while the page is loading.
-                let value = self.evaluate(&guarded_expression).await.unwrap_or_default();
-                if !matches!(value, Value::Null | Value::Bool(false)) && value != 0 && value != "" {
-                    return value;
-                }
-                tokio::time::sleep(Duration::from_millis(20)).await;
+        let mut max_progress = 0.0;
+        let mut deadline = Instant::now() + TIMEOUT;
+        while Instant::now() < deadline {
+            // Evaluations fail while the page is loading.
+            let evaluation = timeout(TIMEOUT, self.evaluate(&guarded_expression)).await;
+            let value = evaluation
+                .with_context(|| format!("{expression} hung"))?
+                .unwrap_or_default();
+            if !matches!(value, Value::Null | Value::Bool(false)) && value != 0 && value != "" {
+                return Ok(value);
             }
-        };
 
-        match timeout(TIMEOUT, poll).await {
-            Ok(value) => Ok(value),
-            Err(_) => {
-                let text = self.evaluate("document.body.innerText").await?;
-                bail!(
-                    "{expression} never became true; problems: {:?}; page text: {text}",
-                    self.problems
-                )
+            let progress = self.evaluate(TOTAL_PROGRESS).await.unwrap_or_default();
+            if let Some(progress) = progress.as_f64()
+                && progress > max_progress
+            {
+                max_progress = progress;
+                deadline = Instant::now() + TIMEOUT;
             }
+            tokio::time::sleep(Duration::from_millis(20)).await;
         }
+
+        let text = self.evaluate("document.body.innerText").await?;
+        bail!(
+            "{expression} never became true; problems: {:?}; page text: {text}",
+            self.problems
+        )
     }
 
     pub(crate) async fn press(&mut self, key: &str) -> Result<()> {

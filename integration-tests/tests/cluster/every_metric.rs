@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::damage;
 use crate::encoder_nodes::SIMULATED_GPU;
-use crate::waiting_readers::await_event;
+use crate::waiting_readers::{spawn_reader, subscribe};
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use futures::future::join_all;
@@ -156,7 +156,8 @@ async fn generate_events(client: &Client, watcher: &Watcher, rng: &mut StdRng) -
         })
         .await?;
 
-    let reader = await_event(client, "vectors", "s", vector.clone()).await?;
+    subscribe(client, "vectors", "s", vector.clone()).await?;
+    let reader = spawn_reader(client, "vectors", "s")?;
     watcher
         .until_seen("a reader of events", &["omma_subscription_readers"], async || Ok(()))
         .await?;

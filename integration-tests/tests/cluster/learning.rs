@@ -113,7 +113,9 @@ async fn learned_projection_improves_search_and_recommendations_interleave_inter
     );
 
     home.expect_success("recommend 1 gone", "Ignored 1 ID")?;
-    home.expect_success("recommend 1 --where knid=1", "No image has an attribute")?;
+    // A hint is left out if the machine is too busy.
+    let has_hint = async || home.expect_success("recommend 1 --where knid=1", "No image has an attribute");
+    crate::observability::until("a hint", has_hint).await?;
     home.expect_failure("recommend gone", "none of the likes")?;
     ensure!(search_classes("--id 3 -k 3 --diverse=1")?.matches('3').count() == 1);
 

@@ -64,12 +64,17 @@ async fn a_batch_keeps_the_time_origin_reports_misspellings_and_is_bounded() -> 
     };
     let options = SearchOptions::default();
 
-    let mut responses = omma.batch_search(COLLECTION, vec![query.clone()], &options).await?;
-    let first = responses.remove(0)?;
+    // A hint is left out if the machine is too busy.
+    let search_with_hints = async || {
+        let mut responses = omma.batch_search(COLLECTION, vec![query.clone()], &options).await?;
+        let response = responses.remove(0)?;
+        ensure!(response.unknown_attributes == ["brnd", "stok"], "{response:?}");
+        Ok(response)
+    };
+    let first = crate::observability::until("hints", search_with_hints).await?;
     let second = omma
         .search_page(COLLECTION, query.clone(), &options, &first.next_page_token)
         .await?;
-    assert_eq!(first.unknown_attributes, ["brnd", "stok"]);
     ensure!(first.hits[0].score > 1.001, "{first:?}");
     assert_eq!(first.hits[0].explanation, second.hits[0].explanation);
 

@@ -39,6 +39,28 @@ fn child<'s>(spans: &'s [Span], parent: &Span, service: &str, name: &str) -> Res
     within(only_child(spans, parent, name)?, parent, service)
 }
 
+/// Returns the value of a span's attribute, or an empty string if it is missing.
+fn attribute<'s>(span: &'s Span, key: &str) -> &'s str {
+    let entry = span.attributes.iter().find(|(name, _)| name == key);
+    entry.map_or("", |(_, value)| value)
+}
+
+/// Returns the shard nodes' spans for the successful calls of `method` under the coordinator's span `public`. Hedging
+/// and retries may add any number of canceled or failed calls, which are skipped.
+fn successful_rpcs<'s>(spans: &'s [Span], public: &Span, method: &str) -> Result<Vec<&'s Span>> {
+    children(spans, public, method)
+        .into_iter()
+        .filter(|call| attribute(call, "rpc.response.status_code") == "OK")
+        .map(|call| child(spans, within(call, public, COORDINATOR)?, SHARD, method))
+        .collect()
+}
+
+fn only_successful_rpc<'s>(spans: &'s [Span], public: &Span, method: &str) -> Result<&'s Span> {
+    let rpcs = successful_rpcs(spans, public, method)?;
+    ensure!(rpcs.len() == 1, "{} successful calls of {method:?}", rpcs.len());
+    Ok(rpcs[0])
+}
+
 fn within<'s>(span: &'s Span, parent: &Span, service: &str) -> Result<&'s Span> {
     ensure!(
         span.service == service,
@@ -99,8 +121,7 @@ fn check_encoder_spans(spans: &[Span], rpc: &Span) -> Result<()> {
 fn check_write_trace(spans: &[Span]) -> Result<()> {
     let root = root(spans, UPSERT)?;
     let public = child(spans, root, COORDINATOR, UPSERT)?;
-    let call = child(spans, public, COORDINATOR, "omma.internal.v1.ShardService/UpsertImages")?;
-    let leader = child(spans, call, SHARD, "omma.internal.v1.ShardService/UpsertImages")?;
+    let leader = only_successful_rpc(spans, public, "omma.internal.v1.ShardService/UpsertImages")?;
     check_encoder_spans(spans, leader)?;
     let propose = child(spans, leader, SHARD, "propose")?;
     let append = child(spans, propose, SHARD, "raft append")?;
@@ -130,20 +151,20 @@ fn check_write_trace(spans: &[Span]) -> Result<()> {
 fn check_search_trace(spans: &[Span], groups: usize) -> Result<()> {
     let root = root(spans, SEARCH)?;
     let public = child(spans, root, COORDINATOR, SEARCH)?;
-    let call = child(spans, public, COORDINATOR, "omma.internal.v1.ShardService/EncodeImage")?;
-    check_encoder_spans(
-        spans,
-        child(spans, call, SHARD, "omma.internal.v1.ShardService/EncodeImage")?,
-    )?;
+    let encoder = only_successful_rpc(spans, public, "omma.internal.v1.ShardService/EncodeImage")?;
+    check_encoder_spans(spans, encoder)?;
+
     let mut steps = [0, 0];
     for method in [
         "omma.internal.v1.ShardService/SearchGroup",
         "omma.internal.v1.ShardService/SearchGroups",
     ] {
-        for call in children(spans, public, method) {
-            let leader = child(spans, within(call, public, COORDINATOR)?, SHARD, method)?;
+        for leader in successful_rpcs(spans, public, method)? {
             steps[0] += children(spans, leader, "read barrier").len();
-            steps[1] += children(spans, leader, "search").len();
+            for search in children(spans, leader, "search") {
+                check_search_attributes(search, child(spans, search, SHARD, "query")?)?;
+                steps[1] += 1;
+            }
         }
     }
     ensure!(
@@ -153,18 +174,28 @@ fn check_search_trace(spans: &[Span], groups: usize) -> Result<()> {
     Ok(())
 }
 
+fn check_search_attributes(search: &Span, query: &Span) -> Result<()> {
+    let get = |key: &str| {
+        let mut attributes = search.attributes.iter().chain(&query.attributes);
+        let value = attributes.find(|(name, _)| name == key).map(|(_, value)| value.clone());
+        value.with_context(|| format!("no attribute {key}"))
+    };
+    ensure!(get("node")?.contains(':'), "{search:?}");
+    ensure!(get("plan")? == "nearest" && get("filtered")? == "false", "{query:?}");
+    ensure!(get("k")?.parse::<u32>()? >= 3, "{query:?}");
+    for counter in ["candidates", "compared_vectors", "rescored_images"] {
+        get(counter)?.parse::<u64>()?;
+    }
+    Ok(())
+}
+
 /// Checks the OpenTelemetry attributes of RPC spans. `rejected_trace` is a search in a nonexistent collection.
 fn check_rpc_conventions(spans: &[Span], rejected_trace: &str) -> Result<()> {
     for span in spans
         .iter()
         .filter(|span| span.name.starts_with("omma.") && belongs_to_cluster(spans, span))
     {
-        let get = |key: &str| {
-            span.attributes
-                .iter()
-                .find(|(name, _)| name == key)
-                .map_or("", |(_, value)| value)
-        };
+        let get = |key: &str| attribute(span, key);
         let is_public = span.name.starts_with("omma.v1.");
         let is_client = span.service == if is_public { CLIENT } else { COORDINATOR };
         ensure!(

@@ -13,35 +13,47 @@ use tonic::{Code, Response, Status};
 use crate::observability::{all_samples, until};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// The longest wait that the server allows for one long poll.
+const MAX_WAIT: Duration = Duration::from_secs(20);
 const GROUPS: usize = 2;
 const IDLE_READERS: usize = 8;
 
 type Reader = JoinHandle<Result<Response<pb::ListEventsResponse>, Status>>;
 
-/// Subscribes to an embedding, and spawns a reader that waits up to 20 seconds for the first event.
-pub(crate) async fn await_event(client: &Client, collection: &str, name: &str, values: Vec<f32>) -> Result<Reader> {
-    let collection = collection.to_owned();
-    let subscription = name.to_owned();
-    let mut client = client.subscriptions();
-    let create = pb::CreateSubscriptionRequest {
-        collection: collection.clone(),
-        subscription: subscription.clone(),
+/// Creates a subscription that matches the embedding `values`.
+pub(crate) async fn subscribe(client: &Client, collection: &str, name: &str, values: Vec<f32>) -> Result<()> {
+    let request = pb::CreateSubscriptionRequest {
+        collection: collection.to_owned(),
+        subscription: name.to_owned(),
         embedding: Some(pb::Embedding { values }),
         min_score: Some(0.99),
         ..Default::default()
     };
-    client.create_subscription(create).await?;
-    let wait = Some(Duration::from_secs(20).try_into()?);
-    Ok(tokio::spawn(async move {
-        client
-            .list_events(pb::ListEventsRequest {
-                collection,
-                subscription,
-                wait,
-                ..Default::default()
-            })
-            .await
-    }))
+    client.subscriptions().create_subscription(request).await?;
+    Ok(())
+}
+
+/// Spawns a reader that waits up to [`MAX_WAIT`] for the first event of a subscription. It does not poll again, because
+/// a second poll would hide a missed notification.
+pub(crate) fn spawn_reader(client: &Client, collection: &str, name: &str) -> Result<Reader> {
+    let request = pb::ListEventsRequest {
+        collection: collection.to_owned(),
+        subscription: name.to_owned(),
+        wait: Some(MAX_WAIT.try_into()?),
+        ..Default::default()
+    };
+    let mut client = client.subscriptions();
+    Ok(tokio::spawn(async move { client.list_events(request).await }))
+}
+
+fn idle_subscriptions() -> impl Iterator<Item = String> {
+    (0..IDLE_READERS).map(|number| format!("idle-{number}"))
+}
+
+fn spawn_idle_readers(client: &Client) -> Result<Vec<Reader>> {
+    idle_subscriptions()
+        .map(|name| spawn_reader(client, "c", &name))
+        .collect()
 }
 
 async fn wait_for_metric(cluster: &Cluster, name: &str, expected: usize) -> Result<()> {
@@ -80,26 +92,14 @@ async fn only_the_reader_with_an_event_is_woken() -> Result<()> {
     })
     .await?;
     let client = cluster.client()?;
-    let mut idle = Vec::new();
     client.create("c", Some(2)).await?;
-    for number in 0..IDLE_READERS {
-        idle.push(await_event(&client, "c", &format!("idle-{number}"), vec![0.0, 1.0]).await?);
+    subscribe(&client, "c", "lucky", vec![1.0, 0.0]).await?;
+    for name in idle_subscriptions() {
+        subscribe(&client, "c", &name, vec![0.0, 1.0]).await?;
     }
 
-    let matching_reader = await_event(&client, "c", "lucky", vec![1.0, 0.0]).await?;
-    wait_for_metric(&cluster, "omma_subscription_readers", IDLE_READERS + 1).await?;
-    let before = reads_after_polls(&cluster).await?;
-    client
-        .store("c", vec![vector_image("a", vec![1.0, 0.0])], TIMEOUT)
-        .await?;
-    ensure!(
-        matching_reader.await??.get_ref().events.len() == 1,
-        "the reader was not woken"
-    );
-
-    let reads = reads_after_polls(&cluster).await? - before;
-    ensure!(reads < IDLE_READERS * GROUPS, "one event has caused {reads} reads");
-
+    // Long polls expire, so each check starts its own, after all of its setup.
+    check_event_wakes_one_reader(&cluster, &client).await?;
     wait_for_metric(&cluster, "omma_subscriptions", IDLE_READERS + 1).await?;
     for name in [
         "omma_collections",
@@ -108,6 +108,45 @@ async fn only_the_reader_with_an_event_is_woken() -> Result<()> {
     ] {
         wait_for_metric(&cluster, name, 1).await?;
     }
+    check_deletion_wakes_all_readers(&cluster, &client).await?;
+
+    let is_gone = async || {
+        let stale_sample = all_samples(&cluster)
+            .await?
+            .into_iter()
+            .find(|sample| sample.labels.contains_key("collection"));
+        ensure!(stale_sample.is_none(), "{stale_sample:?} is left");
+        Ok(())
+    };
+    until("gone from the metrics", is_gone).await
+}
+
+async fn check_event_wakes_one_reader(cluster: &Cluster, client: &Client) -> Result<()> {
+    let idle = spawn_idle_readers(client)?;
+    let matching_reader = spawn_reader(client, "c", "lucky")?;
+    wait_for_metric(cluster, "omma_subscription_readers", IDLE_READERS + 1).await?;
+    let before = reads_after_polls(cluster).await?;
+    client
+        .store("c", vec![vector_image("a", vec![1.0, 0.0])], TIMEOUT)
+        .await?;
+    ensure!(
+        matching_reader.await??.get_ref().events.len() == 1,
+        "the reader was not woken"
+    );
+
+    let reads = reads_after_polls(cluster).await? - before;
+    ensure!(reads < IDLE_READERS * GROUPS, "one event has caused {reads} reads");
+
+    for reader in idle {
+        reader.abort();
+    }
+    wait_for_metric(cluster, "omma_subscription_readers", 0).await
+}
+
+async fn check_deletion_wakes_all_readers(cluster: &Cluster, client: &Client) -> Result<()> {
+    let idle = spawn_idle_readers(client)?;
+    wait_for_metric(cluster, "omma_subscription_readers", IDLE_READERS).await?;
+
     client
         .collections()
         .delete_collection(pb::DeleteCollectionRequest {
@@ -121,14 +160,5 @@ async fn only_the_reader_with_an_event_is_woken() -> Result<()> {
             "a reader was not notified that its collection was deleted"
         );
     }
-
-    let is_gone = async || {
-        let stale_sample = all_samples(&cluster)
-            .await?
-            .into_iter()
-            .find(|sample| sample.labels.contains_key("collection"));
-        ensure!(stale_sample.is_none(), "{stale_sample:?} is left");
-        Ok(())
-    };
-    until("gone from the metrics", is_gone).await
+    Ok(())
 }

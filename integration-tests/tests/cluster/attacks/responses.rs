@@ -1,7 +1,5 @@
 //! Amplification attacks: small requests with large responses.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, bail, ensure};
 use omma_common::error::{Reason, reason_of};
 use omma_integration_tests::client::{Client, by_vector, vector_image};
@@ -29,7 +27,7 @@ pub(crate) async fn large_responses(client: &Client) -> Result<String> {
 
     for first in (0..1_000).step_by(100) {
         let images = (first..first + 100).map(|n| image(n, vec!["x".repeat(250); 256]));
-        client.store("lists", images.collect(), Duration::from_secs(10)).await?;
+        client.store("lists", images.collect(), crate::home::TIMEOUT).await?;
     }
     let query = Query {
         target: Some(by_vector(&[1.0, 0.5])),

@@ -89,8 +89,14 @@ pub(super) async fn check_text_search_and_filters(rest: &RestClient, collection:
             Value::Null,
         ),
     ] {
-        let response = rest.json(200, method, &format!("{collection}/{path}"), body).await?;
-        ensure!(response["unknown_attributes"] == json!(["colur"]), "{response}");
+        // A hint is left out if the machine is too busy.
+        let path = format!("{collection}/{path}");
+        let has_hint = async || {
+            let response = rest.json(200, method.clone(), &path, body.clone()).await?;
+            ensure!(response["unknown_attributes"] == json!(["colur"]), "{response}");
+            Ok(())
+        };
+        crate::observability::until("a hint", has_hint).await?;
     }
     Ok(())
 }

@@ -128,6 +128,8 @@ async fn an_exceeded_quota_on_one_replica_blocks_only_that_tenant() -> Result<()
     cluster
         .shard_process(follower)?
         .start_with(&["--max-tenant-disk-mib", "1"])?;
+    cluster.wait_converged(TIMEOUT).await?;
+
     let [one, two] = Tenant::two(&cluster).await?;
     for tenant in [&one, &two] {
         tenant.client(0).create(&tenant.collection(0), None).await?;

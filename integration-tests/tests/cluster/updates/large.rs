@@ -1,15 +1,27 @@
 //! A write to images with large attributes is split into several log entries, so that it does not block other writes.
 //! The client still gets a single response.
 
+use std::time::Duration;
+
 use anyhow::Result;
 use omma_client::attributes::{integer, string};
 use omma_client::{attribute_update, image_from_embedding};
 use omma_integration_tests::cluster::ClusterOptions;
+use omma_proto::v1::image_service_client::ImageServiceClient;
 use omma_proto::v1::*;
 
 use super::{COLLECTION, count, start};
 
 const IMAGE_COUNT: usize = 120;
+/// Each write reindexes 7 MB of text, for which a debug build on a busy machine can exceed the default deadline.
+/// Retrying instead would add log entries, and so could hide a write that was not split.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(300);
+
+fn with_write_timeout<T>(message: T) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    request.set_timeout(WRITE_TIMEOUT);
+    request
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has_one_response() -> Result<()> {
@@ -24,7 +36,7 @@ async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has
 
     for ids in ids.chunks(20) {
         client
-            .store(COLLECTION, ids.iter().map(image).collect(), crate::home::TIMEOUT)
+            .store(COLLECTION, ids.iter().map(image).collect(), WRITE_TIMEOUT)
             .await?;
     }
 
@@ -49,11 +61,13 @@ async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has
         ..Default::default()
     };
 
+    // The channel of `client` has a shorter timeout.
+    let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{}", cluster.address()?))?;
+    let mut images = ImageServiceClient::new(endpoint.connect().await?);
     let before = log_index().await?;
     for _ in 0..2 {
-        let results = client
-            .images()
-            .update_attributes(update.clone())
+        let results = images
+            .update_attributes(with_write_timeout(update.clone()))
             .await?
             .into_inner()
             .results;
@@ -74,9 +88,8 @@ async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has
 
     for _ in 0..2 {
         assert_eq!(
-            client
-                .images()
-                .delete_images(delete.clone())
+            images
+                .delete_images(with_write_timeout(delete.clone()))
                 .await?
                 .get_ref()
                 .deleted_count as usize,
