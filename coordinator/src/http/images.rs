@@ -180,7 +180,7 @@ fn check_not_an_option(name: &str) -> Result<(), ApiError> {
     let option = WRITE_OPTIONS.into_iter().find(|option| {
         let option = normalize(option);
         option == normalized_name
-            || (option.len() >= MIN_LENGTH_FOR_TYPOS && strsim::osa_distance(&option, &normalized_name) == 1)
+            || (option.len() >= MIN_LENGTH_FOR_TYPOS && differs_by_one_edit(&option, &normalized_name))
     });
     let Some(option) = option else { return Ok(()) };
 
@@ -198,6 +198,13 @@ fn check_not_an_option(name: &str) -> Result<(), ApiError> {
          it as attributes={{{name:?}: …}}"
     );
     Err(ApiError::invalid_field(name, message))
+}
+
+/// Returns whether one insertion, deletion, substitution or transposition turns `option` into `name`.
+fn differs_by_one_edit(option: &str, name: &str) -> bool {
+    // An edit distance takes time proportional to the product of the lengths, and a client's name can have megabytes.
+    const MAX_CHARACTER_BYTES: usize = 4;
+    option.len().abs_diff(name.len()) <= MAX_CHARACTER_BYTES && strsim::osa_distance(option, name) == 1
 }
 
 /// Adds query parameters or form fields to `image` as attributes, without overwriting existing ones.

@@ -1,6 +1,7 @@
 //! Tests all routes against a fake gRPC service that records each request and responds with `OVERLOADED` (HTTP 429).
 
 mod every_field;
+mod playback;
 mod web_ui_types;
 
 use std::convert::Infallible;
@@ -284,10 +285,9 @@ async fn rejects_unexpected_bodies_and_oversized_form_attributes() {
     };
     let oversized_form = form_request("images", &["a.jpg", &"x".repeat(200_000)], &key);
     for request in without_body.map(with_filter).chain([oversized_form]) {
-        assert_eq!(
-            api.clone().oneshot(request).await.unwrap().status(),
-            StatusCode::BAD_REQUEST
-        );
+        let route = format!("{} {}", request.method(), request.uri());
+        let (status, reason) = status_and_reason(api.clone().oneshot(request).await.unwrap()).await;
+        assert_eq!(status, StatusCode::BAD_REQUEST, "{route}: {reason}");
     }
     assert!(request_log.lock().iter().all(|(_, bytes)| bytes.is_empty()));
 }
