@@ -164,3 +164,25 @@ async fn a_moment_is_not_repeated_after_it_gets_a_better_frame() -> Result<()> {
     assert_eq!(describe(&second.hits[0]), "b 0-20");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_video_that_fills_the_result_set_does_not_displace_other_hits() -> Result<()> {
+    let cluster = Cluster::shared().await?;
+    let videos = Videos::create(&cluster, "moments-crowding").await?;
+    let score = |n: u16| 1.0 - f32::from(n) / 20_000.0;
+    let frames: Vec<_> = (0..150_u16)
+        .map(|n| frame("long", f64::from(10 * n), score(n)))
+        .collect();
+    cluster.client()?.store(videos.collection, frames, TIMEOUT).await?;
+
+    let query = Query {
+        max_total: 100,
+        ..moments(4)
+    };
+    let first = videos.page(&query, "").await?;
+    let second = videos.page(&query, &first.next_page_token).await?;
+    let hits: Vec<_> = first.hits.iter().chain(&second.hits).map(describe).collect();
+    ensure!(hits[0].starts_with("long 0-"), "{hits:?}");
+    assert_eq!(hits[1..], ALL_HITS);
+    Ok(())
+}

@@ -36,14 +36,14 @@ pub(super) struct ResultSetArgs {
         help_heading = HEADING
     )]
     order_by: Option<OrderBy>,
-    /// Count and sort at most this many of the best matches, up to 10000. Defaults to 1000. Implies --total.
+    /// Number of best matches to count, sort or merge into moments, up to 10000. Defaults to 1000.
     #[arg(long, value_name = "N", help_heading = HEADING)]
     max_total: Option<u32>,
 }
 
 impl ResultSetArgs {
     pub(super) fn apply_to(self, query: &mut Query) {
-        query.include_total = self.total || self.max_total.is_some();
+        query.include_total = self.total;
         query.max_total = self.max_total.unwrap_or_default();
         query.order_by = self.order_by;
         query.facets = self.facets;
@@ -135,6 +135,20 @@ mod tests {
         for invalid in ["price=", "price=low", "price=nan"] {
             assert!(parse_facet(invalid).is_err(), "{invalid}");
         }
+    }
+
+    #[test]
+    fn raising_the_cap_does_not_request_a_total_and_its_minimum_relevance() {
+        let args = ResultSetArgs {
+            total: false,
+            facets: Vec::new(),
+            facet_values: None,
+            order_by: None,
+            max_total: Some(5000),
+        };
+        let mut query = Query::default();
+        args.apply_to(&mut query);
+        assert_eq!((query.max_total, query.include_total), (5000, false));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! result set, which has only the ID, the score and the attributes to count or sort by. The second fetches the complete
 //! hits of one page by ID. Both phases run ordinary plans, which are derived from the query's plan.
 
+mod crowding;
 mod facets;
 mod summaries;
 
@@ -81,11 +82,21 @@ async fn select_page(
         ranking = prepend_verified_hits(&mut ranker, &summary_plan.query, verified, ranking.hits).await?;
     }
 
+    let attributes = summary_plan.query.summaries.clone().unwrap_or_default().attributes;
     let mut is_truncated = false;
     if let Some(stage) = &set_plan.merge_moments {
-        let started = Instant::now();
         is_truncated = ranking.hits.len() >= summary_plan.k;
         ranking.hits.truncate(summary_plan.k.saturating_sub(1));
+        if is_truncated {
+            Box::pin(crowding::add_displaced_hits(
+                &mut ranker,
+                summary_plan,
+                &mut ranking.hits,
+            ))
+            .await?;
+        }
+
+        let started = Instant::now();
         let hit_count = ranking.hits.len();
         ranking = stage.run(&context, &plan.query, ranking).await?;
         ranker.steps.record("moments", started, hit_count);
@@ -95,7 +106,7 @@ async fn select_page(
     let hit_count = ranking.hits.len();
     let result_set = ResultSet {
         hits: std::mem::take(&mut ranking.hits),
-        attributes: summary_plan.query.summaries.unwrap_or_default().attributes,
+        attributes,
         options: set_plan.options.clone(),
         is_truncated,
     };
