@@ -22,10 +22,15 @@ export function listsWholeFiles({ filter, order }) {
 }
 
 /**
- * Restricts a filter to one image of each file.
- * @param {string} filter
+ * Restricts a filter to one image of each file. A video keeps its tile if its first frame is a hidden duplicate, because
+ * different videos often begin with the same frame.
+ * @param {string} filter The user's filter, which may be empty.
+ * @param {string} visibleFilter `filter` without hidden duplicates.
  */
-export const firstPartsOnly = (filter) => `(${filter}) and not (${LATER_PARTS})`;
+export function firstPartsOnly(filter, visibleFilter) {
+  const frames = `exists(end_second)${filter && ` and (${filter})`}`;
+  return `((${visibleFilter}) or (${frames})) and not (${LATER_PARTS})`;
+}
 
 /**
  * Returns the text of a tile's badge, or an empty string for a photo.

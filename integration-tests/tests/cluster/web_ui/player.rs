@@ -17,7 +17,7 @@ const HELPERS: &str = "(() => {
 
 /// Pairs of an action and a condition to wait for.
 const TIMELINE_STEPS: &[(&str, &str)] = &[
-    (HELPERS, "texts('#timeline .tile-badge') === '0:15,0:20,2 pages'"),
+    (HELPERS, "texts('#timeline .tile-badge') === '0:10,0:15,0:20,2 pages'"),
     ("openTile('report.pdf')", "texts('.filmstrip button') === '1,2'"),
     (
         "all('.filmstrip button')[1].click()",
