@@ -211,3 +211,27 @@ async fn wrong_passwords_dropped_frames_and_stalls_are_reported() -> Result<()> 
     indexer.start_with(&["--stall-timeout=1s"])?;
     wait_for_log(&indexer, "there was no video for").await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_video_file_causes_one_event_at_the_start_of_an_appearance() -> Result<()> {
+    let home = Home::start_with("video-alerts", &["--groups=3"], &[]).await?;
+    let Ok(status) = Command::new("ffmpeg")
+        .args("-v error -f lavfi -i testsrc=s=64x64:d=10:r=5 -c:v mpeg4 a.mp4".split(' '))
+        .current_dir(&home.folder)
+        .status()
+    else {
+        omma_test_support::skip("ffmpeg");
+        return Ok(());
+    };
+    ensure!(status.success());
+
+    home.expect_success("collection create", "")?;
+    home.expect_success("subscription create any --where second>=0 --appearance-gap 1ms", "")?;
+    let follow = "subscription follow any --no-wait --cursor-file cursor";
+    home.expect_success(follow, "")?;
+    home.expect_success("index a.mp4 --min-change 0", "")?;
+
+    let events = home.expect_success(follow, "a.mp4#t=0.0")?;
+    assert_eq!(events.matches("a.mp4#t=").count(), 1, "{events}");
+    Ok(())
+}

@@ -29,9 +29,11 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use crate::attributes::AttributesById;
 use crate::changes::renames::RenameDetector;
+use crate::error::is_unavailable;
 use crate::ids::source_file_id;
 use crate::kind::may_have_pages;
 use crate::pass_results::PassResults;
+use crate::sources::container::ContainerKind;
 use crate::sources::failure::Failure;
 use crate::sources::listing::{InputFiles, SourceFile};
 use crate::sources::prepare::ImageSizeLimits;
@@ -275,13 +277,45 @@ pub(crate) async fn store_files(
 }
 
 /// Makes one attempt to upload each image file, and each image inside a container.
-async fn run_pass(uploader: &uploader::Uploader<'_>, inputs: InputFiles) -> Result<(), ClientError> {
+async fn run_pass(uploader: &uploader::Uploader<'_>, mut inputs: InputFiles) -> Result<(), ClientError> {
+    let is_video = |file: &SourceFile| ContainerKind::from_file(file) == ContainerKind::Video;
+    let mut ordered_inputs = InputFiles {
+        files: Vec::new(),
+        containers: Vec::new(),
+    };
+    if inputs.containers.iter().any(is_video) && needs_ordered_frames(uploader.omma, uploader.collection).await? {
+        ordered_inputs.containers = inputs.containers.extract_if(.., |file| is_video(file)).collect();
+    }
+
+    ingest(uploader, inputs, IngestOptions::default().window_images).await?;
+    ingest(uploader, ordered_inputs, 1).await
+}
+
+/// Returns whether a subscription reports appearances. A frame that overtook its predecessors would look like a new one.
+async fn needs_ordered_frames(omma: &Omma, collection: &str) -> Result<bool, ClientError> {
+    match omma.list_subscriptions(collection).await {
+        Ok(subscriptions) => Ok(subscriptions
+            .iter()
+            .any(|subscription| subscription.appearance_gap.is_some())),
+        Err(error) if is_unavailable(&error) => Err(error),
+        // Indexing does not require the permission to list subscriptions.
+        Err(_) => Ok(false),
+    }
+}
+
+/// Uploads `inputs` through one ingest stream, with at most `window_images` images in flight.
+async fn ingest(
+    uploader: &uploader::Uploader<'_>,
+    inputs: InputFiles,
+    window_images: usize,
+) -> Result<(), ClientError> {
     if inputs.files.is_empty() && inputs.containers.is_empty() {
         return Ok(());
     }
 
     let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let options = IngestOptions {
+        window_images,
         image_timeout: uploader.image_timeout,
         response_timeout: uploader.omma.timeout(),
         retry_when_full: false,
