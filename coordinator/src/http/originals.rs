@@ -9,7 +9,7 @@ use axum::body::Body;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use omma_common::error::{ApiError, Reason};
-use omma_common::fair::QuotaGuard;
+use omma_common::fair::{FairSemaphore, QuotaGuard};
 use omma_proto::v1 as pb;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -115,9 +115,14 @@ async fn serve_rendition(call: RestCall) -> RestResult {
         return Ok((StatusCode::NOT_MODIFIED, headers).into_response());
     }
 
-    let jpeg = read_originals(&gateway, client, &collection_or_alias, move |originals, collection| {
-        originals.render(collection, &image, size)
-    })
+    let permits = &gateway.limiters.renders;
+    let jpeg = read_originals(
+        &gateway,
+        permits,
+        client,
+        &collection_or_alias,
+        move |originals, collection| originals.render(collection, &image, size),
+    )
     .await?;
     Ok(gateway.reserve_memory_until_sent(client, (headers, jpeg).into_response())?)
 }
@@ -133,9 +138,14 @@ async fn serve_download(call: RestCall) -> RestResult {
         .image
         .unwrap_or_default();
     let permit = reserve_download(&gateway, client)?;
-    let file = read_originals(&gateway, client, &collection_or_alias, move |originals, collection| {
-        originals.open(collection, &image)
-    })
+    let permits = &gateway.limiters.renders;
+    let file = read_originals(
+        &gateway,
+        permits,
+        client,
+        &collection_or_alias,
+        move |originals, collection| originals.open(collection, &image),
+    )
     .await?;
 
     let headers = [
@@ -188,10 +198,10 @@ fn content_disposition(name: &str) -> String {
     format!("attachment; filename=\"{ascii_name}\"; filename*=UTF-8''{encoded_name}")
 }
 
-/// Calls `read` with the collection's name on a blocking thread. Only a few calls run at a time, because each holds a
-/// whole file in memory.
+/// Calls `read` with the collection's name on a blocking thread, while holding one of `permits`.
 pub(super) async fn read_originals<T: Send + 'static>(
     gateway: &Gateway,
+    permits: &FairSemaphore,
     client: ClientId,
     collection_or_alias: &str,
     read: impl FnOnce(&dyn Originals, &str) -> Result<T, String> + Send + 'static,
@@ -209,12 +219,7 @@ pub(super) async fn read_originals<T: Send + 'static>(
             "too many pending requests for originals: send fewer concurrent requests",
         )
     };
-    let permit = gateway
-        .limiters
-        .renders
-        .acquire(client.0)
-        .await
-        .ok_or_else(overloaded_error)?;
+    let permit = permits.acquire(client.0).await.ok_or_else(overloaded_error)?;
     let collection = source
         .cluster_map
         .borrow()

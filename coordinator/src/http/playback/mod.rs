@@ -128,10 +128,17 @@ async fn open_video(call: RestCall) -> Result<(pb::Image, Box<dyn OriginalVideo>
         .await?
         .image
         .unwrap_or_default();
-    let opened = read_originals(&gateway, client, &collection_or_alias, move |originals, collection| {
-        let video = originals.open_video(collection, &image)?;
-        Ok((image, video))
-    });
+    let permits = &gateway.limiters.video_opens;
+    let opened = read_originals(
+        &gateway,
+        permits,
+        client,
+        &collection_or_alias,
+        move |originals, collection| {
+            let video = originals.open_video(collection, &image)?;
+            Ok((image, video))
+        },
+    );
     Ok(opened.await?)
 }
 
