@@ -40,6 +40,10 @@ pub(crate) struct FolderHistory {
     listed_files: HashMap<String, FileStat>,
     /// The size and modification time of each file when it was indexed or failed.
     processed_files: HashMap<String, FileStat>,
+    /// The fingerprint of each container's sidecars, such as subtitle files, in the previous listing.
+    listed_sidecars: HashMap<String, u64>,
+    /// The IDs of containers whose sidecars have changed since they were last processed.
+    stale_sidecar_ids: HashSet<String>,
     /// The IDs of files that could not be opened, or changed while they were read.
     transient_failure_ids: HashSet<String>,
     /// The IDs of files that are absent from the previous listing, but do not count as deleted yet.
@@ -70,6 +74,7 @@ impl FolderHistory {
         }
 
         self.listed_files = file_stats(&listing.inputs());
+        self.listed_sidecars = sidecar_fingerprints(listing);
         self.processed_files = file_stats(inputs);
         self.uncertain_folders = uncertain_folders(listing);
         self.reported_unsupported_ids = listing.unsupported_files.iter().map(|file| file.id.clone()).collect();
@@ -82,9 +87,13 @@ impl FolderHistory {
         let postponed_ids = self
             .moves
             .update(&self.processed_files, &self.listed_files, &listed_files);
+        let changing_sidecar_ids = self.compare_sidecars(listing);
         let is_ready = |file: &SourceFile| {
-            let is_stable = self.listed_files.get(&file.id) == Some(&file.stat);
-            is_stable && self.processed_files.get(&file.id) != Some(&file.stat) && !postponed_ids.contains(&file.id)
+            let is_stable =
+                self.listed_files.get(&file.id) == Some(&file.stat) && !changing_sidecar_ids.contains(&file.id);
+            let is_stale =
+                self.processed_files.get(&file.id) != Some(&file.stat) || self.stale_sidecar_ids.contains(&file.id);
+            is_stable && is_stale && !postponed_ids.contains(&file.id)
         };
         inputs.files.retain(is_ready);
         inputs.containers.retain(is_ready);
@@ -110,6 +119,18 @@ impl FolderHistory {
         inputs
     }
 
+    /// Marks the containers whose sidecars differ from the previous listing as stale, and returns their IDs.
+    fn compare_sidecars(&mut self, listing: &Listing) -> HashSet<String> {
+        let fingerprints = sidecar_fingerprints(listing);
+        let has_changed = |id: &&String| self.listed_sidecars.get(*id) != fingerprints.get(*id);
+        let changed_ids: HashSet<String> = fingerprints.keys().filter(has_changed).cloned().collect();
+
+        self.stale_sidecar_ids.retain(|id| fingerprints.contains_key(id));
+        self.stale_sidecar_ids.extend(changed_ids.iter().cloned());
+        self.listed_sidecars = fingerprints;
+        changed_ids
+    }
+
     /// Removes files from `inputs` that failed before and still cannot be opened. They are checked on every pass,
     /// because changing a file's permissions does not update its modification time.
     async fn skip_unavailable(&self, inputs: &mut InputFiles) -> Result<(), SyncError> {
@@ -131,6 +152,7 @@ impl FolderHistory {
     fn record_pass(&mut self, processed_files: HashMap<String, FileStat>, results: &PassResults) {
         self.transient_failure_ids
             .retain(|id| !processed_files.contains_key(id));
+        self.stale_sidecar_ids.retain(|id| !processed_files.contains_key(id));
         self.processed_files.extend(processed_files);
         self.schedule_retries(results);
         self.must_check_missing_files = false;
@@ -148,6 +170,13 @@ impl FolderHistory {
 fn uncertain_folders(listing: &Listing) -> Vec<String> {
     // `unknown_prefixes` holds the ID prefixes of the folders that could not be read.
     [listing.empty_folders.as_slice(), &listing.unknown_prefixes].concat()
+}
+
+fn sidecar_fingerprints(listing: &Listing) -> HashMap<String, u64> {
+    let containers = listing.containers.iter();
+    containers
+        .map(|file| (file.id.clone(), file.sidecar_fingerprint))
+        .collect()
 }
 
 fn file_stats(inputs: &InputFiles) -> HashMap<String, FileStat> {
@@ -351,6 +380,28 @@ mod tests {
         assert_eq!(next_changes(&mut history, &[("b", 2)]), no_changes);
         assert_eq!(next_changes(&mut history, &[("b", 2)]), (vec![], true));
         assert_eq!(next_changes(&mut history, &[("b", 2)]), no_changes);
+    }
+
+    #[test]
+    fn video_is_indexed_again_once_its_subtitles_stop_changing() {
+        let list_video = |sidecar_fingerprint| Listing {
+            containers: vec![SourceFile {
+                id: "a.mp4".into(),
+                sidecar_fingerprint,
+                ..SourceFile::default()
+            }],
+            ..Listing::default()
+        };
+        let mut history = FolderHistory::default();
+        history.record_first_listing(&mut list_video(1), &mut list_video(1).inputs());
+
+        // The subtitles are edited twice, and then deleted.
+        let ready_counts = [1, 2, 3, 3, 3, 0, 0].map(|fingerprint| {
+            let inputs = history.compare(&mut list_video(fingerprint));
+            history.record_pass(file_stats(&inputs), &PassResults::default());
+            inputs.containers.len()
+        });
+        assert_eq!(ready_counts, [0, 0, 0, 1, 0, 0, 1]);
     }
 
     /// Starts with the files `a` and `b`, of sizes 1 and 2, and returns the IDs that are ready after each of
