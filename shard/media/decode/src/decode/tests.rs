@@ -40,6 +40,25 @@ fn lossless_formats_are_decoded_exactly() {
 }
 
 #[test]
+fn the_libjpeg_mode_returns_the_same_pixels_as_pillow() {
+    // Computed with `zlib.crc32(Image.open("passes.jpg").tobytes())`.
+    const PILLOW_CHECKSUM: u32 = 0x54a1_0f35;
+    let file = include_bytes!("../decoders/jpeg/passes.jpg");
+    let request = DecodeRequest {
+        max_pixels: 160 * 120,
+        min_short_side: 768,
+        page: 0,
+        reserve_memory: &mut |_| Ok(()),
+    };
+
+    let image = request.run_with_libjpeg(file).unwrap();
+    assert_eq!(crc32fast::hash(image.pixels.as_raw()), PILLOW_CHECKSUM);
+    assert!(image.extent.is_none());
+    let regular_pixels = decode(file, 160 * 120).unwrap();
+    assert_ne!(crc32fast::hash(regular_pixels.as_raw()), PILLOW_CHECKSUM);
+}
+
+#[test]
 fn sixteen_bit_samples_are_reduced_to_eight_bits() {
     let high_depth = image::ImageBuffer::from_pixel(2, 2, image::Luma([0x8080u16]));
     let high_depth = encode(DynamicImage::ImageLuma16(high_depth), ImageFormat::Png);
