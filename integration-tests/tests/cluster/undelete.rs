@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use omma_common::error::Reason;
+use omma_common::plan;
+use omma_integration_tests::admin;
 use omma_integration_tests::client::{Client, by_vector, ids, image_with_content, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::convergence::image_count;
 use omma_integration_tests::images::{draw, png};
 use omma_integration_tests::rejection::Rejection;
+use omma_integration_tests::replicas::search_replicas;
 use omma_proto::v1::*;
 use tonic::Status;
 
@@ -90,6 +93,50 @@ async fn a_deleted_collection_survives_resharding_and_a_crash() -> Result<()> {
     };
     let events = client.subscriptions().list_events(list).await?.into_inner().events;
     ensure!(events.len() == 41, "{} events", events.len());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_raft_snapshot_includes_deleted_collections() -> Result<()> {
+    const LAGGING_NODE: usize = 2;
+    let options = ClusterOptions {
+        groups: 1,
+        ..ClusterOptions::named("undelete_snapshot")
+    };
+    let cluster = Cluster::start(options.shard_flags(&["--snapshot-every=4", "--keep-logs=0"])).await?;
+    let client = cluster.client()?;
+    let field_id = client.create("c", Some(2)).await?.fields[0].id;
+    client.store("c", numbered_images(10), TIMEOUT).await?;
+    cluster.wait_converged(TIMEOUT).await?;
+
+    cluster.kill(LAGGING_NODE)?;
+    client.store("c", numbered_images(20), TIMEOUT).await?;
+    // This request is retried until the metadata group has a leader again.
+    client.create("other", Some(2)).await?;
+    let original_images = read_images(&client, "c").await?;
+    delete(&client, "c").await?;
+    // Push these changes out of the logs of both the metadata group and the shard group.
+    for n in 0..16 {
+        let name = format!("filler-{n}");
+        client.create(&name, Some(2)).await?;
+        client.store(&name, numbered_images(1), TIMEOUT).await?;
+    }
+
+    cluster.restart(LAGGING_NODE)?;
+    cluster.wait_converged(TIMEOUT).await?;
+    let samples = admin::metrics(cluster.admin_ports()[LAGGING_NODE]).await?;
+    let snapshot_count = admin::sum(&samples, "omma_snapshots_installed_total", &[]);
+    ensure!(snapshot_count >= Some(2.0), "{snapshot_count:?} snapshots");
+
+    undelete(&client, "c", "").await?;
+    ensure!(read_images(&client, "c").await? == original_images);
+    cluster.wait_converged(TIMEOUT).await?;
+
+    // Equal digests show that the node has the records. A search shows that it has also indexed them.
+    let embedding = [1.0_f32, 0.0].map(f32::to_le_bytes).concat();
+    let query = plan::single_retriever_query(plan::knn_retriever(field_id, embedding.into()), 99);
+    let groups = search_replicas(&cluster, LAGGING_NODE, "c", &query).await?;
+    ensure!(groups[0].hits.len() == original_images.len(), "{groups:?}");
     Ok(())
 }
 
@@ -220,5 +267,34 @@ async fn the_commands_never_guess_which_collection_is_meant() -> Result<()> {
     home.expect_failure("collection purge -c shop --yes", "no deleted collection")?;
     home.expect_success("collection delete -c shop --purge --yes", "permanently")?;
     home.expect_success("collection list --deleted", "no deleted collections")?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn indexing_continues_under_a_new_name() -> Result<()> {
+    let home = Home::start("undelete-index").await?;
+    let path = |name: &str| home.folder.join("pictures").join(name);
+    home.expect_success("index pictures -c shop", "")?;
+    home.expect_success("collection delete -c shop --yes", "")?;
+    home.expect_success("collection undelete -c shop --as old", "")?;
+
+    // The name is reused for a copy of one file. That image does not belong to the first folder.
+    std::fs::create_dir(home.folder.join("other"))?;
+    std::fs::rename(path("0.jpg"), home.folder.join("other/0.jpg"))?;
+    home.expect_success("index other -c shop", "")?;
+    std::fs::rename(path("1.jpg"), path("renamed.jpg"))?;
+
+    home.expect_success("index pictures -c old --prune", "")?;
+    let images = home.json("list -c old")?.to_string();
+    for (id, is_expected) in [
+        ("0.jpg", false),
+        ("1.jpg", false),
+        ("2.jpg", true),
+        ("renamed.jpg", true),
+    ] {
+        ensure!(images.contains(&format!("{id:?}")) == is_expected, "{id}: {images}");
+    }
+    home.expect_success("index pictures -c shop --prune", "")?;
+    home.expect_success("list -c shop --json", "\"0.jpg\"")?;
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! A write-ahead log of the file moves of `omma duplicates clean`, from which a run can be finished or undone. All
 //! functions block.
 //!
-//! The journal is keyed by the collection's name instead of its UID. A run can therefore still be undone after the
-//! collection has been restored from a backup, which changes the UID.
+//! Each run is a file named `START_TIME.COLLECTION_KEY.NAME_HASH.json`. The key finds the run after its collection has
+//! been undeleted under another name. The name finds it after a restore from a backup, which changes the key.
 
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -17,14 +17,14 @@ use super::moves::{Move, sync_folder};
 use super::names;
 use crate::error::SyncError;
 use crate::sources::file_stat::unix_nanos;
-use crate::state::state_files::write_atomically;
+use crate::state::state_files::{collection_key, hashed_name, write_atomically};
 
-/// The recorded runs for one collection name. Holds a lock that keeps other processes out.
+/// The recorded runs of one collection, and of earlier collections with its name. A run can be in two collections'
+/// journals, so all journals share one lock, which keeps other processes out.
 pub(super) struct Journal {
     folder: PathBuf,
-    /// The collection's UID and creation time. They distinguish it from deleted collections of the same name, and from
-    /// collections in other clusters.
-    incarnation: String,
+    collection_key: String,
+    name_hash: String,
     _lock: File,
 }
 
@@ -33,8 +33,6 @@ pub(super) struct Journal {
 pub(super) struct Run {
     #[serde(skip)]
     path: PathBuf,
-    /// The UID and creation time of the collection that this run cleaned.
-    incarnation: String,
     pub(super) state: RunState,
     pub(super) entries: Vec<Entry>,
 }
@@ -99,33 +97,32 @@ impl Journal {
     }
 
     fn open_in(cache: &Path, collection: &Collection) -> Result<Self, SyncError> {
-        let name_digest = blake3::hash(collection.name.as_bytes()).to_hex();
-        let folder = cache.join("freed").join(&name_digest[..32]);
+        let folder = cache.join("cleanups");
         let lock = std::fs::create_dir_all(&folder)
             .and_then(|()| File::create(folder.join(".lock")))
             .map_err(SyncError::io(format!("write to {}", folder.display())))?;
 
         // Other errors are ignored, because some network file systems have no locks.
         if let Err(TryLockError::WouldBlock) = lock.try_lock() {
-            return Err(SyncError::Failed(format!(
-                "another `omma duplicates clean` is running on {}",
-                collection.name
-            )));
+            return Err(SyncError::Failed(
+                "another `omma duplicates clean` is running: wait until it has finished".to_owned(),
+            ));
         }
 
-        let created_at = collection.create_time.unwrap_or_default();
         Ok(Self {
             folder,
-            incarnation: format!("{} {}.{}", collection.uid, created_at.seconds, created_at.nanos),
+            collection_key: collection_key(collection),
+            name_hash: hashed_name(collection.name.as_bytes()),
             _lock: lock,
         })
     }
 
     /// Durably records a new run. No file may be moved before this has succeeded.
     pub(super) fn start_run(&self, entries: Vec<Entry>) -> Result<Run, SyncError> {
+        let start_time = unix_nanos(SystemTime::now());
+        let file_name = format!("{start_time:020}.{}.{}.json", self.collection_key, self.name_hash);
         let run = Run {
-            path: self.folder.join(format!("{:020}.json", unix_nanos(SystemTime::now()))),
-            incarnation: self.incarnation.clone(),
+            path: self.folder.join(file_name),
             state: RunState::Started,
             entries,
         };
@@ -137,7 +134,7 @@ impl Journal {
     /// because their etags are not valid for this one.
     pub(super) fn interrupted_runs(&self) -> Result<Vec<Run>, SyncError> {
         let mut runs = self.runs()?;
-        runs.retain(|run| run.state == RunState::Started && run.incarnation == self.incarnation);
+        runs.retain(|run| run.state == RunState::Started && self.is_own_run(&run.path));
         Ok(runs)
     }
 
@@ -151,21 +148,34 @@ impl Journal {
             let can_progress =
                 run.state != RunState::FilesMissing || run.entries.iter().any(Entry::has_file_at_destination);
             // A run's file is named after its start time, so the greatest path belongs to the latest run.
-            (can_progress, run.incarnation == self.incarnation, run.path.clone())
+            (can_progress, self.is_own_run(&run.path), run.path.clone())
         };
         Ok(self.runs()?.into_iter().max_by_key(priority))
+    }
+
+    /// Returns whether the run at `path` cleaned this very collection, under any name.
+    fn is_own_run(&self, path: &Path) -> bool {
+        parse_run_path(path).is_some_and(|(key, _)| key == self.collection_key)
     }
 
     fn runs(&self) -> Result<Vec<Run>, SyncError> {
         let mut runs = Vec::new();
         for entry in std::fs::read_dir(&self.folder).map_err(SyncError::read_error(&self.folder))? {
             let path = entry.map_err(SyncError::read_error(&self.folder))?.path();
-            if path.extension().is_some_and(|extension| extension == "json") {
+            let has_same_name = parse_run_path(&path).is_some_and(|(_, name_hash)| name_hash == self.name_hash);
+            if has_same_name || self.is_own_run(&path) {
                 runs.push(Run::load(&path).map_err(SyncError::read_error(&path))?);
             }
         }
         Ok(runs)
     }
+}
+
+/// Returns the collection key and the name hash in the path of a run, or `None` for any other file.
+fn parse_run_path(path: &Path) -> Option<(&str, &str)> {
+    let stem = path.file_name()?.to_str()?.strip_suffix(".json")?;
+    let (_start_time, collection) = stem.split_once('.')?;
+    collection.split_once('.')
 }
 
 impl Run {
@@ -236,7 +246,21 @@ mod tests {
         let restored = open(&fixture, "photos", 2);
         assert_eq!(restored.run_to_undo().unwrap().unwrap().path, run.path);
         assert!(restored.interrupted_runs().unwrap().is_empty());
-        assert!(open(&fixture, "other", 1).run_to_undo().unwrap().is_none());
+        drop(restored);
+        assert!(open(&fixture, "other", 3).run_to_undo().unwrap().is_none());
+    }
+
+    #[test]
+    fn a_collection_keeps_its_runs_under_any_name() {
+        let fixture = Fixture::new(&[]);
+        let run = start_run(&fixture, &open(&fixture, "photos", 1), "a.jpg");
+        start_run(&fixture, &open(&fixture, "other", 2), "b.jpg");
+
+        for new_name in ["unused", "other"] {
+            let renamed = open(&fixture, new_name, 1);
+            assert_eq!(renamed.run_to_undo().unwrap().unwrap().path, run.path);
+            assert_eq!(renamed.interrupted_runs().unwrap().len(), 1);
+        }
     }
 
     #[test]

@@ -19,19 +19,17 @@ use crate::sources::file_stat::FileStat;
 use crate::sources::listing::canonical_parent;
 use crate::sources::source::Source;
 
-/// Returns the folder that holds a collection's sync state files, or `None` if there is no cache folder. Collections
-/// that merely share a name, such as a deleted one and its replacement, get different folders.
-pub(crate) fn state_folder(collection: &Collection) -> Option<PathBuf> {
+/// Identifies a collection across clusters, by its UID and creation time. Its name cannot do that, because a deletion
+/// frees the name for another collection, and an undelete can change it.
+pub(crate) fn collection_key(collection: &Collection) -> String {
     let created = collection.create_time.unwrap_or_default();
-    let key = format!(
-        "{}\n{}\n{}.{}",
-        collection.name, collection.uid, created.seconds, created.nanos
-    );
-    Some(
-        omma_common::cache::folder()?
-            .join("indexed")
-            .join(hashed_name(key.as_bytes())),
-    )
+    format!("{}-{}-{}", collection.uid, created.seconds, created.nanos)
+}
+
+/// Returns the folder that holds a collection's sync state files, or `None` if there is no cache folder.
+fn state_folder(collection: &Collection) -> Option<PathBuf> {
+    let cache = omma_common::cache::folder()?;
+    Some(cache.join("indexed").join(collection_key(collection)))
 }
 
 /// Returns the path of a sync state, or `None` if there is no cache folder.
@@ -41,7 +39,7 @@ pub(crate) fn state_file_path(collection: &Collection, folder: &Path, prefix: &s
 }
 
 /// Derives a file name from the first 32 hexadecimal digits of the hash of `key`.
-fn hashed_name(key: &[u8]) -> String {
+pub(crate) fn hashed_name(key: &[u8]) -> String {
     blake3::hash(key).to_hex()[..32].to_owned()
 }
 
