@@ -14,7 +14,7 @@ use omma_proto::internal::v1::{
 use omma_proto::v1::{DeletedCollection, Model, NodeState, VectorSpace};
 
 use super::Collection;
-use crate::node_client::NodeRequest;
+use crate::node_client::{NodeRequest, RequestKind};
 
 /// The nodes, shard groups and collections of the cluster at one metadata version.
 #[derive(Debug, Clone)]
@@ -70,7 +70,7 @@ impl ClusterMap {
                 .get(&header.collection_uid)
                 .filter(|collection| collection.cluster_id == header.cluster_id);
             // A read within a namespace keeps the schema with which it was masked, so that the replica can check it.
-            let is_masked = !header.statistics_id_prefix.is_empty();
+            let is_masked = R::KIND != RequestKind::Write && !header.statistics_id_prefix.is_empty();
             if let Some(collection) = collection.filter(|collection| !is_masked && !collection.has_same_fields(header))
             {
                 let GroupRequestHeader {
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_within_a_namespace_keeps_its_schema() {
+    fn only_a_read_within_a_namespace_keeps_its_schema() {
         let mut metadata = metadata(&[]);
         metadata.collections.push(node::CollectionEntry {
             collection: Some(Default::default()),
@@ -412,6 +412,12 @@ mod tests {
                 ..Default::default()
             };
             assert_eq!(map.prepare_request(&request).header.unwrap().last_field_id, expected);
+
+            let write = node::UpsertImagesRequest {
+                header: request.header,
+                ..Default::default()
+            };
+            assert_eq!(map.prepare_request(&write).header.unwrap().last_field_id, 17);
         }
     }
 

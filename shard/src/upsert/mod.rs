@@ -17,10 +17,10 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::schema::image::micros_to_timestamp;
 use omma_common::schema::inheritance::image_after_write;
 use omma_common::schema::update::apply_update;
-use omma_common::schema::{stored, values};
+use omma_common::schema::{Schema, stored, values};
 use omma_index::attributes::matches;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, UpsertRecords};
+use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, StoredSchema, UpsertRecords};
 use omma_proto::v1::Filter;
 
 use self::subscriptions::{SubscriptionCache, Subscriptions};
@@ -185,6 +185,21 @@ impl Upserter {
     }
 }
 
+/// Returns the fields that a write condition can test. Within a namespace, those that reveal other images are masked.
+///
+/// The coordinator cannot mask them in the condition, as it does for reads, because each attempt of a write carries the
+/// latest schema. That can have fields that were added after the request was built.
+fn schema_for_conditions(header: &GroupRequestHeader) -> StoredSchema {
+    let mut schema = stored::from_header(header);
+    let has_namespace = !header.statistics_id_prefix.is_empty();
+    for field in Schema::from(header).all_fields() {
+        if has_namespace && field.depends_on_other_images() {
+            schema.fields.remove(&field.id);
+        }
+    }
+    schema
+}
+
 /// The inputs for checking the conditions and matching the subscriptions of one command on a blocking thread.
 struct EvaluationInputs {
     subscriptions: Arc<Subscriptions>,
@@ -201,6 +216,7 @@ impl EvaluationInputs {
     fn run(&self, state: &ImageState, mut upsert: UpsertRecords) -> Result<UpsertRecords, StateError> {
         let snapshot = state.collection_snapshot(self.header.collection_uid)?;
         let schema = stored::from_header(&self.header);
+        let condition_schema = schema_for_conditions(&self.header);
         let expiry = Expiry {
             attribute: upsert.expiry_attribute.clone(),
             cutoff: micros_to_timestamp(upsert.write_micros),
@@ -248,7 +264,7 @@ impl EvaluationInputs {
                 // `expected_versions`. A change from one to the other would not be detected as a conflict.
                 let attributes = stored_image
                     .as_ref()
-                    .map(|stored_image| values::filterable_attributes(&schema, &stored_image.values))
+                    .map(|stored_image| values::filterable_attributes(&condition_schema, &stored_image.values))
                     .unwrap_or_default();
                 record.fails_condition = !matches(condition, &record.id, &attributes);
             }

@@ -255,23 +255,6 @@ impl Restrict for pb::Boost {
     }
 }
 
-/// The condition of an update is a read too, because the result says whether it was met.
-impl Restrict for pb::AttributeUpdate {
-    fn restrict(&mut self, view: NamespaceView<'_>) {
-        let Self {
-            id: _,
-            set: _,
-            remove: _,
-            remove_others: _,
-            if_match: _,
-            condition,
-            file_attributes: _,
-            external_version: _,
-        } = self;
-        condition.restrict(view);
-    }
-}
-
 /// The filter can still match any image. If it selects the images of a read, use [`NamespaceView::confine`].
 impl Restrict for pb::Filter {
     fn restrict(&mut self, view: NamespaceView<'_>) {

@@ -56,7 +56,21 @@ impl Namespace {
             request_id: _,
             collection_uid: _,
         } = request;
-        updates.iter().try_for_each(|update| self.check_id(&update.id))
+        for update in updates {
+            let pb::AttributeUpdate {
+                id,
+                set: _,
+                remove: _,
+                remove_others: _,
+                if_match: _,
+                // The group's leader evaluates it on this image alone, without the masked fields.
+                condition: _,
+                file_attributes: _,
+                external_version: _,
+            } = update;
+            self.check_id(id)?;
+        }
+        Ok(())
     }
 
     fn check_delete(&self, request: &pb::DeleteImagesRequest) -> Result<(), ApiError> {
@@ -104,7 +118,8 @@ impl Namespace {
         if self.contains(id) {
             return Ok(());
         }
-        Err(self.permission_error(&format!("all image IDs must begin with {:?}", self.id_prefix)))
+        let error = self.permission_error(&format!("all image IDs must begin with {:?}", self.id_prefix));
+        Err(error.with_metadata("id_prefix", self.id_prefix.as_str()))
     }
 }
 

@@ -48,10 +48,7 @@ pub(crate) async fn update_attributes(
         mut results,
         session_token,
     } = match updates::validate(&request.updates, &collection, &context.coordinator.limits) {
-        Ok(mut valid_updates) => {
-            context.caller.restrict_read(collection.schema(), &mut valid_updates);
-            scatter_writes(&context, &collection, &valid_updates, &write_id, build_request).await?
-        }
+        Ok(valid_updates) => scatter_writes(&context, &collection, &valid_updates, &write_id, build_request).await?,
         // The request may be a retry that was still valid at its first attempt. If so, return the saved results.
         Err(rejection) => replay_or_reject(&context, &collection, &request.updates, &write_id, rejection).await?,
     };

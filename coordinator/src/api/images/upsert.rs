@@ -128,8 +128,11 @@ pub(super) async fn scatter_writes<W: ImageWrite>(
                 .iter()
                 .map(|position| images[*position].clone())
                 .collect();
+            let mut header = write_id.request_header(collection, batch.group);
+            // The condition of an update is a read too, because the result says whether it was met.
+            context.caller.restrict_read(collection.schema(), &mut header);
             let request = node::UpsertImagesRequest {
-                header: Some(write_id.request_header(collection, batch.group)),
+                header: Some(header),
                 request_fingerprints: batch
                     .positions
                     .iter()

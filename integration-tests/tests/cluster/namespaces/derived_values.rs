@@ -104,6 +104,31 @@ async fn check_neighbor_labels(marketplace: &Marketplace) -> Result<()> {
         let response = seller.fetch(request_line, &Value::Null).await?.to_string();
         ensure!(!response.contains("mislabeled"), "{response}");
     }
+    check_conditions(marketplace).await?;
     // The field would otherwise keep changing images in the background.
     operator.grpc.drop_field("shared", "mislabeled").await
+}
+
+/// The condition of a seller's update can test the image's attributes, but not its masked values.
+async fn check_conditions(marketplace: &Marketplace) -> Result<()> {
+    let Marketplace { operator, seller, .. } = marketplace;
+    for (condition, is_visible) in [
+        ("mislabeled.label = 'secret'", false),
+        ("exists(omma.duplicates.group)", false),
+        ("brand = 'brand1'", true),
+    ] {
+        let update = json!({ "set": { "price": 1 }, "condition": condition });
+        let request_line = "PATCH shared/images/seller1%2F1";
+        let (status, response) = seller.send(request_line, &update).await?;
+        if is_visible {
+            ensure!(status == 200, "{condition}: {response}");
+        } else {
+            ensure!(
+                response["error"]["reason"] == "CONDITION_NOT_MET",
+                "{condition}: {response}"
+            );
+        }
+        operator.fetch(request_line, &update).await?;
+    }
+    Ok(())
 }
