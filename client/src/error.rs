@@ -99,6 +99,9 @@ impl ClientError {
         if self.metadata("similarity").is_some() {
             return None;
         }
+        if self.metadata("id_prefix").is_some() {
+            return Some("add that prefix, for example with `omma index --prefix`");
+        }
         self.0.advice
     }
 

@@ -155,6 +155,8 @@ class OmmaError(Exception):
         self.metadata = metadata or {}
         # The message about a precomputed embedding that does not match its image already says what to do.
         default_advice = None if "similarity" in self.metadata else _ADVICE.get(self.reason) or _ADVICE.get(code)
+        if "id_prefix" in self.metadata:
+            default_advice = "add that prefix, for example with ingest(prefix=…)"
         self.advice = advice or default_advice
 
     def __str__(self) -> str:

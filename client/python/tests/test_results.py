@@ -96,3 +96,8 @@ def test_every_error_has_a_reason() -> None:
     assert errors.OmmaError("message", code="CANCELLED").reason == "CANCELLED"
     assert errors.invalid_argument("message").reason == "INVALID_ARGUMENT"
     assert errors.server_start_error("message", "advice").reason == "SERVER_NOT_STARTED"
+
+
+def test_an_id_outside_the_namespace_needs_a_prefix_instead_of_another_key() -> None:
+    assert "API key" in str(errors.AccessError("message", code="PERMISSION_DENIED"))
+    assert "prefix=" in str(errors.AccessError("message", code="PERMISSION_DENIED", metadata={"id_prefix": "seller1/"}))

@@ -13,6 +13,9 @@ use tonic_types::RpcStatusExt;
 
 use super::response::json_response;
 
+/// Names the caller's namespace in the response to a request that was denied because of it.
+const NAMESPACE_HEADER: &str = "omma-namespace";
+
 /// The response body of a failed request.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Error {
@@ -128,7 +131,15 @@ impl RestError {
                 .headers_mut()
                 .insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
+        if let Some(namespace) = self.namespace() {
+            response.headers_mut().insert(NAMESPACE_HEADER, namespace);
+        }
         response
+    }
+
+    fn namespace(&self) -> Option<HeaderValue> {
+        let info = self.rpc_status.get_details_error_info()?;
+        HeaderValue::from_str(info.metadata.get("namespace")?).ok()
     }
 }
 

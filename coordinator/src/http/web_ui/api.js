@@ -6,15 +6,17 @@ const MAX_LISTED_COLLECTIONS = 1000;
 export class ApiError extends Error {
   /**
    * @param {string} message
-   * @param {Partial<Rest.ErrorStatus> & { status?: number, retryAfter?: number }} details
+   * @param {Partial<Rest.ErrorStatus> & { status?: number, retryAfter?: number, namespace?: string }} details
    */
-  constructor(message, { status = 0, code = '', reason = '', fields = [], retryAfter = 0 } = {}) {
+  constructor(message, { status = 0, code = '', reason = '', fields = [], retryAfter = 0, namespace = '' } = {}) {
     super(message);
     this.status = status;
     this.code = code;
     this.reason = reason;
     this.fields = fields;
     this.retryAfter = retryAfter;
+    /** The namespace of the credentials, if the request was denied because of it. */
+    this.namespace = namespace;
   }
 
   /** Whether a retry may succeed. Status 0 means that no response arrived. */
@@ -54,16 +56,21 @@ export class ApiError extends Error {
 }
 
 /**
- * The API key, and hooks that dialogs.js installs. `promptForKey` resolves to null if the user cancels.
+ * The API key, and hooks that other modules install. `promptForKey` resolves to null if the user cancels.
+ * `namespace` is the namespace that the credentials are bound to. It is empty until a denied request reveals it.
  * @type {{
  *   promptForKey(wasRejected: boolean): Promise<string | null>,
  *   showOriginError(error: ApiError): void,
+ *   onNamespaceDetected(): void,
+ *   namespace: string,
  *   readonly key: string | null,
  * }}
  */
 export const auth = {
   promptForKey: async () => null,
   showOriginError: () => {},
+  onNamespaceDetected: () => {},
+  namespace: '',
   get key() {
     return sessionStorage.getItem(API_KEY_STORAGE_NAME);
   },
@@ -97,6 +104,7 @@ async function parseError(response) {
     ...error,
     status: response.status,
     retryAfter: Number(response.headers.get('retry-after')) || 0,
+    namespace: response.headers.get('omma-namespace') ?? '',
   });
 }
 
@@ -123,6 +131,10 @@ export async function request(path, { noKeyPrompt = false, headers = {}, ...opti
     if (response.status !== 401 || noKeyPrompt) {
       const error = await parseError(response);
       if (error.isOriginError) auth.showOriginError(error);
+      if (error.namespace) {
+        auth.namespace = error.namespace;
+        auth.onNamespaceDetected();
+      }
       throw error;
     }
     // Another request has obtained a new key in the meantime.

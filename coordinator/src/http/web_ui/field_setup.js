@@ -144,7 +144,8 @@ export class FieldSetup {
       headers: { ...options.headers, 'grpc-timeout': CREATE_TIMEOUT },
     }).then(
       () => '',
-      ({ status, message }) => (status === 403 ? 'Your API key needs admin permission to do this.' : message),
+      ({ status, namespace, message }) =>
+        status === 403 && !namespace ? 'Your API key needs admin permission to do this.' : message,
     );
 
     button.ariaDisabled = null;

@@ -53,7 +53,7 @@ function fetchObjectUrl(path) {
     const objectUrl = request(path, { noKeyPrompt: true, signal: controller.signal })
       .then((response) => response.blob())
       .then(URL.createObjectURL, (error) => {
-        if (error.status === 404) return null;
+        if (error.status === 404 || error.namespace) return null;
         cache.delete(path);
         throw error;
       });

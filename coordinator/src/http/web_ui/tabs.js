@@ -1,4 +1,5 @@
 // The navigation tabs, which are the same on every view. They are listed in index.html.
+import { auth } from './api.js';
 import { $, nonNull } from './ui.js';
 
 const tabs = () => $('#tabs').querySelectorAll('a');
@@ -13,6 +14,11 @@ export function showCurrentTab(view) {
 
 /** @param {(view: string) => void} openView */
 export function initTabs(openView) {
+  // All views other than the grid need access to the whole collection.
+  auth.onNamespaceDetected = () => {
+    for (const tab of tabs()) tab.hidden = tab.dataset.view !== 'search';
+  };
+
   for (const tab of tabs()) {
     tab.addEventListener('click', (event) => {
       // Let the browser open the link in a new tab or window.

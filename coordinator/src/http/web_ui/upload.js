@@ -1,8 +1,24 @@
 // Uploads the files that the user drops on an empty collection.
-import { createCollection, upsertImage } from './api.js';
+import { auth, createCollection, upsertImage } from './api.js';
 
 /**
- * Uploads files with their names as IDs. Returns an error message for each file that failed.
+ * Uploads a file. Its ID is its name, within the namespace of the credentials if they have one.
+ * @param {string} collection
+ * @param {File} file
+ */
+async function uploadImage(collection, file) {
+  const { namespace } = auth;
+  try {
+    await upsertImage(collection, namespace ? `${namespace}/${file.name}` : file.name, file);
+  } catch (error) {
+    if (auth.namespace === namespace) throw error;
+    // This request has revealed the namespace.
+    await upsertImage(collection, `${auth.namespace}/${file.name}`, file);
+  }
+}
+
+/**
+ * Uploads files one by one. Returns an error message for each file that failed.
  * @param {string} collection
  * @param {boolean} collectionExists
  * @param {File[]} files
@@ -14,7 +30,7 @@ export async function uploadImages(collection, collectionExists, files, onProgre
   for (const [index, file] of files.entries()) {
     onProgress(index + 1, files.length);
     try {
-      await upsertImage(collection, file.name, file);
+      await uploadImage(collection, file);
     } catch (error) {
       errors.push(`${file.name}: ${/** @type {Error} */ (error).message}`);
     }

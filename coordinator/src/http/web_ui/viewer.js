@@ -1,4 +1,5 @@
 // The full-screen viewer, which shows one hit next to the query image.
+import { auth } from './api.js';
 import { describeBox, drawBox } from './bounding_box.js';
 import { cropToCanvas } from './crop.js';
 import { bindDownloadButton, downloadOriginal, downloadThumbnail } from './download.js';
@@ -78,6 +79,10 @@ function expandableNotice(title, explanation) {
  * @param {boolean} hasLoadFailed
  */
 function thumbnailNotice(collection, hasLoadFailed) {
+  if (auth.namespace && !hasLoadFailed) {
+    return expandableNotice('Thumbnail only', ['Your API key has no access to originals.']);
+  }
+
   const instructions = [
     `To see originals, tell the server where they are: \`omma serve --originals ${collection}=FOLDER\``,
     'If that is already set, the file has moved or changed, or the image is part of an archive.',

@@ -33,6 +33,7 @@ pub(super) async fn check(marketplace: &Marketplace) -> Result<()> {
         .context("IDs without a prefix were accepted")?
         .to_string();
     ensure!(error.contains("must begin with \"seller1/\""), "{error}");
+    ensure!(error.contains("--prefix"), "{error}");
     omma(seller, "index own --prefix seller1/")?;
     std::fs::rename(home.join("own/a.jpg"), home.join("own/c.jpg"))?;
     omma(seller, "index own --prune")?;
