@@ -1,6 +1,8 @@
 //! Walks all RPCs in the protobuf descriptors, and all routes in the OpenAPI document. Each must either be tested by
 //! the other modules, or be denied.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context, Result, ensure};
 use omma_common::error::error_metadata;
 use omma_integration_tests::note;
@@ -16,10 +18,16 @@ const TESTED_RPCS: &str = "GetAlias GetCollection ListAliases ListCollections Ba
                            GetImage IngestImages ListImages UpdateAttributes UpsertImages BatchSearch Embed Recommend Search";
 
 pub(super) async fn check_that_all_others_are_denied(marketplace: &Marketplace) -> Result<()> {
-    let rpc_count = check_rpcs(&marketplace.seller).await?;
-    let route_count = check_routes(&marketplace.seller).await?;
-    note!("{rpc_count} RPCs and {route_count} routes are denied within a namespace");
-    ensure!(rpc_count > 0 && route_count > 0);
+    let tested_requests = marketplace.seller.sent_requests.lock().await.clone();
+    for (seller, credentials) in [
+        (&marketplace.seller, "a token"),
+        (&marketplace.seller_with_key, "a key"),
+    ] {
+        let rpc_count = check_rpcs(seller).await.context(credentials)?;
+        let route_count = check_routes(seller, &tested_requests).await.context(credentials)?;
+        note!("{rpc_count} RPCs and {route_count} routes are denied to {credentials} with a namespace");
+        ensure!(rpc_count > 0 && route_count > 0);
+    }
     Ok(())
 }
 
@@ -48,8 +56,7 @@ async fn check_rpcs(seller: &User) -> Result<usize> {
 }
 
 /// Returns the number of denied routes.
-async fn check_routes(seller: &User) -> Result<usize> {
-    let tested_requests = seller.sent_requests.lock().await.clone();
+async fn check_routes(seller: &User, tested_requests: &BTreeSet<(String, String)>) -> Result<usize> {
     let document = seller.fetch("GET /v1/openapi.json", &Value::Null).await?;
     let mut denied_count = 0;
     for (template, operations) in document["paths"].as_object().context("no paths")? {

@@ -1,12 +1,14 @@
 //! Tests credentials that are bound to a namespace.
 //!
 //! The collection `shared` holds the images of `seller1` and of other sellers. The collection `alone` holds only those
-//! of `seller1`, and serves as the reference: with its key, `seller1` must see no difference between the two.
+//! of `seller1`, and serves as the reference: with its token, `seller1` must see no difference between the two.
 
 mod command_line;
 mod derived_values;
 mod every_method;
 mod reads;
+mod token;
+mod web_ui;
 mod writes;
 
 use std::collections::BTreeSet;
@@ -39,14 +41,17 @@ const FOREIGN_ID: &str = "seller10/secret-0";
 struct Marketplace {
     cluster: Cluster,
     operator: User,
-    /// Bound to the namespace `seller1`.
+    /// Has a token that is bound to the namespace `seller1`.
     seller: User,
-    /// Bound to the namespace `seller10`, with the same key ID as `seller`.
+    /// Has an API key that is bound to the namespace `seller1`.
+    seller_with_key: User,
+    /// Has an API key that is bound to the namespace `seller10`, with the same key ID as `seller_with_key`.
     rival: User,
     _key_file: tempfile::NamedTempFile,
+    _jwks_file: tempfile::NamedTempFile,
 }
 
-/// The holder of an API key with all roles for all collections.
+/// The holder of an API key or token with all roles for all collections.
 struct User {
     key: String,
     grpc: Client,
@@ -109,16 +114,23 @@ impl Marketplace {
         let rival = create_key("shop")?.with_namespace("seller10")?;
         let key_file = tempfile::NamedTempFile::new()?;
         std::fs::write(&key_file, [operator.line, seller.line, rival.line].join("\n"))?;
+        let jwks_file = tempfile::NamedTempFile::new()?;
+        std::fs::write(&jwks_file, token::JWKS)?;
 
         let http_address = format!("127.0.0.1:{}", free_port()?);
-        let keys_flag = format!("--api-keys={}", key_file.path().display());
-        let http_flag = format!("--http={http_address}");
+        let flags: [&str; 5] = [
+            &format!("--http={http_address}"),
+            &format!("--api-keys={}", key_file.path().display()),
+            &format!("--jwt-jwks={}", jwks_file.path().display()),
+            "--jwt-issuer=https://id",
+            "--jwt-audience=omma",
+        ];
         let options = ClusterOptions {
             groups: 3,
             api_key: Some(operator.key.clone()),
             ..ClusterOptions::single("namespaces")
         };
-        let cluster = Cluster::start(options.coordinator_flags(&[&keys_flag, &http_flag])).await?;
+        let cluster = Cluster::start(options.coordinator_flags(&flags)).await?;
 
         let connect = |key: String| -> Result<User> {
             Ok(User {
@@ -130,10 +142,12 @@ impl Marketplace {
         };
         Ok(Self {
             operator: connect(operator.key)?,
-            seller: connect(seller.key)?,
+            seller: connect(token::SELLER_TOKEN.to_owned())?,
+            seller_with_key: connect(seller.key)?,
             rival: connect(rival.key)?,
             cluster,
             _key_file: key_file,
+            _jwks_file: jwks_file,
         })
     }
 
@@ -199,5 +213,6 @@ async fn no_method_reveals_or_changes_another_namespace() -> Result<()> {
     derived_values::check(marketplace).await?;
     writes::check(marketplace).await?;
     command_line::check(marketplace).await?;
+    web_ui::check(marketplace).await?;
     every_method::check_that_all_others_are_denied(marketplace).await
 }

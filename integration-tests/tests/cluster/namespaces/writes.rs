@@ -15,6 +15,7 @@ pub(super) async fn check(marketplace: &Marketplace) -> Result<()> {
     for prefix in FOREIGN_PREFIXES {
         for (request_line, body) in requests(&format!("{prefix}secret-0")) {
             seller.expect_denial(&request_line, &body).await?;
+            marketplace.seller_with_key.expect_denial(&request_line, &body).await?;
         }
     }
     let probe = json!({ "embedding": vec![1; DIMENSION], "find_duplicates": true });
@@ -71,8 +72,10 @@ async fn check_later_stream_message(marketplace: &Marketplace) -> Result<()> {
 
 /// Two namespaces can use the same request ID, even if their credentials have the same name.
 async fn check_request_ids(marketplace: &Marketplace) -> Result<()> {
-    let Marketplace { seller, rival, .. } = marketplace;
-    for (user, prefix, count) in [(rival, "seller10/secret-", 12), (seller, "seller1/", 11)] {
+    let Marketplace {
+        seller_with_key, rival, ..
+    } = marketplace;
+    for (user, prefix, count) in [(rival, "seller10/secret-", 12), (seller_with_key, "seller1/", 11)] {
         let request = DeleteImagesRequest {
             collection: "shared".into(),
             ids: (0..count).map(|n| format!("{prefix}{n}")).collect(),
