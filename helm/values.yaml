@@ -43,6 +43,8 @@ bindAddress: 0.0.0.0  # @schema {enum: ["0.0.0.0", "[::]"]}
 coordinator:
   # Number of pods, unless autoscaling is on.
   replicas: 2  # @schema {minimum: 1}
+  # Use only the cluster with this ID, and later recoveries of it. Set it after a recovery from quorum loss.
+  clusterId: ""
   # How long a deleted collection can be undeleted, up to 365d. With 0s, every deletion is permanent.
   deletedCollectionRetention: 7d  # @schema {pattern: "^[0-9]+[smhd]$"}
   # HorizontalPodAutoscaler based on CPU utilization.

@@ -55,6 +55,10 @@ pub struct Args {
         required = true
     )]
     pub shard_nodes: Vec<String>,
+    /// Use only the cluster with this ID, and later recoveries of it. Set it after `omma cluster recover`, so that the
+    /// coordinator never uses lost nodes that return.
+    #[arg(long, value_name = "ID", env = "OMMA_CLUSTER_ID")]
+    pub cluster_id: Option<String>,
     /// Request limits.
     #[command(flatten)]
     pub limits: Limits,

@@ -176,7 +176,8 @@ fn build_coordinator(
         }
     }
 
-    let cluster = ClusterCache::new(seeds, NodePool::new(dialer, args.in_process.clone()));
+    let pinned_id = args.cluster_id.clone().filter(|id| !id.is_empty());
+    let cluster = ClusterCache::new(seeds, NodePool::new(dialer, args.in_process.clone())).with_pinned_id(pinned_id);
     Ok(Arc::new(Coordinator::new(
         cluster,
         args.limits,

@@ -4,7 +4,8 @@
 //! The cluster map is a snapshot of the cluster metadata: the nodes, the Raft groups and the collections. Polls also
 //! return the score calibration of each model, which converts its raw similarity scores to relevances from 0 to 1.
 
-use std::cmp::Reverse;
+mod lineage;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::generation::{generation_of, have_same_origin};
+use omma_common::generation::generation_of;
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::models::strip_uncropped_suffix;
 use omma_common::retry::Backoff;
@@ -26,6 +27,7 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use tokio::sync::watch;
 
+use self::lineage::{descends_from, origin_of, preferred_id};
 use super::leaders::Leaders;
 use super::map::ClusterMap;
 use super::{Collection, send_to_leader};
@@ -51,6 +53,8 @@ const MIN_CALIBRATION_RANGE: f32 = 1e-4;
 pub(crate) struct ClusterCache {
     /// The addresses from `--shard-nodes`, through which the other nodes are discovered.
     seeds: Vec<String>,
+    /// The value of `--cluster-id`.
+    pinned_id: Option<String>,
     pub(crate) nodes: NodePool,
     map: watch::Sender<Option<Arc<ClusterMap>>>,
     pub(crate) leaders: watch::Sender<Leaders>,
@@ -66,6 +70,7 @@ impl ClusterCache {
     pub(crate) fn new(seeds: Vec<String>, nodes: NodePool) -> Self {
         Self {
             seeds,
+            pinned_id: None,
             nodes,
             map: watch::Sender::default(),
             leaders: watch::Sender::default(),
@@ -73,6 +78,25 @@ impl ClusterCache {
             last_contact: Mutex::default(),
             refreshes: SingleFlight::default(),
             linearizable_refreshes: SingleFlight::default(),
+        }
+    }
+
+    /// Restricts the cache to the cluster with this ID, and to its later recoveries.
+    pub(crate) fn with_pinned_id(self, pinned_id: Option<String>) -> Self {
+        Self { pinned_id, ..self }
+    }
+
+    fn pin_allows(&self, cluster_id: &str) -> bool {
+        self.pinned_id
+            .as_ref()
+            .is_none_or(|pinned_id| descends_from(cluster_id, pinned_id))
+    }
+
+    /// Adds the pin to a message about missing shard nodes, because the pin may be the cause.
+    fn mention_pin(&self, message: String) -> String {
+        match &self.pinned_id {
+            Some(id) => format!("{message} (nodes that do not match --cluster-id {id} are ignored)"),
+            None => message,
         }
     }
 
@@ -103,6 +127,7 @@ impl ClusterCache {
     /// Returns why requests cannot be routed, or `None` if the map is known and any shard node is reachable.
     pub(crate) fn disconnected_reason(&self) -> Option<String> {
         disconnected_reason(self.map.borrow().is_some(), self.time_since_last_contact())
+            .map(|reason| self.mention_pin(reason))
     }
 
     /// Returns the cached map, without fetching one.
@@ -172,7 +197,7 @@ impl ClusterCache {
                 "none of the shard nodes {} has sent a cluster map yet",
                 self.seeds.join(", ")
             );
-            ApiError::new(Reason::ClusterForming, message)
+            ApiError::new(Reason::ClusterForming, self.mention_pin(message))
         })
     }
 
@@ -274,7 +299,7 @@ impl ClusterCache {
     }
 
     /// Fetches the first map. The fastest response could come from a node that a recovery from quorum loss has fenced
-    /// off, so this waits for the seeds and for the nodes that they know, and prefers the latest generation.
+    /// off, so this waits for the seeds and for the nodes that they know, and chooses among their cluster IDs.
     async fn discover(&self) {
         let mut responses = self.fetch_maps(self.seeds.iter().cloned().collect()).await;
         let mut addresses = BTreeSet::new();
@@ -284,14 +309,9 @@ impl ClusterCache {
         addresses.retain(|address| !self.seeds.contains(address));
         responses.extend(self.fetch_maps(addresses).await);
 
-        responses.sort_by_key(|response| {
-            Reverse(
-                response
-                    .metadata
-                    .as_ref()
-                    .map(|metadata| generation_of(&metadata.cluster_id)),
-            )
-        });
+        responses.retain(|response| cluster_id_of(response).is_some_and(|id| self.pin_allows(id)));
+        let chosen_id = preferred_id(responses.iter().filter_map(cluster_id_of).collect()).map(str::to_owned);
+        responses.retain(|response| cluster_id_of(response) == chosen_id.as_deref());
         for response in responses {
             self.apply_metadata(response);
         }
@@ -398,20 +418,24 @@ impl ClusterCache {
     /// Returns whether to accept a response, based on its cluster ID. A different cluster is only accepted if the
     /// cached one has been unreachable for [`DISCONNECT_TIMEOUT`], in which case the cache is cleared.
     ///
-    /// A recovery from quorum loss also changes the ID. A later generation is accepted at once, and an earlier one never.
+    /// A recovery from quorum loss also changes the ID. A recovery of the cached cluster is accepted at once. The nodes
+    /// that it has lost never are, even if they were recovered separately.
     fn accept_cluster(&self, response: &GetMetadataResponse) -> bool {
         let Some(metadata) = &response.metadata else {
             return true;
         };
+        if !self.pin_allows(&metadata.cluster_id) {
+            return false;
+        }
         let Some(cached_map) = self
             .cached_map()
             .filter(|cached_map| cached_map.cluster_id != metadata.cluster_id)
         else {
             return true;
         };
-        let is_same_origin = have_same_origin(&metadata.cluster_id, &cached_map.cluster_id);
+        let is_same_origin = origin_of(&metadata.cluster_id) == origin_of(&cached_map.cluster_id);
         let replaces_cached_cluster = if is_same_origin {
-            generation_of(&metadata.cluster_id) > generation_of(&cached_map.cluster_id)
+            descends_from(&metadata.cluster_id, &cached_map.cluster_id)
         } else {
             !metadata.cluster_id.is_empty()
                 && self
@@ -436,10 +460,16 @@ impl ClusterCache {
     }
 }
 
+/// Returns the cluster ID in a response, or `None` if it has no map of a formed cluster.
+fn cluster_id_of(response: &GetMetadataResponse) -> Option<&str> {
+    let cluster_id = response.metadata.as_ref()?.cluster_id.as_str();
+    (!cluster_id.is_empty()).then_some(cluster_id)
+}
+
 /// Returns whether `map` is a newer map of the same cluster as `other`.
 fn supersedes(map: &ClusterMap, other: &ClusterMap) -> bool {
     let order = |map: &ClusterMap| (generation_of(&map.cluster_id), map.version);
-    have_same_origin(&map.cluster_id, &other.cluster_id) && order(map) > order(other)
+    descends_from(&map.cluster_id, &other.cluster_id) && order(map) > order(other)
 }
 
 fn disconnected_reason(has_map: bool, time_since_last_contact: Option<Duration>) -> Option<String> {

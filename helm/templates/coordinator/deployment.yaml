@@ -45,6 +45,10 @@ spec:
             # One name for all shard nodes, so that scaling does not restart coordinators.
             - name: OMMA_SHARD_NODES
               value: {{ include "omma.shard" . }}.{{ .Release.Namespace }}.svc:7701
+            {{- with $values.clusterId }}
+            - name: OMMA_CLUSTER_ID
+              value: {{ . | quote }}
+            {{- end }}
             - name: OMMA_DELETED_COLLECTION_RETENTION
               value: {{ $values.deletedCollectionRetention | quote }}
             {{- if .Values.tls.enabled }}

@@ -20,6 +20,7 @@ use omma_common::retry::Backoff;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as internal, DiscoverRequest, DiscoverResponse, FormCluster, Group, JoinRequest};
 
+use super::fence::fence_to_join;
 use super::{Cluster, peers};
 use crate::group::Role;
 use crate::metadata::{feature_level, planner};
@@ -92,9 +93,7 @@ async fn try_join_or_form(cluster: &Cluster) -> Result<(), String> {
         };
     }
 
-    // An empty node enters the latest generation, so that it does not join nodes that a recovery has fenced off.
-    let fences = discovered_nodes.values().filter_map(|peer| peer.fence.clone());
-    if let Some(fence) = fences.max_by_key(|fence| fence.generation) {
+    if let Some(fence) = fence_to_join(&discovered_nodes)? {
         cluster.fence.raise(fence).await.map_err(|error| error.message)?;
     }
 

@@ -3,8 +3,11 @@
 //! Lost nodes may return and form a quorum of their own. They cannot affect the recovered cluster, because their
 //! requests carry an earlier [generation](omma_common::generation). In addition, each node polls its peers, and stops
 //! permanently once it learns that the cluster has moved on without it.
+//!
+//! If the lost nodes are recovered too, the cluster's history forks, and a later generation proves nothing. The cluster
+//! ID therefore lists all completed recoveries, and a node only yields to a recovery that continues its own history.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -14,9 +17,9 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use omma_common::error::{ApiError, Reason};
-use omma_common::generation::{Generation, generation_of, have_same_origin};
+use omma_common::generation::{Generation, generation_of};
 use omma_common::ids::NodeId;
-use omma_proto::internal::v1::{DiscoverRequest, Fence};
+use omma_proto::internal::v1::{DiscoverRequest, DiscoverResponse, Fence};
 use parking_lot::Mutex;
 
 use super::{Cluster, peers};
@@ -111,9 +114,58 @@ fn superseded_error() -> ApiError {
     ApiError::new(Reason::MembersChanged, "another recovery has superseded this one")
 }
 
-/// Returns whether `fence` shuts out the node `node_id`, which is in `generation`.
-pub(super) fn excludes(fence: &Fence, node_id: NodeId, generation: u64) -> bool {
-    fence.generation > generation && !fence.survivor_ids.contains(&node_id)
+/// Returns whether `cluster_id` is `ancestor`, or results from it through recoveries.
+pub(super) fn descends_from(cluster_id: &str, ancestor: &str) -> bool {
+    let suffix = cluster_id.strip_prefix(ancestor);
+    suffix.is_some_and(|suffix| suffix.is_empty() || suffix.starts_with('.'))
+}
+
+/// Returns whether one of two cluster IDs descends from the other. The empty ID of a new node is on every branch.
+pub(super) fn are_on_same_branch(first: &str, second: &str) -> bool {
+    first.is_empty() || second.is_empty() || descends_from(first, second) || descends_from(second, first)
+}
+
+/// Returns the fence that an empty node adopts, so that it does not join nodes that a recovery has declared lost.
+///
+/// # Errors
+/// Fails if the peers belong to different clusters, or to different branches of one.
+pub(super) fn fence_to_join(peers: &BTreeMap<NodeId, DiscoverResponse>) -> Result<Option<Fence>, String> {
+    // On one branch, each completed recovery makes the ID longer.
+    let latest = peers
+        .values()
+        .max_by_key(|peer| (peer.cluster_id.len(), peer.fence.as_ref().map(|fence| fence.generation)));
+    let Some(latest) = latest else { return Ok(None) };
+
+    match peers
+        .values()
+        .find(|peer| !are_on_same_branch(&peer.cluster_id, &latest.cluster_id))
+    {
+        Some(other) => Err(format!(
+            "{} is in cluster {}, but {} is in cluster {}: list only the nodes of one cluster in --peers",
+            latest.address, latest.cluster_id, other.address, other.cluster_id
+        )),
+        None => Ok(latest.fence.clone()),
+    }
+}
+
+/// A node's position in the history of its cluster.
+struct Position {
+    cluster_id: String,
+    fence: Fence,
+}
+
+/// Returns whether `peer` continues the history of the node `node_id`, which is at `own`, without that node.
+fn excludes(peer: &Position, node_id: NodeId, own: &Position) -> bool {
+    let survivors = &peer.fence.survivor_ids;
+    // The ID does not list a recovery that the node has not completed yet. Only its survivors can supersede that one.
+    let is_recovering = own.fence.generation > generation_of(&own.cluster_id);
+    if is_recovering && !own.fence.survivor_ids.iter().any(|id| survivors.contains(id)) {
+        return false;
+    }
+
+    descends_from(&peer.cluster_id, &own.cluster_id)
+        && peer.fence.generation > own.fence.generation
+        && !survivors.contains(&node_id)
 }
 
 impl Cluster {
@@ -195,9 +247,15 @@ async fn is_fenced_by(cluster: &Cluster, address: &str) -> bool {
         return false;
     };
 
-    let generation = cluster.dialer.generation().get();
-    have_same_origin(&peer.cluster_id, &cluster_id)
-        && excludes(&peer.fence.unwrap_or_default(), cluster.node_id, generation)
+    let own = Position {
+        cluster_id,
+        fence: cluster.fence.current(),
+    };
+    let peer = Position {
+        cluster_id: peer.cluster_id,
+        fence: peer.fence.unwrap_or_default(),
+    };
+    excludes(&peer, cluster.node_id, &own)
 }
 
 #[cfg(test)]
@@ -227,12 +285,46 @@ mod tests {
     }
 
     #[test]
+    fn an_empty_node_does_not_join_lost_nodes() {
+        let peer = |cluster_id: &str, generation| DiscoverResponse {
+            cluster_id: cluster_id.into(),
+            fence: Some(fence(generation, 1)),
+            ..Default::default()
+        };
+        let join = |other| fence_to_join(&BTreeMap::from([(1, peer("", 0)), (2, peer("c.5", 5)), (3, other)]));
+        assert_eq!(join(peer("c", 9)), Ok(Some(fence(5, 1))));
+        assert_eq!(join(peer("c.5.9", 9)), Ok(Some(fence(9, 1))));
+        assert!(join(peer("c.9", 9)).is_err());
+    }
+
+    fn position(cluster_id: &str, generation: u64, survivor_id: NodeId) -> Position {
+        Position {
+            cluster_id: cluster_id.into(),
+            fence: fence(generation, survivor_id),
+        }
+    }
+
+    #[test]
     fn a_fence_excludes_only_lost_nodes() {
-        assert!(excludes(&fence(5, 1), 2, 0));
-        assert!(
-            !excludes(&fence(5, 1), 1, 0),
-            "a survivor that the recovery has not reached yet"
-        );
-        assert!(!excludes(&fence(5, 1), 2, 5), "a node that joined after the recovery");
+        let original = position("c", 0, 0);
+        let recovered = position("c.5", 5, 1);
+        assert!(excludes(&recovered, 2, &original));
+        assert!(excludes(&position("c", 5, 1), 2, &original));
+        assert!(excludes(&position("c.5.9", 9, 4), 1, &recovered));
+        assert!(excludes(&position("c.9", 9, 1), 2, &position("c", 5, 1)));
+        assert!(!excludes(&recovered, 1, &original), "a survivor that lags");
+        assert!(!excludes(&recovered, 2, &recovered), "a node that joined later");
+    }
+
+    #[test]
+    fn a_recovery_of_lost_nodes_excludes_no_survivor() {
+        for fork in ["c", "c.55", "c.7.55"] {
+            for own in ["c", "c.5"] {
+                assert!(
+                    !excludes(&position(fork, 55, 2), 1, &position(own, 5, 1)),
+                    "{fork}, {own}"
+                );
+            }
+        }
     }
 }

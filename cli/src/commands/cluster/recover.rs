@@ -91,6 +91,11 @@ fn conclusion(report: &RecoverClusterResponse) -> String {
         RecoveryState::NotNeeded | RecoveryState::Unspecified => {
             "Every group has a quorum, so there is nothing to recover.".to_owned()
         }
+        RecoveryState::Needed | RecoveryState::Interrupted if report.lost_nodes.is_empty() => {
+            "No node is missing, so there is none to declare lost. Replicas may still be starting: repeat this dry run.\n\
+             If the result stays the same, stop a node whose log reports damaged data, and repeat it again."
+                .to_owned()
+        }
         RecoveryState::Needed => format!(
             "This was a dry run. If the missing nodes can be started with their data, do that instead: it loses nothing.\n\
              After a recovery, ACKNOWLEDGED WRITES MAY BE MISSING, and those nodes can never rejoin with their data.\n\
@@ -102,10 +107,12 @@ fn conclusion(report: &RecoverClusterResponse) -> String {
             confirmation_command(report)
         ),
         RecoveryState::Completed => format!(
-            "The cluster is recovered, and its ID is now {}.\n\
+            "The cluster is recovered, and its ID is now {id}.\n\
              Acknowledged writes that only the lost nodes had are missing: send recent writes again.\n\
-             Take a backup, and replace the lost nodes with empty ones. `omma status` shows when the cluster is healthy.",
-            report.cluster_id
+             Take a backup, and replace the lost nodes with empty ones. `omma status` shows when the cluster is healthy.\n\
+             So that no coordinator ever uses the lost nodes, add this flag to all of them (Helm: coordinator.clusterId):\n\
+             \n    --cluster-id {id}",
+            id = report.cluster_id
         ),
     }
 }
@@ -121,4 +128,26 @@ fn confirmation_command(report: &RecoverClusterResponse) -> String {
         command.push_str(" --recreate-lost-groups");
     }
     command
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_client::proto::RecoveryNode;
+
+    use super::*;
+
+    #[test]
+    fn a_dry_run_prints_a_command_only_if_nodes_are_missing() {
+        for state in [RecoveryState::Needed, RecoveryState::Interrupted] {
+            let mut report = RecoverClusterResponse::default();
+            report.set_state(state);
+            assert!(!conclusion(&report).contains("--lost-nodes"));
+
+            report.lost_nodes.push(RecoveryNode {
+                node_id: 42,
+                ..Default::default()
+            });
+            assert!(conclusion(&report).ends_with("--lost-nodes 42"));
+        }
+    }
 }

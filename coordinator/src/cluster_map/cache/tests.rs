@@ -125,14 +125,31 @@ async fn without_a_map_the_cluster_is_forming() {
 }
 
 #[tokio::test]
-async fn a_later_generation_is_accepted_at_once_and_an_earlier_one_never() {
+async fn a_recovery_is_accepted_at_once_and_its_lost_nodes_never() {
     let cache = ClusterCache::new(vec![], NodePool::new(Dialer::default(), None));
     assert!(cache.apply_metadata(response(50, "a")));
     assert!(cache.apply_metadata(response(2, "a.7")));
     assert_eq!(cache.nodes.generation().get(), 7);
 
     *cache.last_contact.lock() = Instant::now().checked_sub(DISCONNECT_TIMEOUT * 2);
-    assert!(!cache.apply_metadata(response(99, "a")));
-    assert!(!cache.apply_metadata(response(99, "a.6")));
+    for cluster_id in ["a", "a.6", "a.8", "a.77", "a.8.9"] {
+        assert!(!cache.apply_metadata(response(99, cluster_id)), "{cluster_id}");
+    }
     assert_eq!(cache.metadata_request().known_cluster_id, "a.7");
+}
+
+#[tokio::test]
+async fn a_pin_allows_only_its_cluster_and_later_recoveries_of_it() {
+    let cache = ClusterCache::new(vec![], NodePool::new(Dialer::default(), None)).with_pinned_id(Some("a.7".into()));
+    for cluster_id in ["a", "a.8", "a.77", "b.7"] {
+        assert!(!cache.apply_metadata(response(99, cluster_id)), "{cluster_id}");
+    }
+    assert!(cache.disconnected_reason().unwrap().contains("--cluster-id a.7"));
+
+    for cluster_id in ["a.7", "a.7.9"] {
+        assert!(cache.apply_metadata(response(2, cluster_id)));
+        assert_eq!(cache.metadata_request().known_cluster_id, cluster_id);
+    }
+    *cache.last_contact.lock() = Instant::now().checked_sub(DISCONNECT_TIMEOUT * 2);
+    assert!(!cache.apply_metadata(response(99, "b")));
 }

@@ -6,7 +6,7 @@ use omma_integration_tests::network::{Link, Party};
 use omma_integration_tests::replicas::observe_node;
 use omma_proto::internal::v1::raft_service_client::RaftServiceClient;
 use omma_proto::internal::v1::{AppendRequest, RaftVote};
-use omma_proto::v1::{Consistency, GetImageRequest, SessionToken};
+use omma_proto::v1::{Consistency, GetClusterStatusRequest, GetImageRequest, SessionToken};
 use tonic::Code;
 
 use super::*;
@@ -74,6 +74,68 @@ async fn old_nodes_that_form_their_own_quorum_are_never_used() -> Result<()> {
         cluster.restart(node)?;
     }
     wait_for_unchanged_old_quorum(&cluster).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn recovering_an_old_node_affects_neither_the_cluster_nor_pinned_coordinators() -> Result<()> {
+    let cluster = start_with_images(ClusterOptions::named("quorum_loss_fork")).await?;
+    for node in OLD_NODES {
+        cluster.kill(node)?;
+    }
+    let report = run_cli(&cluster, "omma cluster recover").await?;
+    let report = run_cli(&cluster, report.lines().last().context("no command")?).await?;
+    let pin: Vec<&str> = report.lines().last().context("no pin")?.split_whitespace().collect();
+    restart_coordinator(&cluster, &pin)?;
+    write(&cluster, NEW_IDS).await?;
+
+    // While the survivor is down, an old node returns, and is recovered through a coordinator without the pin.
+    cluster.kill(0)?;
+    cluster.restart(1)?;
+    restart_coordinator(&cluster, &[])?;
+    let request = confirmation(&dry_run(&cluster).await?);
+    check_pinned_coordinator_rejects_requests(&cluster, &pin).await?;
+    restart_coordinator(&cluster, &[])?;
+    recover(&cluster, &request).await?;
+    write(&cluster, LOST_IDS).await?;
+    check_pinned_coordinator_rejects_requests(&cluster, &pin).await?;
+
+    // The survivor polls its peers as soon as it starts, and finds the later generation.
+    cluster.restart(0)?;
+    ensure!(count_readable(&cluster, NEW_IDS).await? == NEW_IDS.count() as u64);
+    ensure!(count_readable(&cluster, LOST_IDS).await? == 0);
+    let survey = dry_run(&cluster).await?;
+    ensure!(
+        survey.state() == RecoveryState::NotNeeded && survey.cluster_id == pin[1],
+        "{survey:?}"
+    );
+    ensure!(!cluster.data_folder(0)?.join("fenced").exists());
+    Ok(())
+}
+
+fn restart_coordinator(cluster: &Cluster, flags: &[&str]) -> Result<()> {
+    let process = cluster.coordinator_process(0)?;
+    process.kill();
+    process.start_with(flags)
+}
+
+async fn check_pinned_coordinator_rejects_requests(cluster: &Cluster, pin: &[&str]) -> Result<()> {
+    restart_coordinator(cluster, pin)?;
+    let client = cluster.client()?;
+    let is_rejected = || async {
+        match client
+            .cluster()
+            .get_cluster_status(GetClusterStatusRequest::default())
+            .await
+        {
+            Err(status) if status.message().contains("--cluster-id") => Ok(true),
+            result => result.map(|_| false),
+        }
+    };
+    ensure!(
+        retrying("GetClusterStatus", TIMEOUT, is_rejected).await?,
+        "the coordinator uses the old node"
+    );
+    Ok(())
 }
 
 async fn wait_for_unchanged_old_quorum(cluster: &Cluster) -> Result<()> {

@@ -21,7 +21,6 @@ use std::time::{Duration, SystemTime};
 use futures::future::join_all;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason, reason_of};
-use omma_common::generation::{generation_of, with_generation};
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_proto::internal::v1::recovery_service_client::RecoveryServiceClient;
 use omma_proto::internal::v1::{InspectNodeRequest, InspectNodeResponse, Node, RunRecoveryRequest};
@@ -52,7 +51,7 @@ pub(crate) async fn run(
     deadline: Deadline,
 ) -> Result<RecoverClusterResponse, ApiError> {
     let survey = Survey::new(&request.cluster_id, inspect_reachable_nodes(cluster).await?);
-    if !survey.survivors.contains_key(&cluster.node_id) || survey.generation < generation_of(&request.cluster_id) {
+    if !survey.survivors.contains_key(&cluster.node_id) || !survey.belongs_to(&request.cluster_id) {
         let message = format!("{} is not a surviving member of the cluster", cluster.config.advertise);
         return Err(ApiError::new(Reason::ClusterForming, message));
     }
@@ -77,8 +76,7 @@ pub(crate) async fn run(
         deadline,
     };
     recovery.raise_fences().await?;
-    response.warnings = recovery.restore_service().await?;
-    response.cluster_id = with_generation(&response.cluster_id, generation);
+    recovery.restore_service(&mut response).await?;
     response.set_state(RecoveryState::Completed);
     tracing::warn!(cluster_id = response.cluster_id, warnings = ?response.warnings, "the cluster is recovered");
     Ok(response)

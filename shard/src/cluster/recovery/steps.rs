@@ -12,13 +12,13 @@ use omma_proto::internal::v1::{
     CompleteRecovery, Fence, GroupContent, InspectNodeRequest, MetadataCommand, ProposeMetadataRequest,
     RaiseFenceRequest, ResetGroupSlotsRequest,
 };
-use omma_proto::v1::{RecoverClusterRequest, RecoveryAction};
+use omma_proto::v1::{RecoverClusterRequest, RecoverClusterResponse, RecoveryAction};
 use tonic::Status;
 
 use super::survey::Survey;
 use super::{Client, check_lost_groups, connect, inspect_peer, node_error, schemas, slots};
 use crate::cluster::{Cluster, peers};
-use crate::metadata::recovery::must_pause;
+use crate::metadata::recovery::{must_pause, recovered_cluster_id};
 
 /// How often the survivors are polled while their groups elect leaders.
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -96,8 +96,8 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Runs the steps after the fencing, and returns the warnings for the operator.
-    pub(super) async fn restore_service(&self) -> Result<Vec<String>, ApiError> {
+    /// Runs the steps after the fencing, and adds the new cluster ID and the warnings for the operator to `response`.
+    pub(super) async fn restore_service(&self, response: &mut RecoverClusterResponse) -> Result<(), ApiError> {
         let mut inspection = InspectNodeRequest {
             with_content: true,
             with_slot_counts: false,
@@ -124,14 +124,15 @@ impl Recovery<'_> {
         }
         self.complete(state.leaders[&METADATA_GROUP], command).await?;
 
-        let mut warnings = schemas.warnings;
+        response.cluster_id = recovered_cluster_id(&state.survey.metadata.cluster_id, self.generation);
+        response.warnings = schemas.warnings;
         for job in state.survey.metadata.jobs.iter().filter(|job| must_pause(job)) {
-            warnings.push(format!(
+            response.warnings.push(format!(
                 "job {} changes or deletes images of {}, and was paused: resume or cancel it",
                 job.id, job.collection
             ));
         }
-        Ok(warnings)
+        Ok(())
     }
 
     /// Surveys the survivors again. Fails unless all of them are still there.

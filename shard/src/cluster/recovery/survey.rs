@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use omma_common::generation::{generation_of, have_same_origin};
+use omma_common::generation::generation_of;
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_proto::internal::v1::{
     ForceQuorumRequest, Group, InspectNodeResponse, InspectedReplica, Metadata, Node, NodeSet, RaftLogId,
@@ -10,14 +10,14 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::{GroupRecovery, NodeState, RecoveryAction, RecoveryState};
 
-use crate::cluster::fence::excludes;
+use crate::cluster::fence::{are_on_same_branch, descends_from};
 use crate::metadata::recovery::INDEX_GAP;
 
 /// What survives of a cluster.
 pub(super) struct Survey {
     /// The newest surviving copy of the metadata.
     pub(super) metadata: Metadata,
-    /// The latest generation that any node has entered.
+    /// The latest generation that any survivor has entered.
     pub(super) generation: u64,
     pub(super) survivors: BTreeMap<NodeId, Node>,
     /// The surviving replicas of each group, by node.
@@ -49,24 +49,35 @@ fn cluster_id_of(report: &InspectNodeResponse) -> &str {
     report.metadata.as_ref().map_or("", |metadata| &metadata.cluster_id)
 }
 
+fn entered_generation(report: &InspectNodeResponse) -> u64 {
+    report.fence.as_ref().map_or(0, |fence| fence.generation)
+}
+
 impl Survey {
     /// Evaluates the reports of all reachable nodes. Ignores the nodes of other clusters, nodes that have not joined
-    /// yet, and nodes that an earlier recovery has fenced off.
+    /// yet, and nodes that an earlier recovery has fenced off, even if they were recovered separately.
     pub(super) fn new(cluster_id: &str, mut reports: Vec<InspectNodeResponse>) -> Self {
-        reports
-            .retain(|report| cluster_id_of(report).is_empty() || have_same_origin(cluster_id_of(report), cluster_id));
-        let fences = reports.iter().filter_map(|report| report.fence.clone());
-        let latest_fence = fences.max_by_key(|fence| fence.generation).unwrap_or_default();
+        reports.retain(|report| are_on_same_branch(cluster_id_of(report), cluster_id));
+        // A node with an earlier cluster ID may have a later fence, from an unfinished recovery of the lost nodes.
+        let latest_fence = reports
+            .iter()
+            .max_by_key(|report| {
+                (
+                    descends_from(cluster_id_of(report), cluster_id),
+                    entered_generation(report),
+                )
+            })
+            .and_then(|report| report.fence.clone())
+            .unwrap_or_default();
         reports.retain(|report| {
             let node_id = report.node.as_ref().map_or(0, |node| node.node_id);
-            let generation = report.fence.as_ref().map_or(0, |fence| fence.generation);
-            !excludes(&latest_fence, node_id, generation)
+            entered_generation(report) == latest_fence.generation || latest_fence.survivor_ids.contains(&node_id)
         });
 
         let copies = reports.iter().filter_map(|report| report.metadata.as_ref());
         let mut survey = Self {
             metadata: copies.max_by_key(|copy| copy.version).cloned().unwrap_or_default(),
-            generation: latest_fence.generation,
+            generation: reports.iter().map(entered_generation).max().unwrap_or_default(),
             survivors: BTreeMap::new(),
             replicas: BTreeMap::new(),
         };
@@ -86,6 +97,11 @@ impl Survey {
             survey.survivors.insert(node.node_id, node);
         }
         survey
+    }
+
+    /// Returns whether the survivors have taken part in the recoveries that `cluster_id` lists.
+    pub(super) fn belongs_to(&self, cluster_id: &str) -> bool {
+        descends_from(&self.metadata.cluster_id, cluster_id) || self.generation == generation_of(cluster_id)
     }
 
     /// Returns the IDs of all groups, beginning with the metadata group.

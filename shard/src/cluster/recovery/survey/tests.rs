@@ -123,3 +123,23 @@ fn the_map_keeps_its_replication_factor() {
     let survey = Survey::new("c", vec![report(5, vec![replica(1, 2, 9, &[&[5]])])]);
     assert_eq!(survey.placement(&survey.lost_nodes())[0].replicas, [5, 1, 2]);
 }
+
+#[test]
+fn lost_nodes_do_not_survive_through_a_recovery_of_their_own() {
+    let recovered = |node_id, cluster_id: &str, generation| {
+        let mut report = report(node_id, Vec::new());
+        report.metadata.as_mut().unwrap().cluster_id = cluster_id.into();
+        report.fence = Some(Fence {
+            generation,
+            survivor_ids: vec![node_id],
+        });
+        report
+    };
+    for fork in ["c", "c.9", "c.7.9"] {
+        let survey = Survey::new("c.5", vec![recovered(1, "c.5", 5), recovered(2, fork, 9)]);
+        assert_eq!(survey.survivors, BTreeMap::from([(1, node(1))]), "{fork}");
+        assert_eq!(survey.generation, 5);
+        assert!(survey.belongs_to("c.5"));
+        assert!(!Survey::new("c.5", vec![recovered(2, fork, 9)]).belongs_to("c.5"));
+    }
+}
