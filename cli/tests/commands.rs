@@ -411,6 +411,7 @@ async fn collections_images_and_status_round_trip() {
 
     let status = json(&run(&endpoint, &["status", "--json"]).await);
     assert_eq!(status["groups"][1]["sync_state"], "in_sync");
+    assert_eq!(json(&run(&endpoint, &["cluster", "status", "--json"]).await), status);
     let human_output = text(&run(&endpoint, &["status"]).await.stdout);
     assert!(
         human_output.contains("metadata") && human_output.contains("127.0.0.1:7711"),

@@ -27,6 +27,8 @@ const METADATA_GROUP_ID: u32 = 0;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
+    /// Show the cluster's health, nodes and shard groups, like `omma status`
+    Status,
     /// Move all replicas off a node, and wait until it is empty
     Drain {
         /// ID or address of the node.
@@ -72,6 +74,7 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
     let omma = context.connect().await?;
     let output = context.output;
     match command {
+        ClusterCommand::Status => super::status::print_status(context, &omma).await,
         ClusterCommand::Drain { node, no_wait } => {
             let id = omma.drain_node(&node).await?;
             if no_wait {

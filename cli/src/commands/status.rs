@@ -35,6 +35,11 @@ const METADATA_GROUP_ID: u32 = 0;
 
 pub(crate) async fn run(context: &Context) -> Result<(), CliError> {
     let omma = context.connect().await?;
+    print_status(context, &omma).await
+}
+
+/// Prints the status, and fails unless the cluster is healthy.
+pub(super) async fn print_status(context: &Context, omma: &Omma) -> Result<(), CliError> {
     let status = omma.status().await?;
     let state = status.health.as_ref().map(ClusterHealth::state).unwrap_or_default();
     let collections = if context.output.json {
@@ -155,7 +160,7 @@ fn node_table(status: &GetClusterStatusResponse) -> String {
             .sum();
         let encoder = node.encoder.clone().unwrap_or_default();
         table.add_row([
-            short_id(node.node_id),
+            node.node_id.to_string(),
             node.address.clone(),
             describe_node_state(node),
             if node.reachable {
@@ -192,7 +197,7 @@ fn node_table(status: &GetClusterStatusResponse) -> String {
                 .iter()
                 .fold(0, |sum, model| model.images_encoded.saturating_add(sum)),
         );
-        let id = short_id(node.node_id);
+        let id = node.node_id.to_string();
         let state = "up, encoder only".into();
         let throughput = format_throughput(&model);
         table.add_row([
@@ -349,15 +354,10 @@ fn describe_node_state(node: &NodeStatus) -> String {
     }
 }
 
-/// Returns a node's address, or its shortened ID if the node is not in `status`.
+/// Returns a node's address, or its ID if the node is not in `status`.
 pub(super) fn node_address(status: &GetClusterStatusResponse, node_id: u64) -> String {
     let node = status.nodes.iter().find(|node| node.node_id == node_id);
-    node.map_or_else(|| short_id(node_id), |node| node.address.clone())
-}
-
-/// Shortens a node ID to its last digits, which usually differ between nodes.
-fn short_id(node_id: u64) -> String {
-    format!("…{:04x}", node_id & 0xffff)
+    node.map_or_else(|| node_id.to_string(), |node| node.address.clone())
 }
 
 #[cfg(test)]
@@ -365,6 +365,19 @@ mod tests {
     use omma_client::proto::ReplicaStatus;
 
     use super::*;
+
+    #[test]
+    fn node_ids_are_printed_as_commands_accept_them() {
+        let status = GetClusterStatusResponse {
+            nodes: vec![NodeStatus {
+                node_id: u64::MAX,
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        assert!(node_table(&status).contains("18446744073709551615"));
+        assert_eq!(node_address(&status, 70_000), "70000");
+    }
 
     #[test]
     fn problems_stand_out_in_the_status() {

@@ -127,7 +127,7 @@ impl Admission {
             .cluster
             .addresses
             .get(node_id)
-            .unwrap_or_else(|| format!("{node_id:x}"));
+            .unwrap_or_else(|| node_id.to_string());
         let message = format!(
             "the memory of the node {node} is nearly full{details}: add memory or nodes, or delete and purge collections"
         );
@@ -142,7 +142,7 @@ impl Admission {
             Ok(()) if majority_has_disk_space(state.voters.len(), peers_with_full_disks.len()) => return Ok(()),
             Ok(()) => {
                 let peers_with_full_disks: Vec<String> =
-                    peers_with_full_disks.iter().map(|node| format!("{node:x}")).collect();
+                    peers_with_full_disks.iter().map(ToString::to_string).collect();
                 format!(
                     "the disks of the nodes {} are nearly full: free up space on them",
                     peers_with_full_disks.join(", ")
