@@ -90,6 +90,7 @@ pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
         .wait("document.querySelector('#cluster').innerText.includes('Median')")
         .await?;
     accessibility::check(&mut browser, "the cluster").await?;
+    no_leader_without_a_quorum(&mut browser).await?;
 
     less_relevant_hits(&mut browser, port).await?;
     navigation::check(&mut browser, port).await?;
@@ -103,6 +104,28 @@ pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
     labels::check(&mut browser, port).await?;
     map::check(&mut browser, port).await?;
     ensure!(browser.problems.is_empty(), "{:?}", browser.problems);
+    Ok(())
+}
+
+/// Marks all groups as unavailable in the status, while their replicas keep their Raft roles.
+async fn no_leader_without_a_quorum(browser: &mut Browser) -> Result<()> {
+    const LOSE_QUORUM: &str = "(() => {
+        window.fetchWithQuorum = fetch;
+        window.fetch = async (...request) => {
+            const response = await fetchWithQuorum(...request);
+            if (!response.url.endsWith('/v1/cluster')) return response;
+            const status = await response.json();
+            for (const group of status.groups) group.health = 'unavailable';
+            return Response.json(status);
+        };
+    })()";
+    const HAS_LEADER: &str = "!!document.querySelector('#cluster td .dot.leader')";
+
+    browser.wait(HAS_LEADER).await?;
+    browser.evaluate(LOSE_QUORUM).await?;
+    browser.wait("!!document.querySelector('#cluster td.alarm')").await?;
+    ensure!(browser.evaluate(HAS_LEADER).await?.as_bool() == Some(false));
+    browser.evaluate("void (window.fetch = fetchWithQuorum)").await?;
     Ok(())
 }
 

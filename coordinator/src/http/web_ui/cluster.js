@@ -50,12 +50,19 @@ function modelLines({ models = [] }) {
 }
 
 /**
+ * Returns whether a node leads a group. Its Raft role does not tell, because a leader keeps that without a quorum.
+ * @param {Rest.Group} group
+ * @param {string} nodeId
+ */
+const isLedBy = (group, nodeId) => group.leader_node_id === nodeId && group.health !== 'unavailable';
+
+/**
  * @param {Rest.Node} node
  * @param {string | undefined} name
  * @param {Rest.Cluster} cluster
  */
 function nodeRow(node, name, { nodes, groups, version }) {
-  const leaderCount = groups.filter(({ leader_node_id: leader }) => leader === node.node_id).length;
+  const leaderCount = groups.filter((group) => isLedBy(group, node.node_id)).length;
   const thumbnailBytes = groups
     .flatMap(({ replicas }) => replicas)
     .filter(({ node_id: id }) => id === node.node_id)
@@ -88,10 +95,14 @@ function nodeRow(node, name, { nodes, groups, version }) {
   );
 }
 
-/** @param {Rest.Replica} replica */
-function describeReplica({ reachable, role }) {
+/**
+ * @param {Rest.Replica} replica
+ * @param {Rest.Group} group
+ */
+function describeReplica({ node_id: nodeId, reachable, role }, group) {
   if (!reachable) return { className: 'offline', label: 'offline' };
-  if (role === 'leader') return { className: 'leader', label: 'leader' };
+  if (isLedBy(group, nodeId)) return { className: 'leader', label: 'leader' };
+  if (role === 'leader') return { className: 'pending', label: 'former leader' };
   if (role === 'follower') return { className: '', label: 'follower' };
   return { className: 'pending', label: role === 'learner' ? 'learner' : 'candidate' };
 }
@@ -118,7 +129,7 @@ function groupRow(group, nodes, names) {
   const cells = nodes.map((node) => {
     const replica = group.replicas.find(({ node_id: id }) => id === node.node_id);
     if (!replica) return el('td');
-    const { className, label } = describeReplica(replica);
+    const { className, label } = describeReplica(replica, group);
     return el('td', {}, statusDot(className, `${names.get(node.node_id)}: ${label}`));
   });
   const reachableReplicas = group.replicas.filter(({ reachable }) => reachable);
