@@ -38,6 +38,20 @@ def test_coordinators_discover_ready_nodes_only():
     assert container_env(coordinator())["OMMA_SHARD_NODES"] == "omma-shard.search.svc:7701"
 
 
+def test_pinning_the_cluster_id_restarts_only_coordinators():
+    values = {"coordinator": {"clusterId": "abc.7"}}
+    assert "OMMA_CLUSTER_ID" not in container_env(coordinator())
+    assert container_env(coordinator(values))["OMMA_CLUSTER_ID"] == "abc.7"
+    assert pod_template(shard(values)) == pod_template(shard())
+
+
+def test_spans_name_their_pod():
+    for env in map(container_env, [shard(), coordinator()]):
+        assert env["OTEL_RESOURCE_ATTRIBUTES"] == "service.instance.id=$(POD_NAME)"
+        # Kubernetes expands only variables that are defined earlier.
+        assert list(env).index("POD_NAME") < list(env).index("OTEL_RESOURCE_ATTRIBUTES")
+
+
 def test_scaling_does_not_restart_the_pods_that_stay():
     assert pod_template(shard({"shard": {"replicas": 3}})) == pod_template(shard({"shard": {"replicas": 4}}))
     assert pod_template(coordinator({"shard": {"replicas": 3}})) == pod_template(coordinator({"shard": {"replicas": 4}}))

@@ -99,6 +99,10 @@ readinessProbe:
 {{/* Environment variables of both servers: (dict "root" . "component" "shard"). */}}
 {{- define "omma.env" -}}
 {{- $tls := .root.Values.tls -}}
+- name: POD_NAME
+  valueFrom: {fieldRef: {fieldPath: metadata.name}}
+- name: OTEL_RESOURCE_ATTRIBUTES
+  value: service.instance.id=$(POD_NAME)
 - name: OMMA_TRACE_SAMPLE
   value: {{ .root.Values.telemetry.traceSample | quote }}
 {{- with .root.Values.telemetry.log }}

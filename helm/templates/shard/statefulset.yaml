@@ -62,8 +62,6 @@ spec:
               value: {{ printf "%s:7711" .Values.bindAddress | quote }}
             - name: OMMA_DATA
               value: /var/lib/omma
-            - name: POD_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: OMMA_ADVERTISE
               value: $(POD_NAME).{{ include "omma.peers" . }}.{{ .Release.Namespace }}.svc:7701
             # Read from a ConfigMap, so that scaling does not restart the remaining pods.

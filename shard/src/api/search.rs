@@ -59,8 +59,10 @@ impl GroupRead {
         min_scores: &[Option<f32>],
         mut reserve_memory: impl FnMut(&GroupHits) -> ApiResult<()>,
     ) -> ApiResult<SearchGroupResponse> {
+        let node = self.node.cluster.config.advertise.as_str();
         let _span =
-            telemetry::child_span_if_traced(|| tracing::debug_span!("search", group = self.header.group_id)).entered();
+            telemetry::child_span_if_traced(|| tracing::debug_span!("search", group = self.header.group_id, node))
+                .entered();
         self.node.admission.limiters.bulk_upserts.record_search(Instant::now());
 
         // A request that lists no slots searches all slots of the group.

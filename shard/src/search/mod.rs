@@ -25,7 +25,10 @@ mod select;
 
 use omma_common::ids::FieldId;
 use omma_common::slot::SlotSet;
+use omma_common::telemetry;
 use omma_proto::internal::v1::{GroupHits, GroupQuery};
+use tracing::Span;
+use tracing::field::Empty;
 
 use self::hits::HitBuilder;
 use self::profile::Profile;
@@ -59,6 +62,7 @@ pub struct SearchOptions<'a> {
 /// Fails if the group does not serve all requested slots, if the collection or one of the fields has been dropped, or
 /// if the hits exceed the maximum message size.
 pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -> Result<GroupHits, StateError> {
+    let span = telemetry::child_span_if_traced(|| query_span(query)).entered();
     let mut profile = Profile::new(query);
     let (snapshot, mut filters) = state.snapshot_and_select(options.uid, options.slots, |context| {
         FilterResults::evaluate(context, query, options.expiry, &mut profile)
@@ -88,7 +92,8 @@ pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -
     // A query can also ask for the best images of individual retrievers, regardless of their fused scores.
     let extra_candidates = search.per_retriever_hits(&mut candidates)?;
 
-    record_retrieval(&search, &mut profile);
+    span.record("candidates", (candidates.len() + extra_candidates.len()) as i64);
+    record_retrieval(&search, &mut profile, &span);
 
     let mut builder = HitBuilder::new(&search, options.fields);
     let hits = match &query.summaries {
@@ -104,14 +109,34 @@ pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -
     })
 }
 
-/// Adds the work of a query's vector searches to its profile and to the metrics.
-fn record_retrieval(search: &Search, profile: &mut Profile) {
+/// Creates the span of one query. Its numbers are signed, because unsigned ones would be exported as strings.
+fn query_span(query: &GroupQuery) -> Span {
+    tracing::debug_span!(
+        "query",
+        k = i64::from(query.limit),
+        filtered = query.filter.is_some(),
+        plan = Empty,
+        exact = Empty,
+        candidates = Empty,
+        compared_vectors = Empty,
+        rescored_images = Empty,
+    )
+}
+
+/// Adds the work of a query's vector searches to its profile, to its span and to the metrics.
+fn record_retrieval(search: &Search, profile: &mut Profile, span: &Span) {
     let work = search.snapshot.search_work();
     let counters = [
         ("compared_vectors", work.compared_vectors),
         ("rescored_images", work.rescored_keys),
     ];
     profile.finish_step("retrieve", &counters);
+
+    span.record("plan", search.algorithm().name());
+    span.record("exact", search.is_exact());
+    for (name, count) in counters {
+        span.record(name, count as i64);
+    }
 
     // Exact searches would dominate the counts.
     if !search.is_exact() {

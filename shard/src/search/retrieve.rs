@@ -55,6 +55,25 @@ pub(super) struct Goal {
     pub(super) min_score: Option<f32>,
 }
 
+/// How the candidates of a query are retrieved. Each algorithm has a module of the same name.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Algorithm {
+    Nearest,
+    InMemory,
+    Hybrid,
+}
+
+impl Algorithm {
+    /// Returns the name that traces show.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Nearest => "nearest",
+            Self::InMemory => "in_memory",
+            Self::Hybrid => "hybrid",
+        }
+    }
+}
+
 /// The execution of one query on one snapshot.
 pub(super) struct Search<'a> {
     pub(super) snapshot: &'a ReadSnapshot,
@@ -113,16 +132,23 @@ impl<'a> Search<'a> {
         }
     }
 
+    pub(super) fn algorithm(&self) -> Algorithm {
+        if self.filters.doc_values.is_none() {
+            Algorithm::Nearest
+        } else if self.vector_fields().next().is_none() {
+            Algorithm::InMemory
+        } else {
+            Algorithm::Hybrid
+        }
+    }
+
     /// Returns the images in `scope` with the highest scores, best first.
     pub(super) fn top_candidates(&self, scope: &SearchScope, goal: Goal) -> Result<Vec<Candidate>, StateError> {
-        let mut candidates = if goal.limit == 0 {
-            Vec::new()
-        } else if self.filters.doc_values.is_none() {
-            self.search_nearest(scope, goal)?
-        } else if self.vector_fields().next().is_none() {
-            self.search_in_memory(scope, goal)
-        } else {
-            self.search_hybrid(scope, goal)?
+        let mut candidates = match self.algorithm() {
+            _ if goal.limit == 0 => Vec::new(),
+            Algorithm::Nearest => self.search_nearest(scope, goal)?,
+            Algorithm::InMemory => self.search_in_memory(scope, goal),
+            Algorithm::Hybrid => self.search_hybrid(scope, goal)?,
         };
 
         let min_score = goal.min_score.unwrap_or(f32::MIN);
