@@ -33,7 +33,7 @@ class ObjectQuery:
     min_score: float | None = None
     """The lowest score of an object, from 0 to 1. Default: 0.01."""
     max_objects: int = 8
-    """How many of the most confident objects to search for, from 1 to 16."""
+    """How many of the most prominent objects to search for, from 1 to 16."""
 
 
 def object_from_proto(message: pb.DetectedObject | pb.ObjectHits) -> DetectedObject:

@@ -1,6 +1,8 @@
 //! Searches for each object in a query image: see `Query.objects`.
 //!
-//! A shard node detects the objects. Each of them then becomes an ordinary query, which is cropped to its box.
+//! A shard node detects the objects. Each prominent one then becomes an ordinary query, which is cropped to its box.
+
+mod prominence;
 
 use std::time::Duration;
 
@@ -72,7 +74,7 @@ pub(crate) async fn add_to_response(
     Ok(())
 }
 
-/// Returns the most confident objects in the query image.
+/// Returns the most prominent objects in the query image.
 async fn detect(reader: GroupReader<'_>, query: &pb::Query) -> Result<Vec<pb::DetectedObject>, ApiError> {
     let options = *query.objects.clone().unwrap_or_default();
     let field = select_field(reader.collection, &options)?;
@@ -95,17 +97,17 @@ async fn detect(reader: GroupReader<'_>, query: &pb::Query) -> Result<Vec<pb::De
     };
     // Leave time for a second node, in case the first one is frozen.
     let stall_timeout = DETECTION_STALL_TIMEOUT.min(context.deadline.remaining() / 2);
-    let mut objects =
+    let objects =
         any_node::send_with_stall_timeout(context, "detect objects", request, stall_timeout, |_, response| {
             Ok(response.objects)
         })
         .await?;
 
-    objects.truncate(match options.max_objects {
+    let limit = match options.max_objects {
         0 => DEFAULT_MAX_OBJECTS,
         count => count as usize,
-    });
-    Ok(objects)
+    };
+    Ok(prominence::select(objects, limit))
 }
 
 /// Returns the field whose detector to use. Only a query with its own labels can do without one.

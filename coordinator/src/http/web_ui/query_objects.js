@@ -35,7 +35,7 @@ async function detect(collection, { imageId }, image) {
 }
 
 /**
- * Resolves to the most confident objects in a state's query image.
+ * Resolves to the objects to mark in a state's query image.
  * @param {State} state
  */
 export async function findObjects(state) {
