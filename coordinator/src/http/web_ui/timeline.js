@@ -367,7 +367,7 @@ export class Timeline {
       'div',
       { className: 'month' },
       el('h2', {}, name),
-      el('small', {}, pluralize(count, 'image')),
+      el('small', {}, pluralize(count, 'item')),
       el('button', { className: 'plain', 'aria-label': `Select: ${name}`, onclick }, 'Select'),
     );
   }
