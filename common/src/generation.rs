@@ -2,7 +2,8 @@
 //!
 //! A new cluster has generation 0, and each recovery chooses a higher one. Internal requests carry the sender's
 //! generation as a fencing token, and shard nodes reject those of other generations. A completed recovery also appends
-//! its generation to the cluster ID, as in `UUID.GENERATION`.
+//! its generation to the cluster ID, as in `UUID.5.9`. If the lost nodes are recovered too, the history forks into
+//! branches that have different data, such as `UUID.5` and `UUID.7`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -41,31 +42,31 @@ impl Interceptor for Generation {
     }
 }
 
-/// Splits a cluster ID into the ID that the cluster was formed with, and its generation.
-fn split(cluster_id: &str) -> (&str, u64) {
+/// Returns the ID that a cluster was formed with, without any generations.
+pub fn origin_of(cluster_id: &str) -> &str {
+    cluster_id.split_once('.').map_or(cluster_id, |(origin, _)| origin)
+}
+
+/// Returns the latest generation in a cluster ID, or 0 if the cluster was never recovered.
+pub fn generation_of(cluster_id: &str) -> u64 {
     cluster_id
         .rsplit_once('.')
-        .and_then(|(origin, generation)| Some((origin, generation.parse().ok()?)))
-        .unwrap_or((cluster_id, 0))
+        .and_then(|(_, generation)| generation.parse().ok())
+        .unwrap_or(0)
 }
 
-/// Returns the generation in a cluster ID.
-pub fn generation_of(cluster_id: &str) -> u64 {
-    split(cluster_id).1
-}
-
-/// Returns the ID that a cluster has in `generation`.
-pub fn with_generation(cluster_id: &str, generation: u64) -> String {
-    let (origin, _) = split(cluster_id);
+/// Returns the ID that a cluster has after it enters `generation`. Generation 0 is omitted.
+pub fn append_generation(cluster_id: &str, generation: u64) -> String {
     match generation {
-        0 => origin.to_owned(),
-        _ => format!("{origin}.{generation}"),
+        0 => cluster_id.to_owned(),
+        _ => format!("{cluster_id}.{generation}"),
     }
 }
 
-/// Returns whether two cluster IDs differ at most in their generations.
-pub fn have_same_origin(first: &str, second: &str) -> bool {
-    split(first).0 == split(second).0
+/// Returns whether `cluster_id` is `ancestor`, or results from it through recoveries.
+pub fn descends_from(cluster_id: &str, ancestor: &str) -> bool {
+    let suffix = cluster_id.strip_prefix(ancestor);
+    suffix.is_some_and(|suffix| suffix.is_empty() || suffix.starts_with('.'))
 }
 
 #[cfg(test)]
@@ -73,13 +74,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_id_keeps_its_origin_through_recoveries() {
-        let recovered_twice = with_generation(&with_generation("abc", 9), 10);
-        assert_eq!(recovered_twice, "abc.10");
-        assert_eq!(with_generation("abc", 0), "abc");
+    fn a_cluster_id_lists_its_recoveries() {
+        let recovered_twice = append_generation(&append_generation("abc", 9), 10);
+        assert_eq!(recovered_twice, "abc.9.10");
+        assert_eq!(append_generation("abc", 0), "abc");
         assert_eq!(generation_of("abc"), 0);
         assert_eq!(generation_of(&recovered_twice), 10);
-        assert!(have_same_origin("abc", &recovered_twice));
-        assert!(!have_same_origin("abd.10", &recovered_twice));
+        assert_eq!(origin_of(&recovered_twice), "abc");
+        assert!(descends_from(&recovered_twice, "abc.9"));
+        assert!(!descends_from(&recovered_twice, "abc.9.1"));
+        assert!(!descends_from(&recovered_twice, "abc.10"));
     }
 }

@@ -16,7 +16,7 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::generation::generation_of;
+use omma_common::generation::{descends_from, generation_of, origin_of};
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::models::strip_uncropped_suffix;
 use omma_common::retry::Backoff;
@@ -27,7 +27,7 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use tokio::sync::watch;
 
-use self::lineage::{descends_from, origin_of, preferred_id};
+use self::lineage::preferred_id;
 use super::leaders::Leaders;
 use super::map::ClusterMap;
 use super::{Collection, send_to_leader};

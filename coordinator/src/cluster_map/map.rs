@@ -70,7 +70,7 @@ impl ClusterMap {
                 .get(&header.collection_uid)
                 .filter(|collection| collection.cluster_id == header.cluster_id);
             // A read within a namespace keeps the schema with which it was masked, so that the replica can check it.
-            let is_masked = R::KIND != RequestKind::Write && !header.statistics_id_prefix.is_empty();
+            let is_masked = R::KIND != RequestKind::Write && !header.namespace_prefix.is_empty();
             if let Some(collection) = collection.filter(|collection| !is_masked && !collection.has_same_fields(header))
             {
                 let GroupRequestHeader {
@@ -406,7 +406,7 @@ mod tests {
                 header: Some(GroupRequestHeader {
                     cluster_id: "c".into(),
                     last_field_id: 16,
-                    statistics_id_prefix: prefix.into(),
+                    namespace_prefix: prefix.into(),
                     ..Default::default()
                 }),
                 ..Default::default()

@@ -8908,7 +8908,7 @@ pub struct GroupRequestHeader {
     /// For a read by a caller with a namespace: keyword statistics and missing_counts only cover the IDs with this prefix.
     /// It does not restrict the results, for which the coordinator extends the request's filters.
     #[prost(string, tag = "17")]
-    pub statistics_id_prefix: ::prost::alloc::string::String,
+    pub namespace_prefix: ::prost::alloc::string::String,
 }
 impl ::prost::Name for GroupRequestHeader {
     const NAME: &'static str = "GroupRequestHeader";

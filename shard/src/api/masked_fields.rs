@@ -14,7 +14,7 @@ use crate::images::{ImageState, schema_of};
 ///
 /// Must be called both before and after the read, because a field can be dropped or added while it runs.
 pub(super) fn check(state: &ImageState, header: &GroupRequestHeader) -> ApiResult<()> {
-    if header.statistics_id_prefix.is_empty() {
+    if header.namespace_prefix.is_empty() {
         return Ok(());
     }
     match state.collection(header.collection_uid) {

@@ -144,7 +144,7 @@ impl GroupRead {
 
     /// Selects the images that the statistics in the response may cover, or returns `None` if they cover all images.
     pub(super) fn statistics_filter(&self) -> Option<Filter> {
-        let prefix = &self.header.statistics_id_prefix;
+        let prefix = &self.header.namespace_prefix;
         (!prefix.is_empty()).then(|| begins_with(ID_ATTRIBUTE, prefix))
     }
 

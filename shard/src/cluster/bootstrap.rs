@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use omma_common::error::{Reason, reason_of};
-use omma_common::generation::with_generation;
+use omma_common::generation::append_generation;
 use omma_common::ids::NodeId;
 use omma_common::models::name_in_cluster;
 use omma_common::retry::Backoff;
@@ -143,7 +143,7 @@ async fn form_cluster(cluster: &Cluster, discovered_nodes: &BTreeMap<NodeId, Dis
 
     let (nodes, groups) = initial_cluster_map(cluster, discovered_nodes)?;
     let form = FormCluster {
-        cluster_id: with_generation(&uuid::Uuid::new_v4().to_string(), cluster.dialer.generation().get()),
+        cluster_id: append_generation(&uuid::Uuid::new_v4().to_string(), cluster.dialer.generation().get()),
         nodes,
         groups,
         encoder_space: Some(cluster.default_vector_space()),

@@ -17,7 +17,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use omma_common::error::{ApiError, Reason};
-use omma_common::generation::{Generation, generation_of};
+use omma_common::generation::{Generation, descends_from, generation_of};
 use omma_common::ids::NodeId;
 use omma_proto::internal::v1::{DiscoverRequest, DiscoverResponse, Fence};
 use parking_lot::Mutex;
@@ -114,12 +114,6 @@ fn superseded_error() -> ApiError {
     ApiError::new(Reason::MembersChanged, "another recovery has superseded this one")
 }
 
-/// Returns whether `cluster_id` is `ancestor`, or results from it through recoveries.
-pub(super) fn descends_from(cluster_id: &str, ancestor: &str) -> bool {
-    let suffix = cluster_id.strip_prefix(ancestor);
-    suffix.is_some_and(|suffix| suffix.is_empty() || suffix.starts_with('.'))
-}
-
 /// Returns whether one of two cluster IDs descends from the other. The empty ID of a new node is on every branch.
 pub(super) fn are_on_same_branch(first: &str, second: &str) -> bool {
     first.is_empty() || second.is_empty() || descends_from(first, second) || descends_from(second, first)
@@ -154,17 +148,17 @@ struct Position {
     fence: Fence,
 }
 
-/// Returns whether `peer` continues the history of the node `node_id`, which is at `own`, without that node.
-fn excludes(peer: &Position, node_id: NodeId, own: &Position) -> bool {
+/// Returns whether `peer` continues the history of the node `node_id`, which is at `local`, without that node.
+fn excludes(peer: &Position, node_id: NodeId, local: &Position) -> bool {
     let survivors = &peer.fence.survivor_ids;
     // The ID does not list a recovery that the node has not completed yet. Only its survivors can supersede that one.
-    let is_recovering = own.fence.generation > generation_of(&own.cluster_id);
-    if is_recovering && !own.fence.survivor_ids.iter().any(|id| survivors.contains(id)) {
+    let is_recovering = local.fence.generation > generation_of(&local.cluster_id);
+    if is_recovering && !local.fence.survivor_ids.iter().any(|id| survivors.contains(id)) {
         return false;
     }
 
-    descends_from(&peer.cluster_id, &own.cluster_id)
-        && peer.fence.generation > own.fence.generation
+    descends_from(&peer.cluster_id, &local.cluster_id)
+        && peer.fence.generation > local.fence.generation
         && !survivors.contains(&node_id)
 }
 
@@ -247,7 +241,7 @@ async fn is_fenced_by(cluster: &Cluster, address: &str) -> bool {
         return false;
     };
 
-    let own = Position {
+    let local = Position {
         cluster_id,
         fence: cluster.fence.current(),
     };
@@ -255,7 +249,7 @@ async fn is_fenced_by(cluster: &Cluster, address: &str) -> bool {
         cluster_id: peer.cluster_id,
         fence: peer.fence.unwrap_or_default(),
     };
-    excludes(&peer, cluster.node_id, &own)
+    excludes(&peer, cluster.node_id, &local)
 }
 
 #[cfg(test)]
@@ -319,10 +313,10 @@ mod tests {
     #[test]
     fn a_recovery_of_lost_nodes_excludes_no_survivor() {
         for fork in ["c", "c.55", "c.7.55"] {
-            for own in ["c", "c.5"] {
+            for local in ["c", "c.5"] {
                 assert!(
-                    !excludes(&position(fork, 55, 2), 1, &position(own, 5, 1)),
-                    "{fork}, {own}"
+                    !excludes(&position(fork, 55, 2), 1, &position(local, 5, 1)),
+                    "{fork}, {local}"
                 );
             }
         }

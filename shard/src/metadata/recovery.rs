@@ -3,7 +3,7 @@
 //! The surviving metadata may lack acknowledged changes. It must neither reuse the IDs that those changes assigned, nor
 //! continue a deletion that they canceled.
 
-use omma_common::generation::generation_of;
+use omma_common::generation::{append_generation, generation_of};
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{CollectionEntry, CompleteRecovery, JobEntry, Metadata, MetadataRejection, Node};
@@ -22,18 +22,13 @@ const GROUP_ID_GAP: GroupId = 10_000;
 /// How long deleted collections are kept after a recovery at least, in case their undeletion was lost.
 const MIN_RETENTION_SECONDS: i64 = 7 * 86_400;
 
-/// Returns the ID of a cluster after the recovery with `generation`. It keeps the generations of earlier recoveries.
-pub(crate) fn recovered_cluster_id(cluster_id: &str, generation: u64) -> String {
-    format!("{cluster_id}.{generation}")
-}
-
 /// Moves the metadata to the command's generation. Returns `false`, and changes nothing, if it is already there.
 pub(super) fn complete(metadata: &mut Metadata, command: CompleteRecovery) -> bool {
     if command.generation <= generation_of(&metadata.cluster_id) {
         return false;
     }
 
-    metadata.cluster_id = recovered_cluster_id(&metadata.cluster_id, command.generation);
+    metadata.cluster_id = append_generation(&metadata.cluster_id, command.generation);
     metadata.groups = command.groups;
     metadata.slot_moves = command.slot_moves;
     metadata.last_move_id = command.last_move_id;

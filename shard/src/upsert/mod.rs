@@ -191,7 +191,7 @@ impl Upserter {
 /// latest schema. That can have fields that were added after the request was built.
 fn schema_for_conditions(header: &GroupRequestHeader) -> StoredSchema {
     let mut schema = stored::from_header(header);
-    let has_namespace = !header.statistics_id_prefix.is_empty();
+    let has_namespace = !header.namespace_prefix.is_empty();
     for field in Schema::from(header).all_fields() {
         if has_namespace && field.depends_on_other_images() {
             schema.fields.remove(&field.id);

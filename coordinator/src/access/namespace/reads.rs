@@ -82,7 +82,7 @@ impl<T: Restrict> Restrict for Vec<T> {
 
 impl Restrict for node::GroupRequestHeader {
     fn restrict(&mut self, view: NamespaceView<'_>) {
-        self.statistics_id_prefix.clone_from(&view.namespace.id_prefix);
+        self.namespace_prefix.clone_from(&view.namespace.id_prefix);
     }
 }
 

@@ -1,18 +1,8 @@
-//! Compares cluster IDs. Each recovery from quorum loss appends its generation to the ID, as in `UUID.5.9`. If the lost
-//! nodes are recovered too, the history forks into branches that have different data, such as `UUID.5` and `UUID.7`.
+//! Chooses among the cluster IDs that nodes report after recoveries from quorum loss.
 
 use std::collections::BTreeSet;
 
-/// Returns whether `cluster_id` is `ancestor`, or results from it through recoveries.
-pub(super) fn descends_from(cluster_id: &str, ancestor: &str) -> bool {
-    let suffix = cluster_id.strip_prefix(ancestor);
-    suffix.is_some_and(|suffix| suffix.is_empty() || suffix.starts_with('.'))
-}
-
-/// Returns the ID without its generations.
-pub(super) fn origin_of(cluster_id: &str) -> &str {
-    cluster_id.split_once('.').map_or(cluster_id, |(origin, _)| origin)
-}
+use omma_common::generation::descends_from;
 
 /// Returns the newest ID on the branch that was recovered first, which is the one that running coordinators follow.
 pub(super) fn preferred_id(cluster_ids: BTreeSet<&str>) -> Option<&str> {

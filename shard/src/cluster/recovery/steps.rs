@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use futures::future::try_join_all;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
+use omma_common::generation::append_generation;
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{
@@ -18,7 +19,7 @@ use tonic::Status;
 use super::survey::Survey;
 use super::{Client, check_lost_groups, connect, inspect_peer, node_error, schemas, slots};
 use crate::cluster::{Cluster, peers};
-use crate::metadata::recovery::{must_pause, recovered_cluster_id};
+use crate::metadata::recovery::must_pause;
 
 /// How often the survivors are polled while their groups elect leaders.
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -124,7 +125,7 @@ impl Recovery<'_> {
         }
         self.complete(state.leaders[&METADATA_GROUP], command).await?;
 
-        response.cluster_id = recovered_cluster_id(&state.survey.metadata.cluster_id, self.generation);
+        response.cluster_id = append_generation(&state.survey.metadata.cluster_id, self.generation);
         response.warnings = schemas.warnings;
         for job in state.survey.metadata.jobs.iter().filter(|job| must_pause(job)) {
             response.warnings.push(format!(

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use omma_common::generation::generation_of;
+use omma_common::generation::{descends_from, generation_of};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_proto::internal::v1::{
     ForceQuorumRequest, Group, InspectNodeResponse, InspectedReplica, Metadata, Node, NodeSet, RaftLogId,
@@ -10,7 +10,7 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::{GroupRecovery, NodeState, RecoveryAction, RecoveryState};
 
-use crate::cluster::fence::{are_on_same_branch, descends_from};
+use crate::cluster::fence::are_on_same_branch;
 use crate::metadata::recovery::INDEX_GAP;
 
 /// What survives of a cluster.
