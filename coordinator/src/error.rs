@@ -190,7 +190,7 @@ pub(crate) fn is_transient(error: &ApiError) -> bool {
     is_transient_code(error.reason.code())
 }
 
-/// Returns whether `code` reports an error that a retry of the same request may not have.
+/// Returns whether a request that failed with `code` may succeed if it is retried.
 pub(crate) fn is_transient_code(code: Code) -> bool {
     !matches!(
         code,

@@ -1,5 +1,5 @@
-//! Formats parts of requests for the audit log and the slow-query log. The requests may be invalid and huge, so the work
-//! and the size of the result are bounded.
+//! Formats parts of requests for the audit log and the slow-query log. The requests may be invalid and huge, so the
+//! work and the size of the result are bounded.
 
 use std::io::{Cursor, Result, Write};
 
@@ -12,7 +12,7 @@ use serde::Serialize;
 const MAX_VALUE_BYTES: usize = 2048;
 
 /// Returns what `write` writes, cut off with "…" after [`MAX_VALUE_BYTES`]. Writes beyond the limit fail.
-pub(crate) fn bounded(write: impl FnOnce(&mut dyn Write) -> Result<()>) -> String {
+pub(crate) fn format_bounded(write: impl FnOnce(&mut dyn Write) -> Result<()>) -> String {
     let mut buffer = Cursor::new([0; MAX_VALUE_BYTES]);
     let suffix = if write(&mut buffer).is_ok() { "" } else { "…" };
     let written = &buffer.get_ref()[..buffer.position() as usize];
@@ -23,7 +23,7 @@ pub(crate) fn bounded(write: impl FnOnce(&mut dyn Write) -> Result<()>) -> Strin
 
 /// Formats a filter like a filter expression, followed by its parameters. Values are in JSON.
 pub(crate) fn format_filter(filter: &Filter) -> String {
-    bounded(|out| write_filter(out, filter))
+    format_bounded(|out| write_filter(out, filter))
 }
 
 fn write_filter(out: &mut dyn Write, filter: &Filter) -> Result<()> {

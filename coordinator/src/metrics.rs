@@ -43,11 +43,15 @@ omma_common::metrics! {
         "Requests by tenant and outcome (OK or the error reason).",
         &["tenant", "outcome"],
     );
-    /// Includes the queries that the rate limit keeps out of the log.
+    /// Slow queries, including those that the rate limit keeps out of the log.
     SLOW_QUERIES: Counter = Counter::new("omma_slow_queries_total", "Queries that took at least --slow-query-ms.");
     /// Whether the latest fetch of the OIDC issuer's keys failed.
-    ISSUER_UNAVAILABLE: Gauge =
-        Gauges::new("omma_oidc_issuer_unavailable", "1 if the latest fetch of the OIDC issuer's keys failed.", &[]).with(&[]);
+    ISSUER_UNAVAILABLE: Gauge = Gauges::new(
+        "omma_oidc_issuer_unavailable",
+        "1 if the latest fetch of the OIDC issuer's keys failed.",
+        &[],
+    )
+    .with(&[]);
     /// Hedged requests.
     HEDGED_REQUESTS: Counter =
         Counter::new("omma_hedged_requests_total", "Requests sent to a second replica because the first was slow.");

@@ -197,12 +197,8 @@ impl NodeClient {
             let transport = self.wait_until_ready(deadline).await?;
             in_flight.sent_at = Some(Instant::now());
 
-            let result = deadline
-                .run(
-                    R::RPC,
-                    R::send(self.generation.stamp(deadline.wrap_request(request)), transport),
-                )
-                .await?;
+            let request = self.generation.stamp(deadline.wrap_request(request));
+            let result = deadline.run(R::RPC, R::send(request, transport)).await?;
             let result = self.record_outcome(result);
             in_flight.has_response = !result
                 .as_ref()
@@ -296,7 +292,7 @@ impl NodePool {
         }
     }
 
-    /// Returns the cluster generation that all requests carry.
+    /// Returns the cluster generation that all requests carry. It changes with each recovery from quorum loss.
     pub(crate) fn generation(&self) -> &Generation {
         self.dialer.generation()
     }

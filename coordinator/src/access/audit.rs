@@ -20,7 +20,7 @@ use self::details::Details;
 use super::Caller;
 use crate::error::PARTIALLY_APPLIED_KEY;
 
-/// The size of the IDs on one line, before escaping. Container runtimes split log lines at 16 KiB.
+/// The maximum size of the IDs on one line, before escaping. Container runtimes split log lines at 16 KiB.
 const MAX_ID_BYTES_PER_LINE: usize = 6 << 10;
 
 /// The audit entry of a request, or of one message of a stream. It is logged on drop, so that cancelled requests are
@@ -152,9 +152,12 @@ impl Drop for Entry {
         }
 
         let limit = rate_limit_for(self.outcome).filter(|_| !self.details.is_partially_applied);
-        let Some(LogPermit { skipped }) = limit.map_or(Some(LogPermit::default()), LogLimit::try_acquire) else {
-            return;
+        let permit = match limit {
+            Some(limit) => limit.try_acquire(),
+            None => Some(LogPermit::default()),
         };
+        let Some(LogPermit { skipped }) = permit else { return };
+
         // The rate-limited outcomes are those that changed nothing, so their IDs are of no interest.
         let ids = if limit.is_some() {
             &[]
@@ -162,7 +165,8 @@ impl Drop for Entry {
             self.details.ids.as_slice()
         };
         let longest_id = ids.iter().map(String::len).max().unwrap_or_default();
-        let ids_per_line = MAX_ID_BYTES_PER_LINE / (longest_id + r#""","#.len());
+        let quotes_and_comma = r#""","#;
+        let ids_per_line = MAX_ID_BYTES_PER_LINE / (longest_id + quotes_and_comma.len());
         if ids.len() <= ids_per_line {
             self.log(ids, None, skipped);
             return;

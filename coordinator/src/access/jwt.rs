@@ -1,5 +1,5 @@
-//! Validates JSON Web Tokens (RFC 7519). A token must be signed with one of the issuer's public keys, have the configured
-//! issuer and audience, and be within its validity period.
+//! Validates JSON Web Tokens (RFC 7519). A token must be signed with one of the issuer's public keys, have the
+//! configured issuer and audience, and be within its validity period.
 //!
 //! The keys come from a file, or from the issuer itself: `discovery` fetches them, and `key_cache` decides when.
 //! `claim_mapping` derives the caller's permissions from a valid token.
@@ -218,7 +218,7 @@ fn read_key_file(path: &Path) -> Result<KeySet, AccessError> {
     KeySet::parse(&json).map_err(file_error)
 }
 
-/// Logs why a token was rejected, and whose it claims to be. The token itself is never logged.
+/// Logs why a token was rejected, and its unverified subject. The token itself is never logged.
 pub(super) fn log_rejection(token: &str, reason: &str) {
     static LIMIT: LogLimit = LogLimit::new();
     let Some(LogPermit { skipped }) = LIMIT.try_acquire() else {

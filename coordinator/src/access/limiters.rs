@@ -54,7 +54,8 @@ pub(crate) struct Limiters {
     pub(crate) training: FairSemaphore,
     /// Requests that verify or render an original image file. Each holds the whole file in memory.
     pub(crate) renders: FairSemaphore,
-    /// Requests that open a video for playback. The first one hashes the whole file, which takes long but little memory.
+    /// Requests that open a video for playback. The first one hashes the whole file, which is slow but uses little
+    /// memory.
     pub(crate) video_opens: FairSemaphore,
     /// Downloads of original files. Each keeps a file open until it ends, or its connection reaches the maximum age.
     pub(crate) downloads: Arc<FairQuota>,

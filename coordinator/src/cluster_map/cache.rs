@@ -86,14 +86,14 @@ impl ClusterCache {
         Self { pinned_id, ..self }
     }
 
-    fn pin_allows(&self, cluster_id: &str) -> bool {
+    fn matches_pinned_id(&self, cluster_id: &str) -> bool {
         self.pinned_id
             .as_ref()
             .is_none_or(|pinned_id| descends_from(cluster_id, pinned_id))
     }
 
-    /// Adds the pin to a message about missing shard nodes, because the pin may be the cause.
-    fn mention_pin(&self, message: String) -> String {
+    /// Mentions `--cluster-id` in a message about missing shard nodes, because that flag may be the cause.
+    fn add_pinned_id_hint(&self, message: String) -> String {
         match &self.pinned_id {
             Some(id) => format!("{message} (nodes that do not match --cluster-id {id} are ignored)"),
             None => message,
@@ -127,7 +127,7 @@ impl ClusterCache {
     /// Returns why requests cannot be routed, or `None` if the map is known and any shard node is reachable.
     pub(crate) fn disconnected_reason(&self) -> Option<String> {
         disconnected_reason(self.map.borrow().is_some(), self.time_since_last_contact())
-            .map(|reason| self.mention_pin(reason))
+            .map(|reason| self.add_pinned_id_hint(reason))
     }
 
     /// Returns the cached map, without fetching one.
@@ -197,7 +197,7 @@ impl ClusterCache {
                 "none of the shard nodes {} has sent a cluster map yet",
                 self.seeds.join(", ")
             );
-            ApiError::new(Reason::ClusterForming, self.mention_pin(message))
+            ApiError::new(Reason::ClusterForming, self.add_pinned_id_hint(message))
         })
     }
 
@@ -309,7 +309,7 @@ impl ClusterCache {
         addresses.retain(|address| !self.seeds.contains(address));
         responses.extend(self.fetch_maps(addresses).await);
 
-        responses.retain(|response| cluster_id_of(response).is_some_and(|id| self.pin_allows(id)));
+        responses.retain(|response| cluster_id_of(response).is_some_and(|id| self.matches_pinned_id(id)));
         let chosen_id = preferred_id(responses.iter().filter_map(cluster_id_of).collect()).map(str::to_owned);
         responses.retain(|response| cluster_id_of(response) == chosen_id.as_deref());
         for response in responses {
@@ -419,12 +419,12 @@ impl ClusterCache {
     /// cached one has been unreachable for [`DISCONNECT_TIMEOUT`], in which case the cache is cleared.
     ///
     /// A recovery from quorum loss also changes the ID. A recovery of the cached cluster is accepted at once. The nodes
-    /// that it has lost never are, even if they were recovered separately.
+    /// that the recovery declared lost are never accepted, even if they were recovered separately.
     fn accept_cluster(&self, response: &GetMetadataResponse) -> bool {
         let Some(metadata) = &response.metadata else {
             return true;
         };
-        if !self.pin_allows(&metadata.cluster_id) {
+        if !self.matches_pinned_id(&metadata.cluster_id) {
             return false;
         }
         let Some(cached_map) = self

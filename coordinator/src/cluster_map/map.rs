@@ -69,7 +69,8 @@ impl ClusterMap {
                 .collections_by_uid
                 .get(&header.collection_uid)
                 .filter(|collection| collection.cluster_id == header.cluster_id);
-            // A read within a namespace keeps the schema with which it was masked, so that the replica can check it.
+            // A read within a namespace has had some fields masked. It keeps the schema that was used for the masking,
+            // so that the replica can check that schema.
             let is_masked = R::KIND != RequestKind::Write && !header.namespace_prefix.is_empty();
             if let Some(collection) = collection.filter(|collection| !is_masked && !collection.has_same_fields(header))
             {
@@ -166,7 +167,7 @@ impl ClusterMap {
             deleted_collections: metadata
                 .deleted_collections
                 .into_iter()
-                .filter_map(describe_retained)
+                .filter_map(to_deleted_collection)
                 .collect(),
             models: metadata.models,
             jobs: metadata.jobs,
@@ -280,7 +281,7 @@ impl ClusterMap {
 }
 
 /// Returns the public description of a deleted collection, or `None` if it is being purged.
-fn describe_retained(deleted: DeletedCollectionEntry) -> Option<DeletedCollection> {
+fn to_deleted_collection(deleted: DeletedCollectionEntry) -> Option<DeletedCollection> {
     if deleted.purging {
         return None;
     }

@@ -16,6 +16,7 @@ use serde::Deserialize;
 use tokio::sync::watch;
 
 use super::endpoint::Endpoint;
+use super::error::RestError;
 use super::gateway::{Gateway, RestCall};
 use super::request::RestRequest;
 use super::response::RestResult;
@@ -79,19 +80,11 @@ pub(crate) fn download_endpoint() -> Endpoint {
 }
 
 async fn serve_rendition(call: RestCall) -> RestResult {
-    let gateway = call.gateway.clone();
-    let request = &call.rest_request;
-    let client = gateway.client_id(&request.headers, call.connection.as_ref());
-    let collection_or_alias = request.path.get("collection").cloned();
-    let if_none_match = request.headers.get(header::IF_NONE_MATCH).cloned();
-    let parameters = request.parse_parameters::<OriginalParameters>();
+    let reader = OriginalReader::new(&call);
+    let if_none_match = call.rest_request.headers.get(header::IF_NONE_MATCH).cloned();
+    let parameters = call.rest_request.parse_parameters::<OriginalParameters>();
 
-    let image = call
-        .call_rpc::<pb::GetImageRequest, pb::GetImageResponse>(RestRequest::parse_parameters)
-        .await?
-        .image;
-    let collection_or_alias = collection_or_alias.unwrap_or_default();
-    let image = image.unwrap_or_default();
+    let image = get_image(call).await?;
     let size = parameters?.size.unwrap_or(DEFAULT_SIZE_PIXELS);
     if !SIZE_RANGE_PIXELS.contains(&size) {
         return Err(ApiError::invalid_field(
@@ -115,38 +108,19 @@ async fn serve_rendition(call: RestCall) -> RestResult {
         return Ok((StatusCode::NOT_MODIFIED, headers).into_response());
     }
 
-    let permits = &gateway.limiters.renders;
-    let jpeg = read_originals(
-        &gateway,
-        permits,
-        client,
-        &collection_or_alias,
-        move |originals, collection| originals.render(collection, &image, size),
-    )
-    .await?;
-    Ok(gateway.reserve_memory_until_sent(client, (headers, jpeg).into_response())?)
+    let render = move |originals: &dyn Originals, collection: &str| originals.render(collection, &image, size);
+    let jpeg = reader.read(&reader.gateway.limiters.renders, render).await?;
+    let response = (headers, jpeg).into_response();
+    Ok(reader.gateway.reserve_memory_until_sent(reader.client, response)?)
 }
 
 async fn serve_download(call: RestCall) -> RestResult {
-    let gateway = call.gateway.clone();
-    let client = gateway.client_id(&call.rest_request.headers, call.connection.as_ref());
-    let collection_or_alias = call.rest_request.path.get("collection").cloned().unwrap_or_default();
+    let reader = OriginalReader::new(&call);
+    let image = get_image(call).await?;
 
-    let image = call
-        .call_rpc::<pb::GetImageRequest, pb::GetImageResponse>(RestRequest::parse_parameters)
-        .await?
-        .image
-        .unwrap_or_default();
-    let permit = reserve_download(&gateway, client)?;
-    let permits = &gateway.limiters.renders;
-    let file = read_originals(
-        &gateway,
-        permits,
-        client,
-        &collection_or_alias,
-        move |originals, collection| originals.open(collection, &image),
-    )
-    .await?;
+    let permit = reserve_download(&reader.gateway, reader.client)?;
+    let open = move |originals: &dyn Originals, collection: &str| originals.open(collection, &image);
+    let file = reader.read(&reader.gateway.limiters.renders, open).await?;
 
     let headers = [
         (header::CONTENT_TYPE, DOWNLOAD_MEDIA_TYPE.to_owned()),
@@ -198,43 +172,69 @@ fn content_disposition(name: &str) -> String {
     format!("attachment; filename=\"{ascii_name}\"; filename*=UTF-8''{encoded_name}")
 }
 
-/// Calls `read` with the collection's name on a blocking thread, while holding one of `permits`.
-pub(super) async fn read_originals<T: Send + 'static>(
-    gateway: &Gateway,
-    permits: &FairSemaphore,
-    client: ClientId,
-    collection_or_alias: &str,
-    read: impl FnOnce(&dyn Originals, &str) -> Result<T, String> + Send + 'static,
-) -> Result<T, ApiError> {
-    let unavailable_error =
-        |cause: &str| ApiError::new(Reason::ImageNotFound, format!("no original is available: {cause}"));
-    let source = gateway
-        .original_source
-        .as_ref()
-        .ok_or_else(|| unavailable_error("start `omma serve` with --originals"))?;
+/// Calls `GetImage` for the image in the request's path, which checks the caller's permissions.
+pub(super) async fn get_image(call: RestCall) -> Result<pb::Image, RestError> {
+    let response = call
+        .call_rpc::<pb::GetImageRequest, pb::GetImageResponse>(RestRequest::parse_parameters)
+        .await?;
+    Ok(response.image.unwrap_or_default())
+}
 
-    let overloaded_error = || {
-        ApiError::new(
-            Reason::Overloaded,
-            "too many pending requests for originals: send fewer concurrent requests",
-        )
-    };
-    let permit = permits.acquire(client.0).await.ok_or_else(overloaded_error)?;
-    let collection = source
-        .cluster_map
-        .borrow()
-        .as_ref()
-        .map_or(collection_or_alias, |map| map.resolve_alias(collection_or_alias))
-        .to_owned();
-    let originals = source.originals.clone();
-    let task = tokio::task::spawn_blocking(move || {
-        // Hold the permit until reading ends, even if the client disconnects.
-        let _permit = permit;
-        read(&*originals, &collection)
-    });
-    task.await
-        .map_err(|error| ApiError::new(Reason::Internal, error.to_string()))?
-        .map_err(|cause| unavailable_error(&cause))
+/// Reads the original files of a request's collection, on behalf of the request's client.
+pub(super) struct OriginalReader {
+    pub(super) gateway: Gateway,
+    client: ClientId,
+    collection_or_alias: String,
+}
+
+impl OriginalReader {
+    pub(super) fn new(call: &RestCall) -> Self {
+        let request = &call.rest_request;
+        Self {
+            gateway: call.gateway.clone(),
+            client: call.gateway.client_id(&request.headers, call.connection.as_ref()),
+            collection_or_alias: request.path.get("collection").cloned().unwrap_or_default(),
+        }
+    }
+
+    /// Calls `read` with the collection's name on a blocking thread, while holding one of `permits`.
+    pub(super) async fn read<T: Send + 'static>(
+        &self,
+        permits: &FairSemaphore,
+        read: impl FnOnce(&dyn Originals, &str) -> Result<T, String> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let unavailable_error =
+            |cause: &str| ApiError::new(Reason::ImageNotFound, format!("no original is available: {cause}"));
+        let source = self
+            .gateway
+            .original_source
+            .as_ref()
+            .ok_or_else(|| unavailable_error("start `omma serve` with --originals"))?;
+
+        let overloaded_error = || {
+            ApiError::new(
+                Reason::Overloaded,
+                "too many pending requests for originals: send fewer concurrent requests",
+            )
+        };
+        let permit = permits.acquire(self.client.0).await.ok_or_else(overloaded_error)?;
+        let collection_or_alias = self.collection_or_alias.as_str();
+        let collection = source
+            .cluster_map
+            .borrow()
+            .as_ref()
+            .map_or(collection_or_alias, |map| map.resolve_alias(collection_or_alias))
+            .to_owned();
+        let originals = source.originals.clone();
+        let task = tokio::task::spawn_blocking(move || {
+            // Hold the permit until reading ends, even if the client disconnects.
+            let _permit = permit;
+            read(&*originals, &collection)
+        });
+        task.await
+            .map_err(|error| ApiError::new(Reason::Internal, error.to_string()))?
+            .map_err(|cause| unavailable_error(&cause))
+    }
 }
 
 #[cfg(test)]

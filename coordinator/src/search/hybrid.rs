@@ -59,10 +59,12 @@ pub(super) async fn build<'a>(
     let fields = select_fields(path, reader.collection, &query.fields, targets, supports_text)?;
 
     let pending_encodings = encode(reader, path, &fields, targets, with_regions);
-    let (encodings, totals) = Box::pin(join(pending_encodings, statistics.get(reader, inputs))).await;
+    let (encodings, keyword_statistics) = Box::pin(join(pending_encodings, statistics.get(reader, inputs))).await;
     let common_words = common_words(encodings.as_deref().unwrap_or_default());
-    let keywords = inputs.keywords.clone().zip(totals?);
-    let keywords = keywords.map(|(keywords, totals)| keywords.with_statistics(totals, &common_words));
+    let keywords = match (&inputs.keywords, keyword_statistics?) {
+        (Some(keywords), Some(statistics)) => Some(keywords.clone().with_statistics(statistics, &common_words)),
+        _ => None,
+    };
 
     let (mut plan, encodings) = match encodings {
         Ok(_) if targets.is_empty() => (plan_without_targets(inputs, keywords), Vec::new()),

@@ -118,7 +118,8 @@ impl QueryInputs {
         Ok(())
     }
 
-    /// Also accepts images whose text contains the date. Scans have no capture time, and "2019" may mean IMG_2019.
+    /// Extends the date filter to images whose text contains the date. Scans have no capture time, and "2019" may mean
+    /// IMG_2019.
     fn match_date_as_text(&mut self, collection: &Collection) {
         let (Some(parsed_query), Some(time_filter)) = (&self.parsed_query, &self.date_filter) else {
             return;

@@ -85,8 +85,8 @@ impl Keywords {
 
 /// Returns the factor for the keyword bonus of a text that has `text_share` of a query's weight.
 ///
-/// Beside an image, everyday words such as "blue" only refine the search, so their matches count for little. A name or
-/// a code identifies what the user wants, and counts fully unless the text has less weight than the image.
+/// In a query with an image, everyday words such as "blue" only refine the search, so their matches count for little. A
+/// name or a code identifies what the user wants, and counts fully unless the text has less weight than the image.
 fn text_target_factor(query: &KeywordQuery, text_share: f32, common_words: &[String]) -> f32 {
     let required_terms = query.terms.iter().filter(|term| !term.is_optional);
     let mut tokens = required_terms.flat_map(|term| tokenize(&term.text));

@@ -6,8 +6,8 @@
 //!    and `encode` and `combine` embed the query's images and text, while `statistics` collects the BM25 statistics.
 //!    `hybrid` then combines the vector `retrievers` and the `keywords` into the query for the shard groups.
 //! 2. `executor` runs the plan. `ranker` queries the groups, `merge` combines their hits, and `stages` rerank or drop
-//!    hits. `result_set` adds totals, facets and sorting. `report` tracks which groups have failed, and `steps` the
-//!    work for `Query.explain`.
+//!    hits. `result_set` adds totals, facets and sorting. `report` tracks which groups have failed, and `steps`
+//!    records the durations and counters for `Query.explain`.
 //! 3. `response` and `page` build the response, and `token` encodes the position of the next page.
 //!
 //! `objects` adds a plan for each object in a query image.

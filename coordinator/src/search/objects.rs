@@ -26,7 +26,8 @@ use crate::router::GroupReader;
 /// cannot choose a missing one.
 const DEFAULT_MIN_SCORE: f32 = 0.01;
 const DEFAULT_MAX_OBJECTS: usize = 8;
-/// Each search sends the query image to an encoder, whose queue only has room for a few large files of one client.
+/// The maximum number of objects that are searched for concurrently. Each search sends the query image to an encoder,
+/// whose queue only has room for a few large files of one client.
 const MAX_CONCURRENT_SEARCHES: usize = 4;
 /// How long to wait for a node before trying another one as well. On a CPU, a healthy node needs seconds for an image.
 const DETECTION_STALL_TIMEOUT: Duration = Duration::from_secs(10);

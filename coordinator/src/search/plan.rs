@@ -46,11 +46,11 @@ pub(crate) struct Plan {
     pub(super) encoding_error: Option<ApiError>,
     /// The timings of the query image or text that took longest to encode.
     pub(super) timings: SearchTimings,
-    /// The work that planning has done besides encoding, for `Query.explain`.
+    /// The planning steps other than encoding, for `Query.explain`.
     pub(super) steps: Vec<SearchStep>,
     /// Set if the requested page needs a total, facets or sorting.
     pub(super) result_set: Option<Box<ResultSetPlan>>,
-    /// Set if the query asks for moments. It replaces the search if that finds a video frame.
+    /// Set if the query asks for moments. If the ordinary search finds a video frame, it is repeated with this plan.
     pub(super) moments: Option<Box<ResultSetPlan>>,
 }
 
@@ -233,11 +233,11 @@ pub(super) struct Ranking {
     pub(super) extra_candidates: Vec<GroupHit>,
     /// The IDs of the hits that passed geometric verification: a comparison of pixels found the query image in them.
     pub(super) verified_ids: HashSet<String>,
-    /// The moment of each hit that stands for one, by the hit's ID.
+    /// The moments (runs of matching video frames), by the ID of their best frame.
     pub(super) moments: HashMap<String, Moment>,
     /// The time that geometric verification took, if it ran.
     pub(super) rerank_time: Option<Duration>,
-    /// The work of the retrieval.
+    /// The steps of the retrieval, for `Query.explain`.
     pub(super) steps: Steps,
 }
 

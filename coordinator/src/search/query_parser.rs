@@ -46,14 +46,14 @@ impl Word<'_> {
     }
 }
 
-/// How keyword search treats a negation. It covers only one word, because the end of a negated phrase is uncertain.
+/// A negation in a keyword query. It covers only one word, because the end of a negated phrase is uncertain.
 #[derive(Debug)]
 pub(super) struct Negation {
     /// The negated word, such as `hat`.
     pub(super) word: String,
     /// The negation as a quoted phrase, such as `"without a hat"`.
     pub(super) phrase: String,
-    /// The query text with `phrase` in place of the negation, so that the negated word alone is no keyword match.
+    /// The query text with `phrase` in place of the negation, so that the negated word alone does not match.
     pub(super) keywords: String,
 }
 
@@ -188,7 +188,7 @@ fn join_words(words: &[Word<'_>]) -> String {
         .to_owned()
 }
 
-/// Returns the index of the first negation that a word follows. The "No" in "Chanel No 5" is not a negation.
+/// Returns the index of the first negation that is followed by a word. The "No" in "Chanel No 5" is not a negation.
 fn negation_position(words: &[Word<'_>]) -> Option<usize> {
     words.windows(2).position(|pair| {
         pair[0].is_one_of(&NEGATIONS) && !pair[1].is_excluded && pair[1].text.contains(char::is_alphabetic)

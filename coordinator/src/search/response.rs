@@ -153,7 +153,7 @@ fn timings(plan: &Plan, ranking: &Ranking, report: &FanOutReport, options: Searc
     }
 }
 
-/// Reports those of the results' unconfirmed attributes that no image has.
+/// Looks up the results' unconfirmed attributes, and reports each one that no image has as unknown.
 pub(super) async fn check_unconfirmed_attributes(reader: GroupReader<'_>, results: &mut [PlanResult]) {
     let required = all_of(
         results

@@ -41,7 +41,7 @@ pub(crate) struct StatisticsSource<'a> {
 struct Totals {
     /// One entry for each of `StatisticsSource::queries`.
     by_query: Vec<KeywordStatistics>,
-    /// The work of the fan-out. `None` if the statistics come from a page token.
+    /// The duration and counters of the fan-out. `None` if the statistics come from a page token.
     step: Option<SearchStep>,
 }
 
@@ -97,7 +97,7 @@ impl<'a> StatisticsSource<'a> {
         }))
     }
 
-    /// Returns the work of the fan-out, if there has been one.
+    /// Returns the duration and counters of the fan-out, if there has been one.
     pub(super) fn step(&self) -> Option<SearchStep> {
         self.available_totals()?.step.clone()
     }
@@ -118,9 +118,12 @@ impl<'a> StatisticsSource<'a> {
             ..Default::default()
         };
 
-        // A search that continues without an unresponsive group needs the other half of the time for its retrieval.
+        // If a group is unresponsive, a search that allows partial results needs half of the time for its retrieval.
         let deadline = reader.context.deadline;
-        let available_time = deadline.remaining() / if self.allow_partial { 2 } else { 1 };
+        let mut available_time = deadline.remaining();
+        if self.allow_partial {
+            available_time /= 2;
+        }
         let timeout = fan_out_timeout(available_time, self.allow_partial);
         let context = reader.context.with_deadline(deadline.capped_at(timeout));
         let reader = GroupReader {

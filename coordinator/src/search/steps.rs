@@ -1,4 +1,4 @@
-//! Collects the work of each step of a search, for `Query.explain`.
+//! Collects the duration and counters of each step of a search, for `Query.explain`.
 
 use std::time::{Duration, Instant};
 

@@ -129,7 +129,7 @@ fn resolve_source(path: &str, requested: Field, context: FieldContext) -> Result
         ));
     }
 
-    let has_detector = objects::names_detector(&requested, context.models);
+    let has_detector = objects::uses_detector(&requested, context.models);
     match requested.source.as_str() {
         source::OBJECTS => objects::define_field(path, requested, context.models),
         "" if has_detector => objects::define_field(path, requested, context.models),

@@ -21,7 +21,7 @@ const DEFAULT_MIN_SCORE: f32 = 0.2;
 /// The field needs a detector, unless a backup is restored without its models. The request then has the field's kind.
 pub(super) fn define_field(path: &str, requested: Field, models: &[Model]) -> Result<Field, ApiError> {
     let is_restored_without_model = requested.model.is_empty() && requested.kind() == FieldKind::Attributes;
-    if !names_detector(&requested, models) && !is_restored_without_model {
+    if !uses_detector(&requested, models) && !is_restored_without_model {
         return Err(ApiError::invalid_field_with_reason(
             Reason::ModelNotFound,
             format!("{path}model"),
@@ -51,7 +51,7 @@ pub(super) fn define_field(path: &str, requested: Field, models: &[Model]) -> Re
 }
 
 /// Whether the model of `field` is a detector.
-pub(super) fn names_detector(field: &Field, models: &[Model]) -> bool {
+pub(super) fn uses_detector(field: &Field, models: &[Model]) -> bool {
     models
         .iter()
         .any(|model| model.name == field.model && is_detector(model))

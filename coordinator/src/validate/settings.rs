@@ -42,7 +42,7 @@ pub(crate) fn text_attributes(path: &str, entries: &[String]) -> Result<(), ApiE
 
 /// Checks the languages of keyword search.
 pub(crate) fn languages(path: &str, codes: &[String]) -> Result<(), ApiError> {
-    /// Far longer than a valid code, so that a language's name gets the error that lists the valid codes.
+    /// This limit is far longer than a valid code, so that a language's name gets the error that lists the valid codes.
     const MAX_CODE_BYTES: usize = 64;
 
     let longest_code = codes.iter().map(String::len).max().unwrap_or_default();

@@ -8,7 +8,7 @@ use omma_proto::v1 as pb;
 
 use super::may_have_taken_effect;
 use crate::error::item_error_reason;
-use crate::log_format::{bounded, format_filter};
+use crate::log_format::{format_bounded, format_filter};
 
 /// The optional fields of an audit entry. Their size is bounded even if the request is invalid.
 #[derive(Debug, Default)]
@@ -24,9 +24,9 @@ pub(super) struct Details {
     pub(super) is_partially_applied: bool,
     pub(super) filter: Option<String>,
     pub(super) job_id: Option<u64>,
-    /// The alias, field, model, node or subscription that the request names, or the new name of an undeleted collection.
+    /// The alias, field, model, node or subscription in the request, or the new name of an undeleted collection.
     pub(super) resource: Option<String>,
-    /// The nodes that a recovery from quorum loss gives up. A dry run has none.
+    /// The nodes that a recovery from quorum loss declares lost. A dry run has none.
     pub(super) lost_nodes: Option<String>,
     /// For the deletion of a collection, whether it is permanent.
     pub(super) purge: Option<bool>,
@@ -71,7 +71,9 @@ impl Details {
             if failure.is_none_or(may_have_taken_effect) {
                 self.ids.push(truncate(&result.id));
             }
-            failures.extend(failure);
+            if let Some(reason) = failure {
+                failures.push(reason);
+            }
         }
 
         let is_changed =
@@ -132,7 +134,7 @@ fn resource(request: &dyn Any) -> Option<&String> {
 
 fn lost_nodes(request: &dyn Any) -> Option<String> {
     let ids = &request.downcast_ref::<pb::RecoverClusterRequest>()?.lost_node_ids;
-    (!ids.is_empty()).then(|| bounded(|out| write!(out, "{ids:?}")))
+    (!ids.is_empty()).then(|| format_bounded(|out| write!(out, "{ids:?}")))
 }
 
 fn requested_job(request: &dyn Any) -> Option<u64> {

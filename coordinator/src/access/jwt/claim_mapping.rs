@@ -162,8 +162,8 @@ fn apply_omma_claims(caller: &mut Caller, claims: &Value) -> Result<(), String> 
 
 /// Gives the caller the permissions of the first matching rule, and the roles of later matching rules that cover it.
 ///
-/// A caller has the same roles in all its collections. The plain union of the rules would therefore make a reader of all
-/// collections, who is also an admin of one, an admin of all.
+/// A caller has the same roles in all its collections. The plain union of the rules would therefore make a reader of
+/// all collections, who is also an admin of one, an admin of all.
 fn apply_rules(caller: &mut Caller, claims: &Value, rules: &[Rule]) -> Result<(), String> {
     let mut matching_rules = rules.iter().filter(|rule| rule.matches(claims));
     let Some(first_rule) = matching_rules.next() else {

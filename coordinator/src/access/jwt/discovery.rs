@@ -1,5 +1,5 @@
-//! Fetches an issuer's public keys, as specified in OpenID Connect Discovery 1.0, section 4. The URLs come only from the
-//! coordinator's flags and from the issuer, never from a token.
+//! Fetches an issuer's public keys, as specified in OpenID Connect Discovery 1.0, section 4. The URLs come only from
+//! the coordinator's flags and from the issuer, never from a token.
 
 use std::error::Error;
 use std::path::PathBuf;

@@ -4,7 +4,7 @@ use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyAlgorithm, P
 use jsonwebtoken::{Algorithm, DecodingKey};
 use serde::Deserialize;
 
-/// The keys stay raw JSON, so that one unsupported key does not make the whole set unreadable.
+/// A key set whose keys are still raw JSON, so that one unsupported key does not make the whole set unreadable.
 #[derive(Deserialize)]
 struct RawKeySet {
     keys: Vec<serde_json::Value>,

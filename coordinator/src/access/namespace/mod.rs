@@ -24,7 +24,8 @@ pub(crate) use self::allowlist::REST_ROUTE_HEADER;
 pub(crate) use self::reads::{NamespaceView, Restrict};
 
 const MAX_NAME_BYTES: usize = 128;
-/// `#` starts a comment in the API key file, and `*` could be mistaken for a wildcard.
+/// The characters that a name must not contain. `#` starts a comment in the API key file, and `*` could be mistaken for
+/// a wildcard.
 const RESERVED_CHARACTERS: [char; 3] = [NAMESPACE_DELIMITER, '#', '*'];
 
 /// The set of image IDs to which credentials are bound. Two different namespaces never overlap.

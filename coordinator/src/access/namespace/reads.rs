@@ -255,7 +255,8 @@ impl Restrict for pb::Boost {
     }
 }
 
-/// The filter can still match any image. If it selects the images of a read, use [`NamespaceView::confine`].
+/// Masks attributes and drops the IDs of other namespaces, but the filter can still match any image. If it selects the
+/// images of a read, use [`NamespaceView::confine`].
 impl Restrict for pb::Filter {
     fn restrict(&mut self, view: NamespaceView<'_>) {
         let Some(condition) = &mut self.condition else { return };

@@ -72,7 +72,7 @@ fn group_problems(groups: &[GroupHealth]) -> Vec<String> {
     }
     groups_by_fault
         .iter()
-        .map(|(fault, ids)| fault.describe(&list_groups(ids)))
+        .map(|(fault, ids)| fault.describe(&format_groups(ids)))
         .collect()
 }
 
@@ -92,16 +92,16 @@ fn missing_node_problems(map: &ClusterMap, responses: &NodeStatuses, missing_nod
     }
 
     for (zone, addresses) in addresses_by_zone {
-        let has_survivor = map
+        let has_reachable_node = map
             .nodes
             .values()
             .any(|node| node.zone == zone && responses.contains_key(&node.node_id));
         problems.push(match addresses[..] {
-            _ if !zone.is_empty() && !has_survivor => {
-                format!("All nodes in zone {zone} are unreachable: {}.", list(&addresses))
+            _ if !zone.is_empty() && !has_reachable_node => {
+                format!("All nodes in zone {zone} are unreachable: {}.", format_list(&addresses))
             }
             [address] => format!("Node {address} is unreachable."),
-            _ => format!("Nodes {} are unreachable.", list(&addresses)),
+            _ => format!("Nodes {} are unreachable.", format_list(&addresses)),
         });
     }
     problems
@@ -161,7 +161,7 @@ fn zone_warnings(map: &ClusterMap, groups: &[GroupHealth]) -> Vec<String> {
     }
     groups_by_zone
         .iter()
-        .map(|(zone, ids)| format!("The quorum of {} depends on zone {zone}.", list_groups(ids)))
+        .map(|(zone, ids)| format!("The quorum of {} depends on zone {zone}.", format_groups(ids)))
         .collect()
 }
 
@@ -174,20 +174,20 @@ fn text_encoder_warning(responses: &NodeStatuses) -> Option<String> {
         .filter(|name| !name.is_empty())
         .collect();
     let names: Vec<_> = names.into_iter().collect();
-    (names.len() > 1).then(|| format!("The text encoders of the nodes differ: {}.", list(&names)))
+    (names.len() > 1).then(|| format!("The text encoders of the nodes differ: {}.", format_list(&names)))
 }
 
 /// Formats ascending group IDs, such as "the metadata group and shard groups 1, 2".
-fn list_groups(ids: &[GroupId]) -> String {
+fn format_groups(ids: &[GroupId]) -> String {
     match ids {
         [METADATA_GROUP] => "the metadata group".to_owned(),
-        [METADATA_GROUP, others @ ..] => format!("the metadata group and {}", list_groups(others)),
+        [METADATA_GROUP, others @ ..] => format!("the metadata group and {}", format_groups(others)),
         [id] => format!("shard group {id}"),
-        _ => format!("shard groups {}", list(ids)),
+        _ => format!("shard groups {}", format_list(ids)),
     }
 }
 
-fn list(names: &[impl ToString]) -> String {
+fn format_list(names: &[impl ToString]) -> String {
     let listed: Vec<_> = names.iter().take(MAX_LISTED_NAMES).map(ToString::to_string).collect();
     match names.len() - listed.len() {
         0 => listed.join(", "),

@@ -59,6 +59,7 @@ impl FieldResolver {
     }
 }
 
+/// Whether the model of `field` is an OCR model or an object detector.
 fn uses_recognition_model(map: &ClusterMap, field: &pb::Field) -> bool {
     map.models
         .iter()

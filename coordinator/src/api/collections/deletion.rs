@@ -34,18 +34,13 @@ pub(crate) async fn delete(
 
     let cluster_id = context.cluster().map().await?.cluster_id.clone();
     let deletion = Box::pin(build_deletion(&context, &request)).await;
-    let applied = match propose(
-        &context,
-        Some(&idempotency_key),
-        Command::DeleteCollection(deletion.clone()),
-    )
-    .await?
-    {
+    let command = Command::DeleteCollection(deletion.clone());
+    let applied = match propose(&context, Some(&idempotency_key), command).await? {
         Ok(applied) => applied,
         Err(MetadataRejection::HasAlias) => return Err(has_alias_error(&context, name).await),
         Err(rejection) => return Err(collection_error(rejection, name)),
     };
-    // A retry must follow the first attempt, whose coordinator may have had another retention period.
+    // A retry uses the purge time of the first attempt, whose coordinator may have had another retention period.
     let purge_time = match applied.original_command {
         Some(Command::DeleteCollection(first_attempt)) => first_attempt.purge_time,
         _ => deletion.purge_time,
@@ -86,8 +81,8 @@ async fn build_deletion(context: &Context, request: &pb::DeleteCollectionRequest
     deletion
 }
 
-/// Waits until every shard node has the current metadata, or for [`PROPAGATION_TIMEOUT`]. The nodes then reject requests
-/// for the deleted collection, even from coordinators whose cluster map is stale.
+/// Waits until every shard node has the current metadata, or for [`PROPAGATION_TIMEOUT`]. The nodes then reject
+/// requests for the deleted collection, even from coordinators whose cluster map is stale.
 async fn wait_for_shard_nodes(context: &Context) -> Result<(), ApiError> {
     let cluster = context.cluster();
     let map = cluster.fresh_map(context.deadline).await?;

@@ -94,7 +94,8 @@ pub(crate) async fn delete_images(
                 }
                 Err(error) if should_retry && is_slots_moved_error(&error) => pending_ids.extend(ids),
                 Err(error) if may_have_deleted && !is_outcome_unknown(&error) => {
-                    // A permanent error keeps its reason, so the audit log depends on this key.
+                    // A permanent error keeps its reason, so only this key tells the audit log that images may have
+                    // been deleted.
                     let error = error.with_metadata(PARTIALLY_APPLIED_KEY, true);
                     return Break(Err(to_outcome_unknown(error)));
                 }

@@ -1,4 +1,5 @@
-//! The slow-query log: who sent a query that took at least `--slow-query-ms`, what it asked for, and where the time went.
+//! The slow-query log: who sent a query that took at least `--slow-query-ms`, what it asked for, and where the time
+//! went.
 
 mod summary;
 
@@ -18,8 +19,8 @@ use crate::context::Context;
 use crate::metrics::SLOW_QUERIES;
 use crate::node_latency::NodeLatency;
 
-/// Times a request, and logs it on drop if it is a slow query. The slowest queries never complete: they are dropped when
-/// their deadline passes or their client gives up.
+/// Times a request, and logs it on drop if it is a slow query. The slowest queries never complete: they are dropped
+/// when their deadline passes or their client gives up.
 pub(super) struct QueryTimer<'a> {
     context: &'a Context,
     collection: &'a str,

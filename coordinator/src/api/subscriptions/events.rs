@@ -37,7 +37,7 @@ use crate::{search, validate};
 
 /// The longest time that a long poll may wait for events.
 const MAX_WAIT: Duration = Duration::from_secs(20);
-/// The longest time that a request spends skipping the later frames of appearances.
+/// The longest time that a request spends skipping video frames that continue an appearance. See [`appearances`].
 const MAX_SKIP_TIME: Duration = Duration::from_secs(2);
 /// The number of events to read at a time while skipping.
 const SKIP_BATCH_SIZE: usize = 1000;

@@ -22,7 +22,7 @@ use self::range::Selection;
 use super::endpoint::Endpoint;
 use super::error::RestError;
 use super::gateway::RestCall;
-use super::originals::{read_originals, reserve_download, stream_chunks};
+use super::originals::{OriginalReader, get_image, reserve_download, stream_chunks};
 use super::request::RestRequest;
 use super::response::{RestResult, json_response};
 use crate::originals::OriginalVideo;
@@ -99,11 +99,8 @@ async fn serve_video(mut call: RestCall) -> RestResult {
         Selection::Unsatisfiable => {
             let message = format!("the range is outside the file, which has {size} bytes");
             let error = RestError::with_http_status(StatusCode::RANGE_NOT_SATISFIABLE, Code::OutOfRange, message);
-            return Ok((
-                [(header::CONTENT_RANGE, format!("bytes */{size}"))],
-                error.to_response(),
-            )
-                .into_response());
+            let headers = [(header::CONTENT_RANGE, format!("bytes */{size}"))];
+            return Ok((headers, error.to_response()).into_response());
         }
     };
     let headers = [
@@ -119,26 +116,13 @@ async fn serve_video(mut call: RestCall) -> RestResult {
 
 /// Fetches the frame with the caller's credentials, and opens its video.
 async fn open_video(call: RestCall) -> Result<(pb::Image, Box<dyn OriginalVideo>), RestError> {
-    let gateway = call.gateway.clone();
-    let client = gateway.client_id(&call.rest_request.headers, call.connection.as_ref());
-    let collection_or_alias = call.rest_request.path.get("collection").cloned().unwrap_or_default();
+    let reader = OriginalReader::new(&call);
+    let image = get_image(call).await?;
 
-    let image = call
-        .call_rpc::<pb::GetImageRequest, pb::GetImageResponse>(RestRequest::parse_parameters)
-        .await?
-        .image
-        .unwrap_or_default();
-    let permits = &gateway.limiters.video_opens;
-    let opened = read_originals(
-        &gateway,
-        permits,
-        client,
-        &collection_or_alias,
-        move |originals, collection| {
-            let video = originals.open_video(collection, &image)?;
-            Ok((image, video))
-        },
-    );
+    let opened = reader.read(&reader.gateway.limiters.video_opens, move |originals, collection| {
+        let video = originals.open_video(collection, &image)?;
+        Ok((image, video))
+    });
     Ok(opened.await?)
 }
 

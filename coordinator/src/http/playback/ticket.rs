@@ -1,8 +1,8 @@
 //! Playback tickets, which authorize a `<video>` element. It cannot send headers, and an API key must not be in a URL.
 //!
 //! A ticket holds the caller's `Authorization` header and an expiry time, encrypted with a key that only this process
-//! knows. It is bound to a *scope*, which identifies one frame. The header is checked again whenever the ticket is used,
-//! so revoking an API key also revokes its tickets.
+//! knows. It is bound to a *scope*, which identifies one frame. The header is checked again whenever the ticket is
+//! used, so revoking an API key also revokes its tickets.
 
 use std::sync::LazyLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -50,7 +50,8 @@ function modelLines({ models = [] }) {
 }
 
 /**
- * Returns whether a node leads a group. Its Raft role does not tell, because a leader keeps that without a quorum.
+ * Returns whether a node leads a group. The Raft role is not enough, because a leader that has lost its quorum keeps
+ * the role.
  * @param {Rest.Group} group
  * @param {string} nodeId
  */

@@ -2,7 +2,7 @@
 import { formatSpan, formatTime, parseFrameId } from './moments.js';
 import { pluralize } from './ui.js';
 
-/** Matches all frames and pages of a file but the first. It spares live cameras, whose first frame expires. */
+/** Matches all frames and pages of a file but the first. It excludes live cameras, whose first frame expires. */
 const LATER_PARTS = 'page > 1 and (exists(pages) or exists(end_second))';
 
 /** The attributes that all parts of a file share. `taken` is among them as long as it is compared with whole days. */
@@ -22,8 +22,8 @@ export function listsWholeFiles({ filter, order }) {
 }
 
 /**
- * Restricts a filter to one image of each file. A video keeps its tile if its first frame is a hidden duplicate, because
- * different videos often begin with the same frame.
+ * Restricts a filter to one image of each file. A video keeps its tile if its first frame is a hidden duplicate,
+ * because different videos often begin with the same frame.
  * @param {string} filter The user's filter, which may be empty.
  * @param {string} visibleFilter `filter` without hidden duplicates.
  */

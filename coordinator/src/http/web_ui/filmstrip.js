@@ -61,12 +61,14 @@ export class Filmstrip {
  */
 export async function showPages(anchor, { collection, id, pageCount }, open) {
   const file = id.replace(/#page=\d+$/, '');
-  // Of a document that was uploaded through the API, or is in an archive, only the first page is stored.
+  // Only the first page is stored if the document was uploaded through the API, or is in an archive.
   if (id === file && !(await getThumbnail(collection, `${file}#page=2`).details).all.page) return;
 
   const currentPage = Number(id.slice(`${file}#page=`.length)) || 1;
+  const firstPage = Math.max(1, currentPage - STRIP_RADIUS);
+  const lastPage = Math.min(pageCount, currentPage + STRIP_RADIUS);
   const items = [];
-  for (let n = Math.max(1, currentPage - STRIP_RADIUS); n <= Math.min(pageCount, currentPage + STRIP_RADIUS); n += 1) {
+  for (let n = firstPage; n <= lastPage; n += 1) {
     items.push({ id: n === 1 ? file : `${file}#page=${n}`, label: `${n}` });
   }
   const strip = new Filmstrip(collection, 'Pages', open);

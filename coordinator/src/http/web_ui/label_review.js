@@ -102,7 +102,8 @@ export class LabelReview {
     this.undoStack.push({ index, previousDecision });
     this.listener.onChange();
 
-    const [label, suggestion] = [issue.label, issue.suggestion].map(formatLabel);
+    const label = formatLabel(issue.label);
+    const suggestion = formatLabel(issue.suggestion);
     await this.#show(index + 1, decision === 'accept' ? `Changed ${label} to ${suggestion}.` : `Kept ${label}.`);
   }
 

@@ -105,7 +105,8 @@ export class SelectionGrid {
     const { scrollTop, clientHeight } = this.root;
     const firstRow = Math.floor(scrollTop / side) - OVERSCAN_ROWS;
     const endRow = Math.ceil((scrollTop + clientHeight) / side) + OVERSCAN_ROWS;
-    const [from, to] = [firstRow, endRow].map((row) => clamp(row * this.columnCount, 0, this.ids.length));
+    const from = clamp(firstRow * this.columnCount, 0, this.ids.length);
+    const to = clamp(endRow * this.columnCount, 0, this.ids.length);
     const indexes = Array.from({ length: to - from }, (_, i) => from + i);
     return [...new Set([...indexes, this.focusIndex])].sort((a, b) => a - b);
   }

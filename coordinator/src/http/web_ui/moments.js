@@ -10,12 +10,15 @@ export function parseFrameId(id) {
 }
 
 /**
- * Formats a position in a video, such as "1:34". The seconds of a live camera are a Unix time, and become a time of day.
+ * Formats a position in a video, such as "1:34". The seconds of a live camera are a Unix time, and become a time of
+ * day.
  * @param {number} seconds
  */
 export function formatTime(seconds, isLive = false) {
   if (isLive) return new Date(seconds * 1000).toLocaleTimeString('en-GB');
-  const [hours, minutes, rest] = [seconds / 3600, (seconds / 60) % 60, seconds % 60].map(Math.floor);
+  const hours = Math.floor(seconds / 3600);
+  const minutes = Math.floor((seconds / 60) % 60);
+  const rest = Math.floor(seconds % 60);
   const pad = (/** @type {number} */ n) => `${n}`.padStart(2, '0');
   return hours ? `${hours}:${pad(minutes)}:${pad(rest)}` : `${minutes}:${pad(rest)}`;
 }

@@ -97,8 +97,11 @@ async function loadCustomOrders({ collection, results }) {
   /** @type {Map<string, string>} */
   const orders = new Map();
   for (const [name, example] of [...examples].slice(0, MAX_CUSTOM_ATTRIBUTES)) {
-    const [ascending, descending] = DIRECTION_NAMES[typeof [example].flat()[0]] ?? [];
-    if (ascending) orders.set(name, `${name}, ${ascending}`).set(`-${name}`, `${name}, ${descending}`);
+    const scalar = Array.isArray(example) ? example[0] : example;
+    const [ascending, descending] = DIRECTION_NAMES[typeof scalar] ?? [];
+    if (!ascending) continue;
+    orders.set(name, `${name}, ${ascending}`);
+    orders.set(`-${name}`, `${name}, ${descending}`);
   }
   return orders;
 }

@@ -62,7 +62,7 @@ export class FrameBrowser {
       ids.map((id) => this.#toStripItem(id)),
       this.id,
     );
-    // A camera has no duration, so its bar spans the frames of the strip. It must stay put while it is dragged.
+    // A camera has no duration, so its bar spans the frames of the strip. The range is fixed during a drag.
     if (!content.duration && !this.controls.matches(':active')) {
       this.seekBar.setRange(secondOf(ids[0]), secondOf(nonNull(ids.at(-1))));
     }
@@ -73,7 +73,7 @@ export class FrameBrowser {
   #toStripItem(id) {
     const { matches, isLive } = this.content;
     const second = secondOf(id);
-    // The moment of a camera ends with its last frame, and that of a file with the frame after it.
+    // A moment's end is inclusive for a live camera, and exclusive for a video file.
     const contains = (/** @type {Rest.Moment} */ { start_second: start, end_second: end }) =>
       second >= start && (isLive ? second <= end : second < end);
     return { id, label: formatTime(second, isLive), isMatch: matches.some(({ moment }) => contains(moment)) };

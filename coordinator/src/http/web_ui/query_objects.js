@@ -3,7 +3,7 @@ import { fetchJson, imagePath, search } from './api.js';
 import { cropToJpeg } from './crop.js';
 import { el, nonNull } from './ui.js';
 
-/** More labels would hide the image. */
+/** The maximum number of objects to mark. More labels would hide the image. */
 const MAX_OBJECTS = 8;
 /** Crops count as equal within this distance, because they are rounded in the URL. */
 const CROP_TOLERANCE = 0.002;

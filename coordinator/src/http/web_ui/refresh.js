@@ -8,8 +8,8 @@ const readyModels = ({ fields }) =>
   fields.filter(({ kind, state }) => kind === 'vector' && state === 'ready').map(({ id }) => id);
 
 /**
- * Whether a state's results should be reloaded. A listing follows the collection's images. A search only follows its
- * models, so that hits do not keep moving while a folder is indexed.
+ * Whether a state's results should be reloaded. A listing is reloaded when the image count changes. A search is only
+ * reloaded when the models change, so that hits do not keep moving while a folder is indexed.
  * @param {State} state
  * @param {Rest.Collection} current
  */

@@ -2,7 +2,7 @@
 import { chooseBoundaries } from './facet_ranges.js';
 import { fetchFacetCounts } from './query.js';
 
-/** The server's limit. It is also the size of the result set, so only lists can have more values. */
+/** The server's limit on values per facet. It equals the size of the result set, so only lists can exceed it. */
 const MAX_VALUES = 1000;
 
 /** @typedef {{ values: Rest.ValueCount[], ranges?: Rest.FacetRange[] }} ResultCounts */

@@ -1,8 +1,8 @@
 //! Keeps long videos from crowding other videos and photos out of a search for moments.
 //!
 //! The frames of one video can fill a whole result set, and then merge into a single hit. The query is therefore
-//! repeated with a limit on the frames of each video. That retrieval only adds to the first one, because the limit would
-//! tear the best moments apart.
+//! repeated with a limit on the frames of each video. That retrieval only adds to the first one, because the limit
+//! would split the best moments.
 
 use std::collections::{HashMap, HashSet};
 
@@ -14,7 +14,8 @@ use omma_proto::internal::v1::{Collapse, GroupHit};
 use crate::search::Plan;
 use crate::search::ranker::Ranker;
 
-/// The limit in the second retrieval. A result set of the default size thus covers at least 20 videos.
+/// The maximum number of frames per video in the second retrieval. A result set of the default size thus covers at
+/// least 20 videos.
 const MAX_FRAMES_PER_VIDEO: u32 = 50;
 
 /// Appends the hits that long videos have displaced from `hits`, which is the full result set of `summary_plan`.

@@ -85,6 +85,7 @@ async fn select_page(
     let attributes = summary_plan.query.summaries.clone().unwrap_or_default().attributes;
     let mut is_truncated = false;
     if let Some(stage) = &set_plan.merge_moments {
+        // The summary plan retrieves one extra hit, which only shows whether the result set is capped.
         is_truncated = ranking.hits.len() >= summary_plan.k;
         ranking.hits.truncate(summary_plan.k.saturating_sub(1));
         if is_truncated {

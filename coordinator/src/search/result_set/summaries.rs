@@ -33,7 +33,7 @@ pub(super) struct PageRequest {
     pub(super) k: usize,
     /// The number of hits to select. It exceeds `k` if they are diversified afterwards.
     pub(super) candidate_count: usize,
-    /// Whether the query has no use for a total and facets.
+    /// Whether to skip the total and facets, because the query does not need them.
     pub(super) omits_counts: bool,
     pub(super) previous_pages: Option<PreviousPages>,
     pub(super) collapse: Option<Collapse>,

@@ -61,11 +61,11 @@ impl GroupHealth {
         }
 
         // The map does not say who votes in the metadata group, and is updated only after a replica has moved.
-        let best_informed = reports
+        let newest_report = reports
             .values()
             .filter(|report| !report.voter_node_ids.is_empty())
             .max_by_key(|report| (report.is_active_leader, applied_index(report)));
-        let voters = best_informed
+        let voters = newest_report
             .map_or(map.replicas(id), |report| &report.voter_node_ids)
             .to_vec();
 
@@ -86,16 +86,16 @@ impl GroupHealth {
 
     /// Returns the named zones without which a replicated group has no majority.
     pub(super) fn critical_zones<'a>(&self, map: &'a ClusterMap) -> BTreeSet<&'a str> {
-        let zones = || {
-            self.voters
-                .iter()
-                .filter_map(|id| map.nodes.get(id))
-                .map(|node| node.zone.as_str())
-        };
-        let total = self.voters.len();
-        zones()
-            .filter(|zone| total > 1 && !zone.is_empty())
-            .filter(|zone| 2 * zones().filter(|other| other == zone).count() >= total)
+        let voter_count = self.voters.len();
+        let mut voter_counts_by_zone: BTreeMap<&str, usize> = BTreeMap::new();
+        for node in self.voters.iter().filter_map(|id| map.nodes.get(id)) {
+            *voter_counts_by_zone.entry(node.zone.as_str()).or_default() += 1;
+        }
+
+        voter_counts_by_zone
+            .into_iter()
+            .filter(|&(zone, count)| voter_count > 1 && !zone.is_empty() && 2 * count >= voter_count)
+            .map(|(zone, _)| zone)
             .collect()
     }
 }

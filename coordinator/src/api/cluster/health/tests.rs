@@ -187,5 +187,5 @@ fn a_quorum_within_one_zone_is_a_warning() {
 #[test]
 fn long_lists_are_shortened() {
     let ids: Vec<_> = (1..=100).collect();
-    assert_eq!(list_groups(&ids), "shard groups 1, 2, 3, 4, 5, 6, 7, 8 and 92 more");
+    assert_eq!(format_groups(&ids), "shard groups 1, 2, 3, 4, 5, 6, 7, 8 and 92 more");
 }

@@ -1,8 +1,8 @@
 //! Names the clusters of a map by majority vote.
 //!
 //! Each image votes for its label, or for the word that best matches its embedding. A cluster gets a name only if the
-//! name is true of most of its images, and a number otherwise. Matching words against the cluster's mean embedding
-//! would not do: the mean of a mixed cluster can match a word that describes none of its images.
+//! name describes most of its images, and a number otherwise. Matching words against the cluster's mean embedding
+//! would not work: the mean of a mixed cluster can match a word that describes none of its images.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -55,9 +55,16 @@ impl NameSource {
     }
 }
 
-/// Returns the distinct cluster names, and the index of each cluster's name. `embeddings` is the sample from which
-/// `layout` was computed, in random order.
-pub(super) fn choose(layout: &Layout, embeddings: &[Vec<f32>], source: &NameSource) -> (Vec<String>, Vec<usize>) {
+/// The names of a map's clusters. Several clusters can share a name.
+pub(super) struct ClusterNames {
+    /// The distinct names.
+    pub(super) names: Vec<String>,
+    /// For each cluster, the index of its name in `names`.
+    pub(super) name_indexes: Vec<usize>,
+}
+
+/// Names the clusters of `layout`. `embeddings` is the sample from which the layout was computed, in random order.
+pub(super) fn choose(layout: &Layout, embeddings: &[Vec<f32>], source: &NameSource) -> ClusterNames {
     let mut votes_by_cluster: Vec<Vec<Option<&str>>> = vec![Vec::new(); layout.clusters.len()];
     for (index, landmark) in layout.landmarks.iter().enumerate() {
         let votes = &mut votes_by_cluster[landmark.cluster];
@@ -104,9 +111,8 @@ fn elect_subject(votes: &[Option<&str>]) -> Option<String> {
     (is_readable && is_large_majority(winner_count + runner_up_count, votes.len())).then_some(pair)
 }
 
-/// Returns the distinct cluster names, and the index of each cluster's name. Nearby clusters with the same subject
-/// share a name.
-fn assign_names(clusters: &[Cluster], subjects: &[Option<String>]) -> (Vec<String>, Vec<usize>) {
+/// Names each cluster after its subject. Nearby clusters with the same subject share a name.
+fn assign_names(clusters: &[Cluster], subjects: &[Option<String>]) -> ClusterNames {
     let mut names = Vec::new();
     let mut name_indexes = Vec::new();
     for (cluster, subject) in clusters.iter().zip(subjects) {
@@ -123,7 +129,7 @@ fn assign_names(clusters: &[Cluster], subjects: &[Option<String>]) -> (Vec<Strin
             names.push(unused_name(subject.as_deref(), &names));
         }
     }
-    (names, name_indexes)
+    ClusterNames { names, name_indexes }
 }
 
 /// Returns the first name that is not in `used_names`. The sequence is "dog", "dog 2", … for the subject "dog", and
@@ -179,7 +185,8 @@ mod tests {
     fn only_neighbors_share_a_name() {
         let clusters = [0.1, 0.3, 0.2, 0.5, 0.9].map(|x| Cluster { position: [x, 0.0] });
         let subjects = [Some("dog"), None, Some("dog"), Some("cat / dog"), Some("dog")];
-        let (names, name_indexes) = assign_names(&clusters, &subjects.map(|subject| subject.map(str::to_owned)));
+        let subjects = subjects.map(|subject| subject.map(str::to_owned));
+        let ClusterNames { names, name_indexes } = assign_names(&clusters, &subjects);
 
         assert_eq!(names, ["dog", "cluster 1", "cat / dog", "dog 2"]);
         assert_eq!(name_indexes, [0, 1, 0, 2, 3]);

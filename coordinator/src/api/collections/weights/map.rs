@@ -67,7 +67,7 @@ pub(super) async fn build(
 /// Lays out the sample, and names its clusters. This can block for a minute.
 fn compute_settings(embeddings: &[Vec<f32>], name_source: &NameSource) -> pb::MapSettings {
     let layout = omma_learn::compute_layout(embeddings, MAP_PCA_DIMENSION);
-    let (cluster_names, name_indexes) = cluster_names::choose(&layout, embeddings, name_source);
+    let clusters = cluster_names::choose(&layout, embeddings, name_source);
 
     // Serialize the layout as one array of floats: the PCA projection, and then a row for each landmark (sampled image)
     // with its projected embedding, its position, and the index of its cluster's name.
@@ -75,10 +75,10 @@ fn compute_settings(embeddings: &[Vec<f32>], name_source: &NameSource) -> pb::Ma
     for landmark in layout.landmarks {
         weights.extend(landmark.projected);
         weights.extend(landmark.position);
-        weights.push(name_indexes[landmark.cluster] as f32);
+        weights.push(clusters.name_indexes[landmark.cluster] as f32);
     }
     pb::MapSettings {
-        cluster_names,
+        cluster_names: clusters.names,
         layout: Some(pb::Weights::new(to_bytes(&weights))),
     }
 }

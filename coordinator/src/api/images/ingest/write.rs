@@ -70,7 +70,11 @@ impl WriteOutput {
             self.results.insert(position, result);
         }
 
-        let session = self.collection_uid.and(Session::from_tokens(&self.session_tokens).ok());
+        let session = if self.collection_uid.is_some() {
+            Session::from_tokens(&self.session_tokens).ok()
+        } else {
+            None
+        };
         let results = self.results.into_values().zip(ids);
         pb::IngestImagesResponse {
             sequence,
@@ -142,9 +146,11 @@ async fn write_images(
                         collection = current;
                         continue;
                     }
-                    Err(error) => output
-                        .errors
-                        .extend(positions.into_iter().zip(std::iter::repeat(error))),
+                    Err(error) => {
+                        for position in positions {
+                            output.errors.insert(position, error.clone());
+                        }
+                    }
                 },
             }
         }

@@ -31,8 +31,14 @@ pub(super) fn split_into_passes(writes: &[impl ImageWrite]) -> Vec<Vec<usize>> {
 /// IDs are not sent, because the earlier write would then overwrite them.
 #[derive(Debug, Default)]
 pub(super) struct BlockedIds {
-    /// The position and the error of each ID's failed write.
-    failures: HashMap<String, (usize, RpcStatus)>,
+    failures: HashMap<String, FailedWrite>,
+}
+
+#[derive(Debug)]
+struct FailedWrite {
+    /// The write's position in the request.
+    position: usize,
+    error: RpcStatus,
 }
 
 impl BlockedIds {
@@ -49,7 +55,7 @@ impl BlockedIds {
         for (&position, error) in batch.positions.iter().zip(errors) {
             if let Some(error) = error {
                 let id = writes[position].id().to_owned();
-                self.failures.insert(id, (position, error));
+                self.failures.insert(id, FailedWrite { position, error });
             }
         }
     }
@@ -57,10 +63,10 @@ impl BlockedIds {
     /// Gives each write that was not sent the error of the write that blocked it. `results` is in request order.
     pub(super) fn fail_unsent_writes(&self, results: &mut [WriteResult]) {
         for (position, result) in results.iter_mut().enumerate() {
-            if let Some((failed_position, error)) = self.failures.get(&result.id)
-                && position > *failed_position
+            if let Some(failure) = self.failures.get(&result.id)
+                && position > failure.position
             {
-                result.error = Some(error.clone());
+                result.error = Some(failure.error.clone());
             }
         }
     }

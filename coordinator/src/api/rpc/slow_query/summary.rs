@@ -6,7 +6,7 @@ use std::io::{Result, Write};
 use omma_proto::v1 as pb;
 use omma_proto::v1::query::Target;
 
-use crate::log_format::{bounded, format_filter};
+use crate::log_format::{format_bounded, format_filter};
 
 /// What the slow-query log says about a request.
 pub(super) struct QuerySummary {
@@ -67,7 +67,7 @@ impl QuerySummary {
     }
 
     fn new(rpc: &'static str, counts: &[(&str, usize)], filter: Option<&pb::Filter>) -> Self {
-        let options = bounded(|out| write_counts(out, counts));
+        let options = format_bounded(|out| write_counts(out, counts));
         Self {
             rpc,
             options: options.trim_start().to_owned(),
@@ -76,7 +76,7 @@ impl QuerySummary {
     }
 
     fn for_search(rpc: &'static str, counts: &[(&str, usize)], query: &pb::Query) -> Self {
-        let options = bounded(|out| {
+        let options = format_bounded(|out| {
             write_counts(out, counts)?;
             write_query(out, query)
         });

@@ -68,7 +68,8 @@ fn union(a: FrameRange, b: FrameRange) -> FrameRange {
     }
 }
 
-/// Enforces both limits, so that a busy camera does not evict the appearance of a quiet one.
+/// Evicts the appearances beyond [`MAX_APPEARANCES`] and [`MAX_SUPERSEDED`]. The second limit keeps a busy camera from
+/// evicting the appearance of a quiet one.
 fn evict_oldest(appearances: &mut Vec<FrameRange>) {
     let mut videos = HashSet::new();
     let mut superseded_count = 0;

@@ -1,8 +1,9 @@
-//! Merges neighboring video frames into *moments*. The best frame of a moment remains a hit, and the others are dropped.
+//! Merges neighboring video frames into *moments*. The best frame of a moment remains a hit, and the others are
+//! dropped.
 //!
 //! The frames of a video are spread over all shard groups, and a moment may have more frames than a page has hits. The
-//! stage therefore runs on the summaries of a whole result set. Every page forms the same moments again, and skips those
-//! of earlier pages, so a page token lists one frame for each moment.
+//! stage therefore runs on the summaries of a whole result set. Every page forms the same moments again, and skips
+//! those of earlier pages, so a page token lists one frame for each moment.
 //!
 //! The stage reads nothing but the query's own hits, so the query's filter applies to every frame of a moment.
 
@@ -48,7 +49,7 @@ impl MergeMoments {
     /// with the values of [`Frame::ATTRIBUTES`], followed by the attribute to collapse by, if there is one.
     pub(in crate::search) fn request_frames(query: &mut GroupQuery, hit_count: usize) {
         let mut attributes = Vec::from(Frame::ATTRIBUTES.map(str::to_owned));
-        // Collapsing frames would tear their moments apart, so the moments are collapsed instead.
+        // Collapsing frames would split their moments, so the moments are collapsed instead.
         if let Some(collapse) = query.collapse.take() {
             attributes.push(collapse.attribute);
         }
@@ -73,35 +74,35 @@ impl MergeMoments {
         let collapse = query.collapse.clone();
         let previous_pages = query.previous_pages.clone();
         let merge = move || {
-            let returned_ids = self.merge(&mut ranking, &PreviousPageIds::new(previous_pages.as_ref()));
+            let repeated_ids = self.merge(&mut ranking, &PreviousPageIds::new(previous_pages.as_ref()));
             if let Some(collapse) = collapse {
                 collapse_hits(&mut ranking.hits, &collapse);
             }
-            ranking.hits.retain(|hit| !returned_ids.contains(&hit.id));
+            ranking.hits.retain(|hit| !repeated_ids.contains(&hit.id));
             ranking
         };
         context.run_blocking(merge).await
     }
 
-    /// Keeps only the best frame of each moment. Returns the IDs of those whose moment has a frame in `previous_ids`:
-    /// after a write, a moment of an earlier page may have a new best frame.
+    /// Keeps only the best frame of each moment. Returns the IDs of the best frames whose moments an earlier page has
+    /// returned. Any frame in `previous_ids` counts, because a write may have changed a moment's best frame.
     fn merge(self, ranking: &mut Ranking, previous_ids: &PreviousPageIds) -> HashSet<String> {
         let ranked_hits = ranking.hits.iter().enumerate();
         let frames = ranked_hits.filter_map(|(rank, hit)| Frame::from_summary(rank, hit));
 
-        let mut returned_ids = HashSet::new();
+        let mut repeated_ids = HashSet::new();
         for segment in segments::split(frames.collect(), self.tolerance) {
             let id_of = |frame: &Frame<'_>| &ranking.hits[frame.rank].id;
             let best_id = id_of(&segment.best).clone();
             if segment.frames.iter().any(|frame| previous_ids.contains(id_of(frame))) {
-                returned_ids.insert(best_id.clone());
+                repeated_ids.insert(best_id.clone());
             }
             ranking.moments.insert(best_id, segment.to_moment());
         }
 
         let Ranking { hits, moments, .. } = ranking;
         hits.retain(|hit| video_of(&hit.id).is_none() || moments.contains_key(&hit.id));
-        returned_ids
+        repeated_ids
     }
 }
 

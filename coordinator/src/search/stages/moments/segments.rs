@@ -1,8 +1,8 @@
 //! Splits frames into moments by seeded region growing along the time axis.
 //!
 //! The best remaining frame is the seed of a new segment, which grows in both directions over the frames that score
-//! nearly as well. The threshold is relative to the seed, because no fixed one suits all queries: every frame of a fixed
-//! camera may count as a match for one query, and none for another.
+//! nearly as well. The threshold is relative to the seed, because no fixed one suits all queries: every frame of a
+//! fixed camera may count as a match for one query, and none for another.
 
 use omma_proto::v1::Moment;
 
