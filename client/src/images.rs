@@ -92,7 +92,7 @@ pub struct UpsertOutcome {
     /// The fields that lost their values because the upsert replaced the image file. For example, a client-supplied
     /// embedding describes the old file, and the server cannot recompute it.
     pub dropped_fields: Vec<String>,
-    /// What could not be rendered or read in full, and why. The image is stored nonetheless.
+    /// Warnings about parts of the file that could not be rendered or read. The image is still stored.
     pub warnings: Vec<String>,
 }
 

@@ -145,15 +145,11 @@ impl NewBackup<'_> {
             .into_iter()
             .map(|alias| (alias.name, alias.collection))
             .collect();
-        self.finish(
-            Origin {
-                cluster_id,
-                collection_uid: None,
-            },
-            manifests,
-            aliases,
-        )
-        .await
+        let origin = Origin {
+            cluster_id,
+            collection_uid: None,
+        };
+        self.finish(origin, manifests, aliases).await
     }
 
     async fn load_index(&self, snapshots: &BeginBackupResponse, name: &str) -> Result<PackIndex, CliError> {
@@ -186,16 +182,13 @@ impl NewBackup<'_> {
             map_epoch: snapshots.map_epoch,
             bar: &bar,
         };
-        let groups = try_join_all(
-            snapshots
-                .group_backups
-                .into_iter()
-                .map(|group| copier.back_up_group(group)),
-        )
-        .await?;
-        let packs = packer
-            .finish(groups.iter().flat_map(|group| &group.addresses).copied())
-            .await?;
+        let group_copies = snapshots
+            .group_backups
+            .into_iter()
+            .map(|group| copier.back_up_group(group));
+        let groups = try_join_all(group_copies).await?;
+        let addresses = groups.iter().flat_map(|group| &group.addresses).copied();
+        let packs = packer.finish(addresses).await?;
         bar.finish_and_clear();
 
         let mut digest = ImageSetDigest::default();
@@ -222,7 +215,7 @@ impl NewBackup<'_> {
         collections: Vec<CollectionManifest>,
         aliases: BTreeMap<String, String>,
     ) -> Result<FinishedBackup, CliError> {
-        // If this process was suspended, its lock may have expired, and a prune may have taken some of its files.
+        // If this process was suspended, its lock may have expired, and a prune may have deleted some of its files.
         self.lock.renew().await?;
         for collection in &collections {
             check_files(self.store, self.id, collection).await?;

@@ -5,8 +5,8 @@
 //! - A backup writes a *lock*, and then reads the *deletion lists*. It does not use the files on these lists.
 //! - A prune writes a deletion list, and then looks for locks and for new backups. If there are any, it deletes nothing.
 //!
-//! Nobody waits, so a killed command never blocks a backup or a restore. The store needs consistent listings, but no
-//! conditional writes.
+//! Neither side waits, so a killed command never blocks a backup or a restore. The store needs consistent listings, but
+//! no conditional writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -126,15 +126,11 @@ struct DeletionList {
 /// Announces that `files` may be deleted at any time. Returns the path of the list.
 pub(super) async fn write_deletion_list(store: &Store, files: BTreeSet<String>) -> Result<String, CliError> {
     let path = format!("{LOCKS}/{}.prune", BackupId::now());
-    manifest::write(
-        store,
-        &path,
-        &DeletionList {
-            format: FORMAT_VERSION,
-            files,
-        },
-    )
-    .await?;
+    let list = DeletionList {
+        format: FORMAT_VERSION,
+        files,
+    };
+    manifest::write(store, &path, &list).await?;
     Ok(path)
 }
 

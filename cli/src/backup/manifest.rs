@@ -68,7 +68,7 @@ pub(super) struct CollectionManifest {
     /// The digest of all images, which does not depend on how they are divided into groups or packs.
     pub(super) digest: String,
     pub(super) groups: Vec<GroupSnapshot>,
-    pub(super) packs: Vec<PackUse>,
+    pub(super) packs: Vec<PackRef>,
 }
 
 impl CollectionManifest {
@@ -97,7 +97,7 @@ pub(super) struct GroupSnapshot {
 
 /// A pack, and which of its images belong to a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct PackUse {
+pub(super) struct PackRef {
     pub(super) name: PackName,
     pub(super) selection: Selection,
 }

@@ -4,7 +4,7 @@ use parking_lot::Mutex;
 
 use super::index::Address;
 use super::layout::{BackupId, PackName};
-use super::manifest::PackUse;
+use super::manifest::PackRef;
 use super::pack::{PackBuilder, Record};
 use super::selection::Selection;
 use crate::exit::CliError;
@@ -67,13 +67,13 @@ impl<'a> Packer<'a> {
     }
 
     /// Uploads the last pack, and returns the packs that hold the images at `addresses`.
-    pub(super) async fn finish(self, addresses: impl Iterator<Item = Address>) -> Result<Vec<PackUse>, CliError> {
+    pub(super) async fn finish(self, addresses: impl Iterator<Item = Address>) -> Result<Vec<PackRef>, CliError> {
         self.flush().await?;
 
         let names = self.state.into_inner().closed;
         let mut packs: Vec<_> = names
             .into_iter()
-            .map(|name| PackUse {
+            .map(|name| PackRef {
                 name,
                 selection: Selection::default(),
             })

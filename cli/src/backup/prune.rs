@@ -24,7 +24,7 @@ pub(super) struct Retention<'a> {
     pub(super) keep: NonZeroUsize,
     /// If set, the backups of all other origins are kept.
     pub(super) origin: Option<&'a Origin>,
-    /// Later backups are kept and not counted, so that a wrong clock cannot make them displace all others.
+    /// Backups after this time are kept and not counted, so that a wrong clock cannot make them displace all others.
     pub(super) until: &'a BackupId,
 }
 
@@ -130,7 +130,7 @@ impl Garbage {
             if let Err(error) = mark(store, id, &mut used_paths).await
                 && store.size(&id.manifest_path()).await?.is_some()
             {
-                // An error of the store, such as a missing permission, is no reason to give up a backup.
+                // An error of the store, such as a missing permission, does not mean that the backup is damaged.
                 let CliError::Failed(damage) = error else {
                     return Err(error);
                 };

@@ -144,7 +144,8 @@ impl GroupCopier<'_> {
         Ok(group)
     }
 
-    /// Adds the images of a page of digests that the repository already has. Returns the keys of the other images.
+    /// Looks up each digest of `page`, and adds the images that the repository already has to `group`. Returns the keys
+    /// of the other images.
     fn reuse_images(&self, page: &ReadBackupResponse, group: &mut CopiedGroup) -> Vec<u64> {
         let (digests, _) = page.digests.as_chunks();
         let mut missing_keys = Vec::new();
@@ -208,7 +209,7 @@ pub(super) async fn keep_alive(omma: &Omma, snapshots: &BeginBackupResponse) {
             digests_only: true,
             ..read_request(collection, snapshot)
         };
-        // A lasting error is handled when the group is copied.
+        // A persistent error is handled when the group is copied.
         let _ = omma.read_backup_with(request).await;
     }
 }

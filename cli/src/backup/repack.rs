@@ -5,7 +5,7 @@
 //! of a log-structured file system (Rosenblum and Ousterhout, 1992). It never changes an existing backup.
 
 use super::layout::PackName;
-use super::manifest::PackUse;
+use super::manifest::PackRef;
 use super::pack::TARGET_PACK_BYTES;
 
 /// The maximum size of the reused packs, as a multiple of the size of the images that are in use.
@@ -15,17 +15,17 @@ const MAX_SMALL_PACKS: usize = 64;
 const SMALL_PACK_BYTES: u32 = TARGET_PACK_BYTES as u32 / 4;
 
 /// Estimates the size of the images that a backup uses in a pack.
-fn used_bytes(pack: &PackUse) -> u64 {
+fn used_bytes(pack: &PackRef) -> u64 {
     u64::from(pack.name.bytes) * pack.selection.count() / u64::from(pack.name.count.max(1))
 }
 
-fn utilization(pack: &PackUse) -> f64 {
+fn utilization(pack: &PackRef) -> f64 {
     pack.selection.count() as f64 / f64::from(pack.name.count)
 }
 
-/// Returns the packs to reuse. It gives up as few as the limits allow, which spreads the cost over many backups.
-pub(super) fn packs_to_reuse(mut packs: Vec<PackUse>) -> Vec<PackName> {
-    let garbage_bytes = |pack: &PackUse| u64::from(pack.name.bytes).saturating_sub(used_bytes(pack));
+/// Returns the packs to reuse. Omits as few as the limits allow, which spreads repacking over many backups.
+pub(super) fn packs_to_reuse(mut packs: Vec<PackRef>) -> Vec<PackName> {
+    let garbage_bytes = |pack: &PackRef| u64::from(pack.name.bytes).saturating_sub(used_bytes(pack));
     let max_garbage = (MAX_SPACE_AMPLIFICATION - 1) * packs.iter().map(used_bytes).sum::<u64>();
     let mut garbage: u64 = packs.iter().map(garbage_bytes).sum();
     packs.sort_by(|a, b| utilization(b).total_cmp(&utilization(a)));
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     /// Returns a pack of 100 images, whose hash is the number of images in use.
-    fn pack(bytes: u32, used_count: u32) -> PackUse {
+    fn pack(bytes: u32, used_count: u32) -> PackRef {
         let mut selection = Selection::default();
         for position in 0..used_count {
             selection.insert(position);
@@ -59,7 +59,7 @@ mod tests {
             count: 100,
             bytes,
         };
-        PackUse { name, selection }
+        PackRef { name, selection }
     }
 
     #[test]

@@ -79,7 +79,7 @@ pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliE
     context.output.print_result(|| json, || text)
 }
 
-/// Returns the newest backup, or the reason why the user may mean another one.
+/// Returns the newest backup. Fails with an explanation if the user must choose one explicitly.
 fn default_backup(catalog: &Catalog, flags: RestoreFlags) -> Result<BackupId, String> {
     if let Some(error) = catalog.damaged.values().next_back() {
         return Err(error.clone());

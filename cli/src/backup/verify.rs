@@ -14,6 +14,9 @@ use crate::store::Store;
 /// The error messages of each backup. An intact backup has none.
 pub(super) type Findings = BTreeMap<BackupId, Vec<String>>;
 
+/// For each pack, the backups that use it, and the images that each of them selects.
+type PackReferences<'a> = BTreeMap<PackName, Vec<(&'a BackupId, Selection)>>;
+
 /// Reads all files of the backups `ids`.
 pub(super) async fn verify(store: &Store, ids: Vec<BackupId>) -> Result<Findings, CliError> {
     let catalog = repository::read_catalog(store, ids).await?;
@@ -38,7 +41,7 @@ async fn verify_collection(
     name: &str,
     findings: &mut Findings,
 ) -> Result<(), CliError> {
-    let mut users: BTreeMap<PackName, Vec<(&BackupId, Selection)>> = BTreeMap::new();
+    let mut references = PackReferences::new();
     let mut expected_digests = Vec::new();
     for (id, backup) in backups
         .iter()
@@ -48,14 +51,14 @@ async fn verify_collection(
             Ok(manifest) => {
                 expected_digests.push((id, manifest.digest));
                 for pack in manifest.packs {
-                    users.entry(pack.name).or_default().push((id, pack.selection));
+                    references.entry(pack.name).or_default().push((id, pack.selection));
                 }
             }
             Err(error) => findings.entry(id.clone()).or_default().push(describe_damage(error)?),
         }
     }
 
-    let digests = read_packs(store, name, users, findings).await?;
+    let digests = read_packs(store, name, references, findings).await?;
     for (id, expected) in expected_digests {
         let errors = findings.entry(id.clone()).or_default();
         if errors.is_empty() && digests.get(id).copied().unwrap_or_default().to_hex() != expected {
@@ -67,17 +70,17 @@ async fn verify_collection(
     Ok(())
 }
 
-/// Verifies each pack in `users`, and returns the digest of the images that each backup selects from them.
+/// Verifies each pack in `references`, and returns the digest of the images that each backup selects from them.
 async fn read_packs<'a>(
     store: &Store,
     collection: &str,
-    users: BTreeMap<PackName, Vec<(&'a BackupId, Selection)>>,
+    references: PackReferences<'a>,
     findings: &mut Findings,
 ) -> Result<BTreeMap<&'a BackupId, ImageSetDigest>, CliError> {
-    let record_count = users.keys().map(|pack| u64::from(pack.count)).sum();
+    let record_count = references.keys().map(|pack| u64::from(pack.count)).sum();
     let bar = progress::bar(record_count, "verify").with_message(collection.to_owned());
     let mut digests: BTreeMap<_, ImageSetDigest> = BTreeMap::new();
-    for (pack, selections) in users {
+    for (pack, selections) in references {
         match pack::read_records(store, collection, &pack).await {
             Ok(records) => {
                 for (id, selection) in selections {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use omma_client::Omma;
 use omma_client::proto::{GetClusterStatusResponse, Move, NodeState, SlotMove};
+use omma_common::ids::METADATA_GROUP;
 use serde_json::{Value, json};
 
 use super::Context;
@@ -22,8 +23,6 @@ use crate::text::{duration_from_proto, format_count, format_duration, format_tho
 
 /// Interval between two status requests while waiting.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The ID of the Raft group that stores the cluster's metadata. It owns no slots.
-const METADATA_GROUP_ID: u32 = 0;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
@@ -238,7 +237,7 @@ async fn reshard_progress(omma: &Omma, groups: u32) -> Result<Option<String>, Cl
     let slot_counts: Vec<u32> = status
         .groups
         .iter()
-        .filter(|group| group.group_id != METADATA_GROUP_ID)
+        .filter(|group| group.group_id != METADATA_GROUP)
         .map(|group| group.slot_count)
         .collect();
     let max_slots = slot_counts.iter().max().unwrap_or(&0);

@@ -35,11 +35,11 @@ fn has_poor_results(query: &Query, response: &SearchResponse) -> bool {
 fn advise(collection: &Collection, searched_fields: &[String]) -> Option<String> {
     let has_other_model = |field: &Field| !field.model.is_empty() && !field.model.starts_with(BUILT_IN_NAME);
     let fields = &collection.fields;
-    let is_built_in_search = fields.iter().any(|field| field.model.starts_with(BUILT_IN_NAME))
-        && !fields
-            .iter()
-            .any(|field| searched_fields.contains(&field.name) && has_other_model(field));
-    if !is_built_in_search {
+    let has_built_in_model = fields.iter().any(|field| field.model.starts_with(BUILT_IN_NAME));
+    let searched_other_model = fields
+        .iter()
+        .any(|field| searched_fields.contains(&field.name) && has_other_model(field));
+    if !has_built_in_model || searched_other_model {
         return None;
     }
 

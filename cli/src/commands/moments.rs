@@ -81,7 +81,7 @@ pub(super) fn media_fragments(hits: &[Hit]) -> HashMap<String, String> {
         .collect()
 }
 
-/// Says so if a page is short because the frames of its moments have filled the result set.
+/// Prints a note if a page has fewer than `k` moments because their frames have reached the `--max-total` limit.
 pub(super) fn print_note_if_capped(query: &Query, response: &SearchResponse) {
     let is_short = response.hits.len() < query.k as usize && !response.truncated;
     if query.moments && is_short && !response.next_page_token.is_empty() {

@@ -15,6 +15,7 @@ use omma_client::proto::{
     ClusterHealth, GetClusterStatusResponse, GroupStatus, HealthState, ModelStatus, NodeState, NodeStatus, ReplicaRole,
     SyncState,
 };
+use omma_common::ids::METADATA_GROUP;
 use omma_common::models::name_in_cluster;
 
 use super::Context;
@@ -30,8 +31,6 @@ const MAX_COLLECTIONS: usize = 20;
 const COLLECTIONS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Each replica reports a digest of its data. If replicas have diverged, the table shows this many leading bytes.
 const DIGEST_PREFIX_BYTES: usize = 6;
-/// The ID of the Raft group that stores the cluster's metadata.
-const METADATA_GROUP_ID: u32 = 0;
 
 pub(crate) async fn run(context: &Context) -> Result<(), CliError> {
     let omma = context.connect().await?;
@@ -47,13 +46,13 @@ pub(super) async fn print_status(context: &Context, omma: &Omma) -> Result<(), C
     } else {
         collection_table(&omma.with_timeout(COLLECTIONS_TIMEOUT)).await
     };
-    let printed = context
+    let print_result = context
         .output
         .print_result(|| serde_json::json!(status), || render_text(&status) + &collections);
 
-    // The health comes first, because a closed pipe would otherwise turn the exit code into 0.
+    // An unhealthy state takes precedence over a print error, because a closed pipe gives the exit code 0.
     match state {
-        HealthState::Healthy => printed,
+        HealthState::Healthy => print_result,
         HealthState::Degraded => Err(CliError::Degraded),
         HealthState::Unavailable | HealthState::Unspecified => {
             Err(CliError::Unavailable("the cluster is unavailable".into()))
@@ -292,7 +291,7 @@ fn group_table(status: &GetClusterStatusResponse) -> String {
         Column::left("digest"),
     ]);
     for group in &status.groups {
-        let name = if group.group_id == METADATA_GROUP_ID {
+        let name = if group.group_id == METADATA_GROUP {
             "metadata".into()
         } else {
             group.group_id.to_string()

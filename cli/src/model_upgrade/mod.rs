@@ -121,7 +121,7 @@ impl DownloadedModel {
 
 /// Shows the progress of a backfill that an earlier run has started. The cluster continues the job by itself, unless
 /// the user has canceled it.
-pub(crate) async fn resume_backfill(omma: &Omma, collection: &str, web_progress: &WebProgress) {
+pub(crate) async fn follow_earlier_backfill(omma: &Omma, collection: &str, web_progress: &WebProgress) {
     let follow_active_job = async {
         let jobs = omma.list_jobs(Some(collection)).await?;
         let active_job = jobs

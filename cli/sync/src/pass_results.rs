@@ -115,7 +115,7 @@ pub struct PassResults {
     pub bytes_sent: u64,
     /// The IDs of the images that were downscaled before the upload.
     pub downscaled_ids: BTreeSet<String>,
-    /// By ID, the warnings for images that were stored, but could not be rendered or read in full.
+    /// The warnings for images that were stored, but could not be rendered or read in full, by image ID.
     pub warnings: BTreeMap<String, Vec<String>>,
     /// Files that could not be read or stored.
     pub failures: Vec<Failure>,

@@ -64,7 +64,7 @@ pub struct IngestOutcome {
     pub result: Result<WriteEffect, ClientError>,
     /// The fields that lost their values because the image file was replaced, such as client-supplied embeddings.
     pub dropped_fields: Vec<String>,
-    /// What could not be rendered or read in full, and why. The image is stored nonetheless.
+    /// Warnings about parts of the file that could not be rendered or read. The image is still stored.
     pub warnings: Vec<String>,
 }
 

@@ -2,9 +2,9 @@
 
 use omma_client::Omma;
 use omma_client::proto::{RecoverClusterRequest, RecoverClusterResponse, RecoveryAction, RecoveryState};
+use omma_common::ids::METADATA_GROUP;
 use serde_json::json;
 
-use super::METADATA_GROUP_ID;
 use crate::commands::Context;
 use crate::exit::CliError;
 use crate::output::print_note;
@@ -71,7 +71,7 @@ fn group_table(report: &RecoverClusterResponse) -> String {
             RecoveryAction::Recreate => "recreate EMPTY: no replica survives".to_owned(),
         };
         let (name, images) = match group.group_id {
-            METADATA_GROUP_ID => ("metadata".to_owned(), String::new()),
+            METADATA_GROUP => ("metadata".to_owned(), String::new()),
             id => (id.to_string(), format_thousands(group.image_count)),
         };
         let voters = format!("{} of {}", group.surviving_voter_count, group.voter_count);
@@ -120,11 +120,11 @@ fn conclusion(report: &RecoverClusterResponse) -> String {
 fn confirmation_command(report: &RecoverClusterResponse) -> String {
     let ids: Vec<String> = report.lost_nodes.iter().map(|node| node.node_id.to_string()).collect();
     let mut command = format!("omma cluster recover --lost-nodes {}", ids.join(","));
-    if report
+    let has_lost_groups = report
         .groups
         .iter()
-        .any(|group| group.action() == RecoveryAction::Recreate)
-    {
+        .any(|group| group.action() == RecoveryAction::Recreate);
+    if has_lost_groups {
         command.push_str(" --recreate-lost-groups");
     }
     command

@@ -275,9 +275,9 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     let response = response?;
     super::moments::print_note_if_capped(&query, &response);
     if args.paths {
-        let times = super::moments::media_fragments(&response.hits);
+        let fragments = super::moments::media_fragments(&response.hits);
         let ids = response.hits.into_iter().map(|hit| hit.id).collect();
-        return print_paths(&omma, collection, ids, &times).await;
+        return print_paths(&omma, collection, ids, &fragments).await;
     }
 
     if query.objects.is_some() && response.objects.is_empty() && page_token.is_empty() {
@@ -308,7 +308,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
             .print_result(render_json, || render_text(&response, format!("{reason}\n"), advice));
     }
 
-    // The server reports the attributes of boosts, facets and sorting that no image has, but not that of --group-by.
+    // The server reports unknown attributes in boosts, facets and sorting. The --group-by attribute is checked here.
     let mut suspect_attributes: Vec<_> = response
         .unknown_attributes
         .iter()

@@ -88,27 +88,19 @@ pub(super) async fn read_targets(args: TargetArgs) -> Result<Vec<(Target, f32)>,
         let text = tokio::fs::read_to_string(path)
             .await
             .map_err(CliError::read_error(path))?;
-        targets.push((
-            Target::Embedding(Embedding {
-                values: parse_embedding(&text, path)?,
-            }),
-            POSITIVE_WEIGHT,
-        ));
+        let values = parse_embedding(&text, path)?;
+        targets.push((Target::Embedding(Embedding { values }), POSITIVE_WEIGHT));
     }
 
     let texts = positional.text.into_iter().chain(args.text);
     targets.extend(texts.map(|text| (Target::Text(text), POSITIVE_WEIGHT)));
     targets.extend(args.id.into_iter().map(|id| (Target::ImageId(id), POSITIVE_WEIGHT)));
-    targets.extend(
-        args.negative_text
-            .into_iter()
-            .map(|text| (Target::Text(text), negative_weight)),
-    );
-    targets.extend(
-        args.negative_id
-            .into_iter()
-            .map(|id| (Target::ImageId(id), negative_weight)),
-    );
+    for text in args.negative_text {
+        targets.push((Target::Text(text), negative_weight));
+    }
+    for id in args.negative_id {
+        targets.push((Target::ImageId(id), negative_weight));
+    }
     Ok(targets)
 }
 

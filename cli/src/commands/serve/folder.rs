@@ -23,7 +23,7 @@ use crate::args::{CollectionArg, EncoderArgs};
 use crate::browser;
 use crate::commands::Context;
 use crate::exit::CliError;
-use crate::model_upgrade::{UpgradeArgs, UpgradeLock, UpgradeState, resume_backfill};
+use crate::model_upgrade::{UpgradeArgs, UpgradeLock, UpgradeState, follow_earlier_backfill};
 use crate::originals::OriginalsFolders;
 use crate::output::{Output, print_note};
 use crate::progress::WebProgress;
@@ -176,7 +176,7 @@ impl ServedFolder {
         let web_progress = &observer.web_progress;
         match UpgradeState::from_collection(collection) {
             UpgradeState::NotNeeded => {}
-            UpgradeState::Backfilling => resume_backfill(omma, &collection.name, web_progress).await,
+            UpgradeState::Backfilling => follow_earlier_backfill(omma, &collection.name, web_progress).await,
             UpgradeState::NotStarted => {
                 let node_count = 1;
                 let Some(upgrade) = self.args.upgrade.plan(&self.encoder, node_count) else {

@@ -170,8 +170,10 @@ async fn run_then_signal_stop(
     result
 }
 
-/// Returns the address at which a browser on this machine reaches the web UI. A certificate for `localhost` need not be
-/// valid for its IP address, or for a wildcard address. Other host names are not kept, because they need `--http-host`.
+/// Returns the address at which a browser on this machine reaches the web UI.
+///
+/// Uses `localhost` if `--http` names it or a wildcard address, because the certificate may be valid only for that
+/// name. Any other host name is replaced with its IP address, because the name would need `--http-host`.
 fn browser_address(http_flag: Option<&str>, bound_address: SocketAddr) -> String {
     let is_localhost = http_flag.is_some_and(|address| address.starts_with("localhost:"));
     if is_localhost || bound_address.ip().is_unspecified() {

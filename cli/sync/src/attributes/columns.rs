@@ -7,6 +7,7 @@
 use clap::ValueEnum;
 use omma_client::proto::AttributeValue;
 
+use super::ColumnType;
 use super::cells::{AttributeType, CellFormat, DateTimeParts, explain_if_identifier, parse_cell};
 use super::units::{find_unit, without_unit};
 
@@ -115,7 +116,7 @@ pub(super) fn best_format_for_type(
 /// allows lists.
 pub(super) fn format_for_collection_type(
     cells: &[(u64, &str)],
-    (value_type, reason): &(AttributeType, String),
+    ColumnType { value_type, reason }: &ColumnType,
     column_separator: u8,
 ) -> ColumnParser {
     let has_lists = cells

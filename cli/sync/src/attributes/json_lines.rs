@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::cells::{AttributeType, CellFormat, parse_cell};
 use super::invalid_values::InvalidValues;
-use super::{AttributeTable, Attributes, ColumnTypes, push_row, split_name_and_type, type_name};
+use super::{AttributeTable, Attributes, ColumnType, ColumnTypes, push_row, split_name_and_type, type_name};
 
 /// Parses one image's attributes from each line. A key may declare its type, as in "price:float".
 ///
@@ -28,7 +28,7 @@ pub(super) fn parse(text: &str, column_types: &ColumnTypes) -> Result<AttributeT
         for (name, value) in object.iter().filter(|(name, value)| *name != "id" && !value.is_null()) {
             let (name, declared_type) = split_name_and_type(name);
             let declared_type = match column_types.get(name) {
-                Some((column_type, _)) if !value.is_array() => declared_type.or(Some(*column_type)),
+                Some(column_type) if !value.is_array() => declared_type.or(Some(column_type.value_type)),
                 _ => declared_type,
             };
             match (from_json(value, declared_type), declared_type) {
@@ -69,10 +69,10 @@ fn summarize_types(rows: &[(String, Attributes)], column_types: &ColumnTypes) ->
 
     let describe = |(name, types): (&str, BTreeSet<&str>)| {
         let names: Vec<_> = types.into_iter().collect();
-        let reason = match (names.as_slice(), column_types.get(name)) {
+        let reason = match column_types.get(name) {
             _ if names.len() > 1 => " (mixed)".to_owned(),
-            (_, Some((_, reason))) => format!(" ({reason})"),
-            _ => String::new(),
+            Some(ColumnType { reason, .. }) => format!(" ({reason})"),
+            None => String::new(),
         };
         format!("{name} is {}{reason}", names.join(" or "))
     };
@@ -153,15 +153,12 @@ mod tests {
 
     #[test]
     fn numbers_can_be_read_as_strings() {
-        let table = super::parse(
-            "{\"id\": \"a\", \"sku\": 417}",
-            &[(
-                "sku".to_owned(),
-                (AttributeType::String, "to match the stored values".to_owned()),
-            )]
-            .into(),
-        )
-        .unwrap();
+        let column_type = ColumnType {
+            value_type: AttributeType::String,
+            reason: "to match the stored values".to_owned(),
+        };
+        let column_types = ColumnTypes::from([("sku".to_owned(), column_type)]);
+        let table = super::parse("{\"id\": \"a\", \"sku\": 417}", &column_types).unwrap();
         assert_eq!(table.rows[0].1, attributes(&[("sku", string("417"))]));
         assert_eq!(table.summary.unwrap(), "sku is string (to match the stored values)");
         assert_eq!(

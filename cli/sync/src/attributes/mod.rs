@@ -42,15 +42,22 @@ pub type Attributes = BTreeMap<String, AttributeValue>;
 /// Attributes by the ID of an image or video.
 pub type AttributesById = HashMap<String, Attributes>;
 
-/// The columns whose types come from the collection instead of being inferred. Each type has a reason that is shown to
-/// the user. A type that is declared in the header, as in "price:float", takes precedence.
-pub(crate) type ColumnTypes = BTreeMap<String, (AttributeType, String)>;
+/// A column's type that comes from the collection instead of being inferred. A type that is declared in the header, as
+/// in "price:float", takes precedence.
+pub(crate) struct ColumnType {
+    pub(crate) value_type: AttributeType,
+    /// Explains to the user why the column has this type.
+    pub(crate) reason: String,
+}
+
+/// The types that come from the collection, by column name.
+pub(crate) type ColumnTypes = BTreeMap<String, ColumnType>;
 
 /// Returns the column types that follow from a collection's declarations.
 pub(crate) fn declared_column_types(declarations: &[AttributeDeclaration]) -> ColumnTypes {
     let mut column_types = ColumnTypes::new();
     for declaration in declarations {
-        let column_type = match declaration.r#type() {
+        let value_type = match declaration.r#type() {
             proto::AttributeType::String => AttributeType::String,
             proto::AttributeType::Float => AttributeType::Float,
             proto::AttributeType::Timestamp => AttributeType::Timestamp,
@@ -58,7 +65,7 @@ pub(crate) fn declared_column_types(declarations: &[AttributeDeclaration]) -> Co
             _ => continue,
         };
         let reason = "as the collection declares".to_owned();
-        column_types.insert(declaration.attribute.clone(), (column_type, reason));
+        column_types.insert(declaration.attribute.clone(), ColumnType { value_type, reason });
     }
     column_types
 }

@@ -28,7 +28,7 @@ struct Column {
     is_empty: bool,
 }
 
-/// Parses a table. The `column_types` are read as strings, unless their header declares a type.
+/// Parses a table. `column_types` applies to the columns whose header declares no type.
 pub(super) fn parse(text: &str, column_types: &ColumnTypes) -> Result<AttributeTable, String> {
     let full_text = text;
     let (separator, separator_name, text) = detect_separator(text, is_id_header);

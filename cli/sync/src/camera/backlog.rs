@@ -104,13 +104,13 @@ fn change_between(a: &LiveFrame, b: &LiveFrame) -> f64 {
     a.frame.signature.changed_fraction(&b.frame.signature)
 }
 
-/// Removes one entry other than the first and the last.
+/// Removes the least important entry other than the first and the last. An entry is important if it differs much from
+/// its predecessor, and if removing it would leave a long gap.
 fn drop_most_redundant(entries: &mut VecDeque<Entry>) {
     let importance = |index: usize| {
-        let resulting_gap = entries[index + 1]
-            .live
-            .time
-            .saturating_sub(entries[index - 1].live.time);
+        let previous_time = entries[index - 1].live.time;
+        let next_time = entries[index + 1].live.time;
+        let resulting_gap = next_time.saturating_sub(previous_time);
         // The square root turns an area into a length, so that large objects do not crowd out small ones.
         entries[index].change.sqrt() * resulting_gap.as_secs_f64()
     };

@@ -51,7 +51,7 @@ impl<'a> TlsSettings<'a> {
 }
 
 fn has_ip_address(url: &Url) -> bool {
-    // `Url::host` only recognizes IPv4 addresses in the schemes of the web.
+    // `Url::host` only recognizes IPv4 addresses for special schemes such as http, and not for rtsps.
     let host = url.host_str().unwrap_or_default();
     host.starts_with('[') || host.parse::<IpAddr>().is_ok()
 }

@@ -24,13 +24,19 @@ const DEFAULT_EXPIRY_ATTRIBUTE: &str = "expires";
 const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(500);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 
+struct Expiry {
+    /// The attribute that holds each image's expiration time.
+    attribute: String,
+    retention: Duration,
+}
+
 pub(super) struct FrameUploader<'a> {
     omma: Omma,
     /// The collection or alias.
     collection: &'a str,
     camera: &'a str,
-    /// The collection's expiry attribute, and how long frames are kept.
-    expiry: Option<(String, Duration)>,
+    /// `None` if frames never expire.
+    expiry: Option<Expiry>,
     /// The number of the camera's last stored frame, or 0.
     last_number: i64,
     observer: &'a dyn Observer,
@@ -51,7 +57,10 @@ impl<'a> FrameUploader<'a> {
             let attribute = ensure_expiry_attribute(&omma, &collection).await?;
             let retention = humantime::format_duration(options.camera.retention);
             observer.note(&format!("frames expire after {retention}; --retention changes that"));
-            Some((attribute, options.camera.retention))
+            Some(Expiry {
+                attribute,
+                retention: options.camera.retention,
+            })
         };
         Ok(Self {
             last_number: last_frame_number(&omma, &options.target.collection, camera).await?,
@@ -70,7 +79,8 @@ impl<'a> FrameUploader<'a> {
             let live = backlog.pop().await;
             // Skip a number after an outage. Consecutive numbers would claim that the scene stayed the same.
             let follows_outage = self.last_number > 0 && connection != Some(live.connection);
-            self.last_number = self.last_number.saturating_add(1 + i64::from(follows_outage));
+            let step = if follows_outage { 2 } else { 1 };
+            self.last_number = self.last_number.saturating_add(step);
             connection = Some(live.connection);
 
             self.store_with_retries(self.to_image(live)).await?;
@@ -82,8 +92,8 @@ impl<'a> FrameUploader<'a> {
         let id = frame_id(self.camera, live.time.as_secs_f64());
         let taken = UNIX_EPOCH + live.time;
         let mut attributes = frame_attributes(&id);
-        if let Some((name, retention)) = &self.expiry {
-            attributes.insert(name.clone(), timestamp((taken + *retention).into()));
+        if let Some(Expiry { attribute, retention }) = &self.expiry {
+            attributes.insert(attribute.clone(), timestamp((taken + *retention).into()));
         }
         let file_attributes = [
             (LIVE.to_owned(), boolean(true)),
@@ -98,7 +108,8 @@ impl<'a> FrameUploader<'a> {
         }
     }
 
-    /// Waits out outages and overload. Storing a frame twice changes nothing, and so causes no second event.
+    /// Stores a frame, and retries while the server is unavailable or overloaded. The upsert is idempotent, so a retry
+    /// causes no second event.
     async fn store_with_retries(&self, image: NewImage) -> Result<(), ClientError> {
         let mut backoff = Backoff::new(INITIAL_RETRY_DELAY, MAX_RETRY_DELAY);
         loop {
@@ -158,10 +169,8 @@ async fn last_frame_number(omma: &Omma, collection: &str, camera: &str) -> Resul
         ..ListOptions::default()
     };
     let images = omma.list_images(collection, &options, "").await?.images;
-    match images
-        .first()
-        .and_then(|image| image.file_attributes.get(PAGE)?.kind.as_ref())
-    {
+    let last_page = images.first().and_then(|image| image.file_attributes.get(PAGE));
+    match last_page.and_then(|value| value.kind.as_ref()) {
         Some(Kind::IntegerValue(number)) => Ok(*number),
         _ => Ok(0),
     }

@@ -11,7 +11,9 @@ use omma_client::{ClientError, ListOptions, Omma, filter};
 use omma_common::attribute_types::declared_type;
 use omma_common::limits::MAX_IDS;
 
-use crate::attributes::{self, AttributeTable, AttributeType, ColumnTypes, declared_column_types, type_name};
+use crate::attributes::{
+    self, AttributeTable, AttributeType, ColumnType, ColumnTypes, declared_column_types, type_name,
+};
 use crate::error::{SyncError, run_blocking};
 use crate::ids::source_file_id;
 use crate::observer::{Event, Observer};
@@ -66,7 +68,8 @@ pub(super) async fn reconcile_attribute_types(
             "as for {id} in {name}; call it {attribute}:{} to change that",
             type_name(value)
         );
-        Some((attribute.to_owned(), (AttributeType::String, reason)))
+        let value_type = AttributeType::String;
+        Some((attribute.to_owned(), ColumnType { value_type, reason }))
     };
     let mut column_types: ColumnTypes = table.example_values().into_iter().filter_map(string_override).collect();
     column_types.remove(&collection.expiry_attribute);

@@ -1,8 +1,8 @@
 //! Proves that whoever stored a video frame had the video file.
 //!
-//! A file's digest is no such proof, because every reader of the collection sees it. The attribute `file_proof` is a
+//! A file's digest does not prove that, because every reader of the collection sees it. The attribute `file_proof` is a
 //! message authentication code of the frame's bytes, whose key is derived from the beginning of the video. Creating it
-//! takes the video. Reusing it takes the frame's exact bytes, of which the server keeps only a thumbnail.
+//! requires the video. Reusing it requires the frame's exact bytes, of which the server keeps only a thumbnail.
 
 use std::fs::File;
 use std::io::{self, Read};

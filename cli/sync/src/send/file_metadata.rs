@@ -18,7 +18,7 @@ use crate::sources::{name_date, sidecars};
 /// Clears the flags of `stored_image` that no longer apply: `missing` (an earlier run did not find the file) and `link`
 /// (the file was a symbolic link). The server removes a flag if the uploaded metadata sets it to `false`.
 /// Also empties the subtitles of a frame that no longer has any.
-pub(super) fn clear_stale_flags(hashed_file: &mut HashedFile, stored_image: Option<&Image>) {
+pub(super) fn clear_stale_metadata(hashed_file: &mut HashedFile, stored_image: Option<&Image>) {
     let Some(image) = stored_image else { return };
     if image.file_attributes.contains_key(SUBTITLES) && parse_frame_id(&image.id).is_some() {
         hashed_file

@@ -288,10 +288,12 @@ async fn run_pass(uploader: &uploader::Uploader<'_>, mut inputs: InputFiles) -> 
     }
 
     ingest(uploader, inputs, IngestOptions::default().window_images).await?;
+    // A window of one image keeps the frames in order.
     ingest(uploader, ordered_inputs, 1).await
 }
 
-/// Returns whether a subscription reports appearances. A frame that overtook its predecessors would look like a new one.
+/// Returns whether video frames must be stored in order, because a subscription emits one event for each run of
+/// matching frames (an *appearance*). A frame that is stored out of order would look like a new appearance.
 async fn needs_ordered_frames(omma: &Omma, collection: &str) -> Result<bool, ClientError> {
     match omma.list_subscriptions(collection).await {
         Ok(subscriptions) => Ok(subscriptions

@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use super::file_metadata::{clear_stale_flags, with_indexer_marker};
+use super::file_metadata::{clear_stale_metadata, with_indexer_marker};
 use super::plan::attributes_to_send;
 use super::{IfStored, SyncStateTrust, UploadSettings, rename_token};
 use crate::attributes::Attributes;
@@ -386,7 +386,7 @@ impl Uploader<'_> {
         let mut replaced_images = Vec::new();
         for (mut hashed_file, previous_ids) in batch.into_iter().zip(previous_ids) {
             let image = stored_images.get(&hashed_file.file.id);
-            clear_stale_flags(&mut hashed_file, image);
+            clear_stale_metadata(&mut hashed_file, image);
             let id = &hashed_file.file.id;
             let Some(attributes) = self.plan_upload(&hashed_file, &previous_ids, &stored_images).await? else {
                 self.progress.inc(1);

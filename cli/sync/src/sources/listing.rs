@@ -153,7 +153,7 @@ impl Listing {
         }
     }
 
-    /// Completes the sidecars of each video with the subtitle files among `paths`, and takes their fingerprint.
+    /// Adds the subtitle files among `paths` to the sidecars of their videos, and sets each `sidecar_fingerprint`.
     fn find_subtitles(&mut self, paths: &HashSet<PathBuf>) {
         let listed_stems: HashSet<_> = self
             .containers

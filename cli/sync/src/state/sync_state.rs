@@ -429,15 +429,12 @@ impl SyncState {
         if let Some(folder) = self.folder.to_str().filter(|folder| !folder.contains('\n')) {
             text += &format!("{FOLDER_TAG}{folder}\n");
         }
-        for (
-            id,
-            IndexedContainer {
+        for (id, container) in &self.containers {
+            let IndexedContainer {
                 stat,
                 part_count,
                 sidecar_fingerprint,
-            },
-        ) in &self.containers
-        {
+            } = container;
             let FileStat { bytes, mtime_nanos } = stat;
             text += &format!("{CONTAINER_TAG}{bytes} {mtime_nanos} {part_count} {sidecar_fingerprint} {id}\n");
         }
@@ -469,14 +466,12 @@ fn parse_container_line(line: &str, header: &str) -> Option<(String, IndexedCont
         let (fingerprint, id) = rest.split_once(' ')?;
         (fingerprint.parse().ok()?, id)
     };
-    Some((
-        id.to_owned(),
-        IndexedContainer {
-            stat,
-            part_count,
-            sidecar_fingerprint,
-        },
-    ))
+    let container = IndexedContainer {
+        stat,
+        part_count,
+        sidecar_fingerprint,
+    };
+    Some((id.to_owned(), container))
 }
 
 fn parse(text: &str) -> Option<SyncState> {

@@ -2,6 +2,7 @@ use omma_client::attributes::{boolean, float, integer, parse_timestamp, string, 
 use omma_client::proto::AttributeValue;
 
 use super::*;
+use crate::attributes::ColumnType;
 
 fn attributes(pairs: &[(&str, AttributeValue)]) -> Attributes {
     pairs
@@ -152,11 +153,12 @@ fn row_without_id_is_skipped() {
 
 #[test]
 fn column_can_be_forced_to_strings() {
-    let table = super::parse(
-        "id,sku\na,417\nb,n/a\n",
-        &[("sku".to_owned(), (AttributeType::String, "as it was".to_owned()))].into(),
-    )
-    .unwrap();
+    let column_type = ColumnType {
+        value_type: AttributeType::String,
+        reason: "as it was".to_owned(),
+    };
+    let column_types = ColumnTypes::from([("sku".to_owned(), column_type)]);
+    let table = super::parse("id,sku\na,417\nb,n/a\n", &column_types).unwrap();
     assert_eq!(table.rows[0].1, attributes(&[("sku", string("417"))]));
     assert!(table.rows[1].1.is_empty() && table.summary.unwrap().contains("sku is string (as it was)"));
 }

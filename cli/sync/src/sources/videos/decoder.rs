@@ -94,9 +94,8 @@ impl Decoder {
     /// the scene has not changed.
     pub(crate) async fn next(&mut self, keep_from: Option<Duration>) -> Result<Option<Frame>, DecodeError> {
         while let Some((raw_frame, position)) = self.read_with_timeout().await? {
-            self.decoded_until = self
-                .decoded_until
-                .max(position + Duration::from_secs(1) / ANALYSIS_RATE);
+            let frame_end = position + Duration::from_secs(1) / ANALYSIS_RATE;
+            self.decoded_until = self.decoded_until.max(frame_end);
             if !self.sampler.allows(position) {
                 continue;
             }
@@ -141,10 +140,7 @@ impl Decoder {
         if status.success() && self.sampler.last_position().is_some() {
             return Ok(None);
         }
-        Err(self
-            .log
-            .first_error()
-            .await
-            .unwrap_or_else(|| format!("no more frames ({status})")))
+        let logged_error = self.log.first_error().await;
+        Err(logged_error.unwrap_or_else(|| format!("no more frames ({status})")))
     }
 }

@@ -95,10 +95,8 @@ impl VideoFile {
         // Only one frame carries each warning, so that it is reported once.
         let warnings = std::mem::take(&mut self.subtitles.warnings);
         if !warnings.is_empty() {
-            file_metadata.extend(from_json(&FileMetadata::from_iter([(
-                WARNINGS.to_owned(),
-                warnings.into(),
-            )])));
+            let warning_metadata = FileMetadata::from_iter([(WARNINGS.to_owned(), warnings.into())]);
+            file_metadata.extend(from_json(&warning_metadata));
         }
 
         let id = frame_id(&self.id, frame.position.as_secs_f64());

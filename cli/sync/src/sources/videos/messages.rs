@@ -57,8 +57,8 @@ impl FfmpegLog {
     }
 }
 
-/// Parses the timestamp in a line from the `showinfo` filter. After the `fps` filter, it counts frames. The time in
-/// seconds is not used, because it has only six digits, which a camera exhausts in two days.
+/// Parses `pts` in a line from the `showinfo` filter. After the `fps` filter, this timestamp is the frame's index.
+/// `pts_time` is not used, because its six significant digits are too imprecise once a stream has run for two days.
 fn parse_frame_time(line: &str) -> Option<u64> {
     // Match only at the start of a line, because the log also quotes the video's title and other tags.
     let (_, rest) = line.strip_prefix("[Parsed_showinfo")?.split_once(" pts:")?;

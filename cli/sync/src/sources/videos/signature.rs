@@ -44,10 +44,12 @@ impl FrameSignature {
         }
 
         let count_above = |difference: usize| histogram[difference + 1..].iter().sum::<usize>();
-        match (0..=MAX_NOISE).find(|&difference| count_above(difference) <= blocks.len() / 2) {
-            Some(median) => count_above(BASE_THRESHOLD + NOISE_FACTOR * median) as f64 / blocks.len() as f64,
-            None => 1.0,
-        }
+        let Some(median) = (0..=MAX_NOISE).find(|&difference| count_above(difference) <= blocks.len() / 2) else {
+            // The median difference exceeds `MAX_NOISE`, so the whole scene has changed.
+            return 1.0;
+        };
+        let threshold = BASE_THRESHOLD + NOISE_FACTOR * median;
+        count_above(threshold) as f64 / blocks.len() as f64
     }
 
     /// Returns the signature of a frame whose first `percent` are white, and whose rest is black.
