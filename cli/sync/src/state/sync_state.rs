@@ -34,8 +34,6 @@ use crate::sources::listing::SourceFile;
 /// The first line of the file. Files of unknown versions are ignored. Increase the version when the format of a line
 /// changes, or the way in which images are downscaled, because the recorded digests are hashes of the uploaded bytes.
 const HEADER: &str = "omma indexed 3";
-/// The first line of the previous version, which is still read. Its container lines have no sidecar fingerprint.
-const VERSION_2_HEADER: &str = "omma indexed 2";
 /// Starts each line that describes a container. The file format uses the word "video" for all kinds of containers.
 const CONTAINER_TAG: &str = "video ";
 /// Starts the third line, which holds the ID prefix.
@@ -451,21 +449,15 @@ pub(crate) fn has_valid_checksum(text: &str) -> bool {
     text.rsplit_once(CHECKSUM_TAG).is_some_and(is_valid)
 }
 
-fn parse_container_line(line: &str, header: &str) -> Option<(String, IndexedContainer)> {
+fn parse_container_line(line: &str) -> Option<(String, IndexedContainer)> {
     let mut parts = line.strip_prefix(CONTAINER_TAG)?.splitn(4, ' ');
     let stat = FileStat {
         bytes: parts.next()?.parse().ok()?,
         mtime_nanos: parts.next()?.parse().ok()?,
     };
     let part_count = parts.next()?.parse().ok()?;
-    let rest = parts.next()?;
-    let (sidecar_fingerprint, id) = if header == VERSION_2_HEADER {
-        // Zero means "no sidecars", so a container that has some is read again.
-        (0, rest)
-    } else {
-        let (fingerprint, id) = rest.split_once(' ')?;
-        (fingerprint.parse().ok()?, id)
-    };
+    let (sidecar_fingerprint, id) = parts.next()?.split_once(' ')?;
+    let sidecar_fingerprint = sidecar_fingerprint.parse().ok()?;
     let container = IndexedContainer {
         stat,
         part_count,
@@ -476,7 +468,7 @@ fn parse_container_line(line: &str, header: &str) -> Option<(String, IndexedCont
 
 fn parse(text: &str) -> Option<SyncState> {
     let (header, body) = text.split_once('\n')?;
-    if header != HEADER && header != VERSION_2_HEADER {
+    if header != HEADER {
         return None;
     }
 
@@ -495,7 +487,7 @@ fn parse(text: &str) -> Option<SyncState> {
         indexed: lines.lines().filter_map(IndexedFile::parse).collect(),
         containers: lines
             .lines()
-            .filter_map(|line| parse_container_line(line, header))
+            .filter_map(parse_container_line)
             .collect(),
         ..SyncState::default()
     })

@@ -82,17 +82,6 @@ fn digest_is_reused_only_for_an_unchanged_stamp() {
 }
 
 #[test]
-fn version_2_is_read_and_upgraded() {
-    let old_state = parse("omma indexed 2\n\nprefix \nvideo 5 7 3 a.mp4\nvideo 5 7 4 2019 trip.mp4\n").unwrap();
-    let upgraded_state = parse(&old_state.serialize()).unwrap();
-    for sync_state in [old_state, upgraded_state] {
-        let part_counts = ["a.mp4", "2019 trip.mp4", "trip.mp4"].map(|id| sync_state.part_count(id));
-        assert_eq!(part_counts, [Some(3), Some(4), None]);
-        assert!(sync_state.has_same_sidecars(&source_file("a.mp4", 5, 7)));
-    }
-}
-
-#[test]
 fn concurrent_runs_merge_their_changes() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("record");
