@@ -37,11 +37,14 @@ pub(crate) fn has_subtitle_extension(path: &Path) -> bool {
 }
 
 /// Returns the paths, without extension, of the videos that a sidecar may belong to. For `a.en.srt`, they are `a.en`
-/// and `a`. A suffix with digits is not a language, so `a.2.srt` does not belong to `a.mp4`.
+/// and `a`. A language has digits only in a region code such as `es-419`, so `a.2.srt` does not belong to `a.mp4`.
 pub(crate) fn video_stems(sidecar: &Path) -> impl Iterator<Item = PathBuf> {
     let stems = std::iter::successors(Some(sidecar.with_extension("")), |stem| {
         let suffix = stem.extension()?.to_str()?;
-        let is_language = suffix.chars().all(|c| c.is_alphabetic() || c == '-' || c == '_');
+        let is_language = suffix.split(['-', '_']).enumerate().all(|(position, subtag)| {
+            let is_region_code = position > 0 && subtag.len() == 3 && subtag.chars().all(|c| c.is_ascii_digit());
+            is_region_code || subtag.chars().all(char::is_alphabetic)
+        });
         is_language.then(|| stem.with_extension(""))
     });
     // The language may be followed by a variant, as in `a.en.forced.srt`.
@@ -247,8 +250,8 @@ mod tests {
     fn sidecar_names_may_have_a_language() {
         let belongs_to_a = |name: &str| video_stems(Path::new(name)).any(|stem| stem == Path::new("a"));
         assert_eq!(
-            ["a.srt", "a.pt-BR.forced.srt", "a.2.srt", "ab.srt"].map(belongs_to_a),
-            [true, true, false, false]
+            ["a.srt", "a.pt-BR.forced.srt", "a.es-419.srt", "a.2.srt", "a.cd-2.srt", "ab.srt"].map(belongs_to_a),
+            [true, true, true, false, false, false]
         );
     }
 }
