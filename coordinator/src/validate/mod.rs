@@ -23,6 +23,7 @@ mod values;
 mod versions;
 
 use std::any::Any;
+use std::time::Duration;
 
 use omma_common::error::ApiError;
 use omma_common::ids::{InvalidName, check_attribute_name, check_collection_name, check_image_id, check_request_id};
@@ -64,6 +65,15 @@ fn map_name_error(path: &str, limit_name: &'static str, check: Result<(), Invali
 /// Checks the name of a collection, alias, field or model. All of these follow the same rules.
 pub(crate) fn resource_name(path: &str, name: &str) -> Result<(), ApiError> {
     map_name_error(path, "collection name bytes", check_collection_name(name))
+}
+
+/// Converts a client's duration. Returns `None` if it is negative or longer than `max`.
+pub(crate) fn duration_at_most(duration: prost_types::Duration, max: Duration) -> Option<Duration> {
+    // Check the sign first, because the conversion overflows for the most negative duration.
+    if duration.seconds < 0 {
+        return None;
+    }
+    Duration::try_from(duration).ok().filter(|duration| *duration <= max)
 }
 
 /// Checks a request ID, which may be empty.

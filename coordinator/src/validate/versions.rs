@@ -6,7 +6,7 @@ use std::time::Duration;
 use omma_common::error::ApiError;
 use omma_common::limits::{MAX_EXTERNAL_VERSION, MAX_TOMBSTONE_RETENTION};
 
-use super::{NamedLimit, check_entry_count, image_id};
+use super::{NamedLimit, check_entry_count, duration_at_most, image_id};
 
 /// Checks the external version of one write, if it has one.
 pub(crate) fn external_version(path: &str, version: Option<u64>) -> Result<(), ApiError> {
@@ -43,9 +43,7 @@ pub(crate) fn external_versions(versions: &BTreeMap<String, u64>, ids: &[String]
 /// Checks a collection's tombstone retention, if it is set.
 pub(crate) fn tombstone_retention(path: &str, retention: Option<prost_types::Duration>) -> Result<(), ApiError> {
     let Some(retention) = retention else { return Ok(()) };
-    let valid_range = Duration::from_secs(1)..=MAX_TOMBSTONE_RETENTION;
-    // Check the sign first, because the conversion overflows for the most negative duration.
-    if retention.seconds < 0 || !Duration::try_from(retention).is_ok_and(|retention| valid_range.contains(&retention)) {
+    if duration_at_most(retention, MAX_TOMBSTONE_RETENTION).is_none_or(|retention| retention < Duration::from_secs(1)) {
         return Err(ApiError::invalid_field(path, "must be from 1 second to 365 days"));
     }
     Ok(())

@@ -55,7 +55,7 @@ pub(crate) async fn list(
     validate::resource_name("subscription", &request.subscription)?;
     let client_cursor = page::decode_cursor(&request.cursor)?;
     let wait = request.wait.map_or(Some(Duration::ZERO), |wait| {
-        Duration::try_from(wait).ok().filter(|wait| *wait <= MAX_WAIT)
+        validate::duration_at_most(wait, MAX_WAIT)
     });
     let wait = wait
         .ok_or_else(|| ApiError::invalid_field("wait", format!("must be from 0 to {} seconds", MAX_WAIT.as_secs())))?;

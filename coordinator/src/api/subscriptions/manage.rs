@@ -187,7 +187,7 @@ async fn build_entry(
 }
 
 fn is_valid_appearance_gap(gap: prost_types::Duration) -> bool {
-    Duration::try_from(gap).is_ok_and(|gap| gap <= MAX_APPEARANCE_GAP)
+    validate::duration_at_most(gap, MAX_APPEARANCE_GAP).is_some()
 }
 
 /// Builds the parts of an entry that define its similarity test: the field, embedding, threshold and filter.
