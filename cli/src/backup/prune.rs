@@ -135,7 +135,7 @@ impl Garbage {
                     return Err(error);
                 };
                 return Err(CliError::Failed(format!(
-                    "{damage}. No space was freed, because that backup may need any file. To give it up, run \
+                    "{damage}. No space was freed, because that backup may need any file. To delete it, run \
                      `omma backup delete {} --backup {id}`",
                     store.location
                 )));

@@ -53,7 +53,7 @@ async fn a_second_table_has_the_types_of_the_first() {
     fixture.write_table("id,sku\na.jpg,417\nc.jpg,419\n");
     let stderr = fixture.index_with_table(&[]).await;
     assert!(
-        stderr.contains("sku is string (as for b.jpg in photos; call it sku:integer to change that)"),
+        stderr.contains("sku is string (its type for b.jpg in photos; name the column sku:integer to change that)"),
         "{stderr}"
     );
     assert_eq!(fixture.attribute("c.jpg", "sku").await, "419");

@@ -512,7 +512,7 @@ type ObjectQuery struct {
 	Labels []string `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty"`
 	// Objects with a lower score are ignored: 0 to 1. Default: 0.01.
 	MinScore *float32 `protobuf:"fixed32,3,opt,name=min_score,json=minScore,proto3,oneof" json:"min_score,omitempty"`
-	// Searches for only this many of the most confident objects: 1 to 16; 0 means 8.
+	// Searches for only this many of the most prominent objects: 1 to 16; 0 means 8.
 	MaxObjects    uint32 `protobuf:"varint,4,opt,name=max_objects,json=maxObjects,proto3" json:"max_objects,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

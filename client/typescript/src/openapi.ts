@@ -3940,7 +3940,7 @@ export interface components {
              */
             object_labels?: string[];
             /**
-             * @description Detects objects in the query image, and also returns the hits for each of them. Implied by the next four options.
+             * @description Detects objects in the query image, and also returns the hits for each of them. Implied by any object option.
              * @default false
              */
             objects?: boolean;

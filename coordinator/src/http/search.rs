@@ -72,7 +72,7 @@ struct JsonQuery {
     include_hidden: bool,
     /// Compares only whole images, even if the collection has regions.
     without_regions: bool,
-    /// Detects objects in the query image, and also returns the hits for each of them. Implied by the next four options.
+    /// Detects objects in the query image, and also returns the hits for each of them. Implied by any object option.
     objects: bool,
     /// The field whose detector and labels to use. Defaults to the newest field of detected objects.
     object_field: Option<String>,

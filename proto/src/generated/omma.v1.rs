@@ -1129,7 +1129,7 @@ pub struct ObjectQuery {
     /// Objects with a lower score are ignored: 0 to 1. Default: 0.01.
     #[prost(float, optional, tag = "3")]
     pub min_score: ::core::option::Option<f32>,
-    /// Searches for only this many of the most confident objects: 1 to 16; 0 means 8.
+    /// Searches for only this many of the most prominent objects: 1 to 16; 0 means 8.
     #[prost(uint32, tag = "4")]
     pub max_objects: u32,
 }

@@ -65,7 +65,7 @@ pub(super) async fn reconcile_attribute_types(
             matches!(stored_value.kind, Some(Kind::StringValue(_) | Kind::StringListValue(_)))
         })?;
         let reason = format!(
-            "as for {id} in {name}; call it {attribute}:{} to change that",
+            "its type for {id} in {name}; name the column {attribute}:{} to change that",
             type_name(value)
         );
         let value_type = AttributeType::String;

@@ -44,7 +44,8 @@ fn is_inconclusive(image: &DuplicateImage) -> bool {
         )
 }
 
-/// Returns whether the file of `other` has all the signs of an original that the file of `best` has.
+/// Returns whether the file of `other` is at least as likely to be the original as the file of `best`. The signs of
+/// an original are compared in order of importance, and the first difference decides.
 fn is_equally_plausible(other: &Candidate<'_>, best: &Candidate<'_>) -> bool {
     let signs_of_original = |candidate: &Candidate<'_>| {
         (
