@@ -140,7 +140,7 @@ pub const TARGET_RECALL_RANGE: std::ops::RangeInclusive<f64> = 0.5..=0.999;
 pub const DEFAULT_TARGET_RECALL: f64 = 0.97;
 /// The greatest external version of an image. It fits into a signed 64-bit integer, as in Elasticsearch.
 pub const MAX_EXTERNAL_VERSION: u64 = (1 << 63) - 1;
-/// How long a collection keeps the external version of a deleted image by default. Kafka keeps events for as long.
+/// How long a collection keeps the external version of a deleted image by default. It equals Kafka's default retention.
 pub const DEFAULT_TOMBSTONE_RETENTION: Duration = Duration::from_hours(7 * 24);
 /// The longest time for which a collection can keep the external version of a deleted image.
 pub const MAX_TOMBSTONE_RETENTION: Duration = Duration::from_hours(365 * 24);

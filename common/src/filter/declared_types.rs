@@ -1,5 +1,6 @@
 //! Converts the values in equality conditions to their attributes' declared types, so that an image is found by the
-//! value with which it was written. Range bounds need no declaration: the parser reads quoted numbers and times there.
+//! value with which it was written. Range conditions need no conversion, because the parser already reads a quoted
+//! bound as a number or a time.
 
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;

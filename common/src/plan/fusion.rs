@@ -133,7 +133,8 @@ pub fn score_without_bonus(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
     fused
 }
 
-/// Lowers the weighted sum of the signals for an image that fails the color condition. The result increases with it.
+/// Lowers `score`, the weighted sum of the signals, for an image that fails the color condition. Preserves the order of
+/// scores.
 pub fn discount_for_missing_color(score: f32) -> f32 {
     // For a positive score, this equals multiplying by the factor. Multiplying a negative score would raise it.
     score - (1.0 - MISSING_COLOR_FACTOR) * score.abs()

@@ -17,7 +17,7 @@ const GENERALIZED_TIME_TAG: u8 = 0x18;
 /// If this bit is set in the first byte of a DER length, the other bits count the bytes that hold the length.
 const LONG_LENGTH_BIT: u8 = 0x80;
 
-/// Has no series for files that are not configured.
+/// The expiry gauge. It has one series for each configured certificate file.
 static CERTIFICATE_EXPIRY: LazyLock<Gauges> = LazyLock::new(|| {
     Gauges::new(
         "omma_certificate_expiry_timestamp_seconds",

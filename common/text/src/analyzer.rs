@@ -13,7 +13,8 @@ use crate::syntax::{Clause, parse_clauses};
 use crate::tokenizer::{self, Class, Token, exact_phrase};
 use crate::{languages, searched_attributes};
 
-/// The total weight of the parts of a code. The whole code has a weight of 1, like any word.
+/// The total weight of the parts of a *code*, which is a word of several tokens, such as "KX-TG6811". The whole code
+/// has a weight of 1, like any word.
 const CODE_PARTS_WEIGHT: f32 = 1.0;
 /// The weight of the optional term that rewards having all words in the query's order.
 const WORD_ORDER_WEIGHT: f32 = 0.1;
@@ -81,7 +82,8 @@ impl QueryAnalyzer {
         self.build_query(query.words.iter().map(|word| query.whole_term(word)).collect())
     }
 
-    /// Returns the words that are neither stop words nor fillers. If there are none, fillers count, and then all words.
+    /// Returns the words that are neither stop words nor [fillers](languages::is_filler). If there are none, falls back
+    /// to the fillers, and then to the stop words.
     fn content_words<'a>(&self, query: &'a TokenizedQuery) -> Vec<&'a Word> {
         let texts: Vec<&str> = query.words.iter().map(|word| word.text.as_str()).collect();
         let mut content_words = Vec::new();
@@ -186,11 +188,13 @@ impl<'a> TokenizedQuery<'a> {
     /// Lets adjacent tokens match their concatenation, because file names, codes and OCR text often omit separators.
     fn add_joined_spellings(&mut self, languages: &[String]) {
         let pairs = (1..self.tokens.len()).map(|second| second - 1..second + 1);
-        // "A long" is not "along".
+        // Skip pairs that begin with a stop word, so that "a long" does not match "along".
         let mut groups: Vec<_> = pairs
             .filter(|pair| !languages::is_stop_word(languages, &self.tokens[pair.start].text))
             .collect();
         groups.extend(self.words.iter().map(|word| word.positions.clone()));
+
+        // Also join runs of exactly three tokens of one class, and the digit groups of a number.
         let mut start = 0;
         for run in self.tokens.chunk_by(|a, b| a.class == b.class) {
             if run.len() == 3 || run[0].class == Class::Digits {
@@ -250,11 +254,9 @@ impl<'a> TokenizedQuery<'a> {
     fn term(&self, positions: Range<usize>) -> KeywordTerm {
         let mut term = self.exact_term(positions.clone());
         term.set_expansion(TermExpansion::Variants);
-        for Alternative {
-            positions: covered,
-            text,
-        } in &self.alternatives
-        {
+        for alternative in &self.alternatives {
+            let covered = &alternative.positions;
+            let text = &alternative.text;
             let covers_term = covered.start <= positions.start && positions.end <= covered.end;
             let has_room = term.alternatives.len() < MAX_ALTERNATIVES;
             if covers_term && has_room && *text != term.text && !term.alternatives.contains(text) {

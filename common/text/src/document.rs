@@ -68,7 +68,8 @@ impl<'a> Document<'a> {
         FieldNorm::from_length(self.tokens().filter(|token| !token.is_empty()).count())
     }
 
-    /// Returns the occurrences of `phrase` that count toward its frequency. Several tokens count only once.
+    /// Returns the occurrences of `phrase` that count toward its frequency. A phrase of several tokens
+    /// counts at most once.
     pub(crate) fn find(&self, phrase: &[String]) -> Vec<Location<'a>> {
         if let [key] = phrase {
             let equal = self.occurrences_from(key).iter().take_while(|next| next.key == *key);
@@ -86,6 +87,7 @@ impl<'a> Document<'a> {
             .collect()
     }
 
+    /// Returns the occurrences whose keys are greater than or equal to `first`.
     fn occurrences_from(&self, first: &str) -> &[Occurrence<'a>] {
         &self.keys[self.keys.partition_point(|occurrence| &*occurrence.key < first)..]
     }
@@ -148,7 +150,7 @@ fn joined_groups<'a>(source: &str, tokens: &'a [Token<'a>]) -> Vec<&'a [Token<'a
     let words = tokens.chunk_by(|a, b| separator(a, b, Class::Letters).is_some_and(is_line_break));
     groups.extend(words.filter(|word| word.len() > 1));
 
-    // Numbers with more groups than a query is split into, such as ISBNs.
+    // Numbers such as ISBNs, which have more separators than query expansion inserts into a term.
     let numbers = tokens.chunk_by(|a, b| matches!(separator(a, b, Class::Digits), Some("-" | "." | "," | " ")));
     groups.extend(numbers.filter(|number| number.len() > MAX_SPLITS + 1));
     groups

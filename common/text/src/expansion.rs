@@ -97,12 +97,9 @@ impl TermExpander {
             && head.last().is_none_or(|previous| previous.class != Class::Digits)
         {
             for spelling in spellings::with_optional_prefixes(&last.text) {
-                variants.push(
-                    head.iter()
-                        .map(|token| token.text.to_string())
-                        .chain([spelling])
-                        .collect(),
-                );
+                let mut phrase: Phrase = head.iter().map(|token| token.text.to_string()).collect();
+                phrase.push(spelling);
+                variants.push(phrase);
             }
         }
 

@@ -17,13 +17,13 @@ use crate::settings::{FOLDER, PUBLIC_ID};
 
 /// The maximum number of words in a [`TextMatch`].
 const MAX_REPORTED_WORDS: usize = 8;
-/// The maximum length of each of those words.
+/// The maximum length of a word in a [`TextMatch`].
 const MAX_REPORTED_BYTES: usize = 128;
 
 /// The keyword score of an image, with its explanation.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ImageScore {
-    /// From 0 to 1.
+    /// The normalized BM25 score, from 0 to 1.
     pub score: f32,
     /// The matching words of each attribute, as they are written.
     pub matches: Vec<TextMatch>,
@@ -48,7 +48,7 @@ impl LocatedMatch<'_> {
 /// Evaluates one query for individual images.
 pub struct Scorer<'a> {
     query: &'a KeywordQuery,
-    /// One for each term.
+    /// The expander of each query term.
     expanders: Vec<TermExpander>,
     bm25: Bm25,
 }

@@ -9,8 +9,8 @@ pub(crate) const MAX_SPLITS: usize = 2;
 const MAX_SPLIT_CHARS: usize = 24;
 /// A term with fewer characters is not split.
 const MIN_SPLIT_CHARS: usize = 4;
-/// A number with this many digits is the same however they are grouped. In shorter numbers, such as 1/5 and 15, only
-/// a thousands separator is optional.
+/// In a number with at least this many digits, all separators are optional. In a shorter number, only a thousands
+/// separator is optional, so that "1/5" does not match "15".
 const MIN_REGROUPED_DIGITS: usize = 6;
 /// The widths to which numbers are padded with zeros.
 const PADDED_WIDTHS: std::ops::RangeInclusive<usize> = 3..=14;

@@ -4,9 +4,9 @@ use omma_proto::internal::v1::{KeywordQuery, KeywordStatistics, KeywordTerm, Ter
 
 /// A term that no image has weighs at least as much as a term in this fraction of the images.
 const ABSENT_TERM_FRACTION: f64 = 0.01;
-/// Scales the weight of an absent everyday word if only names or codes match. In "Felix on the beach", the embedding
-/// model finds the beach, so a photo with the keyword Felix has most of what its text could have.
-const BESIDE_NAME_FACTOR: f32 = 0.5;
+/// Scales the IDF of an everyday word that no image has, if all matching terms are names or codes. In "Felix on the
+/// beach", semantic search covers "beach", so a photo with only the keyword "Felix" should still match strongly.
+const ABSENT_COMMON_WORD_FACTOR: f32 = 0.5;
 
 /// Adds the statistics of one shard group to `total`.
 pub fn merge_statistics(total: &mut KeywordStatistics, part: &KeywordStatistics) {
@@ -68,7 +68,7 @@ fn weigh_absent_terms(terms: &mut [KeywordTerm], image_count: f64) {
     for term in terms.iter_mut().filter(|term| term.document_frequency == 0) {
         term.idf = absent_idf;
         if term.is_common && only_names_match {
-            term.idf *= BESIDE_NAME_FACTOR;
+            term.idf *= ABSENT_COMMON_WORD_FACTOR;
         }
     }
 }

@@ -2,9 +2,9 @@
 
 use crate::vocabulary::Vocabulary;
 
-/// One of the two words must be this long. Shorter words are one edit away from too many others.
+/// Either the query word or its correction must be this long. Shorter words are one edit away from too many others.
 const MIN_CHARS: usize = 5;
-/// In shorter query words, the first letter must be right.
+/// The minimum length of a query word whose first letter may be a typo.
 const MIN_CHARS_TO_EDIT_FIRST: usize = 6;
 /// The first character of the CJK blocks in Unicode.
 const FIRST_CJK_CHARACTER: char = '\u{2e80}';

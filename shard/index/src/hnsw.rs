@@ -155,7 +155,8 @@ impl HnswSegment {
         Ok(true)
     }
 
-    /// Weighs the cost of publishing, which checks every row, against that of scanning unpublished rows in searches.
+    /// Whether the builder has enough new rows to publish a graph. Publishing checks every row, but until then, every
+    /// search must scan the new rows.
     fn should_publish(&self, config: &IndexConfig, backlog: usize, is_bulk_loading: bool) -> bool {
         let graph_len = self.graph_len();
         let min_new_rows = if backlog == 0 && !is_bulk_loading {

@@ -63,7 +63,7 @@ pub struct Candidate {
     pub standard_error: f32,
 }
 
-/// What a vector must be able to score to be worth further work.
+/// The scores against which a search prunes vectors. See [`Threshold::admits`].
 #[derive(Debug, Clone, Copy)]
 pub struct Threshold {
     /// The k-th best exact score so far, or the minimum score of the search if that is higher.
@@ -86,7 +86,7 @@ impl Threshold {
 
 /// Receives the candidates of a search, and decides how far the search goes.
 pub trait Collector {
-    /// What a vector must be able to score in the next round. It must not fall during a search.
+    /// Returns the pruning threshold for the next round. It must not fall during a search.
     fn threshold(&self) -> Threshold;
 
     /// Takes the candidates of one round. A key may occur repeatedly. Returns `None` to abort the search.

@@ -37,11 +37,8 @@ impl MetadataService for Node {
         if request.min_version > 0 {
             let mut changes = self.cluster.metadata.watch();
             let catch_up = async {
-                drop(
-                    changes
-                        .wait_for(|metadata| metadata.version >= request.min_version)
-                        .await,
-                )
+                let wait = changes.wait_for(|metadata| metadata.version >= request.min_version);
+                drop(wait.await);
             };
             deadline.run("waiting for newer metadata", catch_up).await?;
         }

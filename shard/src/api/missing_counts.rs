@@ -13,20 +13,17 @@ use crate::images::{Expiry, count_images_with_field};
 
 impl GroupRead {
     /// Counts the images that lack a value for each user-defined field, omitting zeros. A field with embeddings is only
-    /// counted if `uses_embeddings` accepts it, because that can take one lookup for each image of a namespace.
+    /// counted if `is_searched` accepts it, because that can take one lookup for each image of a namespace.
     ///
     /// Call this before the read itself. Otherwise a backfill could finish between the read and the count, and an
     /// incomplete result would look complete.
-    pub(super) fn missing_counts(
-        &self,
-        uses_embeddings: &dyn Fn(FieldId) -> bool,
-    ) -> ApiResult<BTreeMap<FieldId, u64>> {
+    pub(super) fn missing_counts(&self, is_searched: &dyn Fn(FieldId) -> bool) -> ApiResult<BTreeMap<FieldId, u64>> {
         let collection = self.state.collection(self.header.collection_uid).unwrap_or_default();
         let namespace = self.statistics_filter();
 
         let mut counts = BTreeMap::new();
         for field in Schema::from(&self.header).user_fields() {
-            if field.has_embeddings() && !uses_embeddings(field.id) {
+            if field.has_embeddings() && !is_searched(field.id) {
                 continue;
             }
             let present_count = count_images_with_field(&collection, field.id);

@@ -46,11 +46,8 @@ pub(crate) async fn run(cluster: &Cluster) {
 async fn mark_expired(cluster: &Cluster) -> Result<(), String> {
     let now = SystemTime::now().into();
     let metadata = cluster.metadata.current();
-    if !metadata
-        .deleted_collections
-        .iter()
-        .any(|deleted| has_expired(deleted, now))
-    {
+    let deleted_collections = &metadata.deleted_collections;
+    if !deleted_collections.iter().any(|deleted| has_expired(deleted, now)) {
         return Ok(());
     }
     let purge = PurgeExpiredCollections { time: Some(now) };

@@ -148,10 +148,12 @@ struct Position {
     fence: Fence,
 }
 
-/// Returns whether `peer` continues the history of the node `node_id`, which is at `local`, without that node.
+/// Returns whether `peer` has entered a later recovery on the same branch that declared the node `node_id` lost.
+/// `local` is the position of that node.
 fn excludes(peer: &Position, node_id: NodeId, local: &Position) -> bool {
     let survivors = &peer.fence.survivor_ids;
-    // The ID does not list a recovery that the node has not completed yet. Only its survivors can supersede that one.
+    // The cluster ID does not list an unfinished recovery. Such a recovery can only be superseded by another one that
+    // shares a survivor with it.
     let is_recovering = local.fence.generation > generation_of(&local.cluster_id);
     if is_recovering && !local.fence.survivor_ids.iter().any(|id| survivors.contains(id)) {
         return false;

@@ -42,8 +42,8 @@ pub(crate) struct Sampler {
 }
 
 impl Sampler {
-    /// Decides on the next embedding. [`Decision::Check`] repeats until a result is recorded, so an image that cannot
-    /// be checked passes its turn to the next one.
+    /// Decides on the next embedding. [`Decision::Check`] repeats until a result is recorded, so if an image cannot
+    /// be checked, the next one is checked instead.
     pub(crate) fn decide(&mut self) -> Decision {
         if self.consecutive_mismatches >= MAX_CONSECUTIVE_MISMATCHES {
             return Decision::Reject;

@@ -19,7 +19,7 @@ pub(crate) const INDEX_GAP: u64 = 1_000_000_000;
 const ID_GAP: u64 = 1_000_000;
 /// The number of shard group IDs that a recovery skips.
 const GROUP_ID_GAP: GroupId = 10_000;
-/// How long deleted collections are kept after a recovery at least, in case their undeletion was lost.
+/// The minimum time for which deleted collections are kept after a recovery, in case their undeletion was lost.
 const MIN_RETENTION_SECONDS: i64 = 7 * 86_400;
 
 /// Moves the metadata to the command's generation. Returns `false`, and changes nothing, if it is already there.
@@ -73,12 +73,8 @@ fn merge_collection(metadata: &mut Metadata, mut newer: CollectionEntry) {
             .as_ref()
             .is_some_and(|known| known.uid == collection.uid)
     };
-    if let Some(entry) = metadata
-        .collections
-        .iter_mut()
-        .chain(deleted_entries)
-        .find(has_same_uid)
-    {
+    let mut entries = metadata.collections.iter_mut().chain(deleted_entries);
+    if let Some(entry) = entries.find(has_same_uid) {
         entry.last_field_id = entry.last_field_id.max(newer.last_field_id);
         entry.last_subscription_id = entry.last_subscription_id.max(newer.last_subscription_id);
         entry
@@ -101,8 +97,8 @@ fn merge_collection(metadata: &mut Metadata, mut newer: CollectionEntry) {
     metadata.collections.insert(position, newer);
 }
 
-/// Returns whether a recovery pauses `job`. A job that updates or deletes by filter may have ended in a lost change, and
-/// would then affect images that were written after its end.
+/// Returns whether a recovery pauses `job`. A job that updates or deletes by filter may have ended in a lost change,
+/// and would then affect images that were written after its end.
 pub(crate) fn must_pause(job: &JobEntry) -> bool {
     matches!(job.work, Some(Work::DeleteMatching(_) | Work::UpdateMatching(_)))
         && matches!(job.state(), JobState::Running | JobState::Queued)

@@ -21,7 +21,8 @@ use crate::images::{DocId, SearchScope};
 
 /// The maximum number of candidates in a round. The number doubles after each round that makes little progress.
 const MAX_CANDIDATES: usize = 4096;
-/// For summaries, a round retrieves this many candidates for each hit, because they cost much less than another round.
+/// The number of candidates per requested hit if the query asks for summaries (lightweight hits with estimated scores).
+/// Extra candidates then cost much less than another round.
 const SUMMARY_OVERSAMPLING: usize = 3;
 /// The approximate size limit of the filter by which one round excludes saturated values. If a value does not fit into
 /// the filter, its images are still retrieved, and are then rejected one by one.
@@ -83,7 +84,8 @@ impl CollapsedPage<'_> {
     /// needed.
     fn run_round(&mut self, scope: &SearchScope, limit: usize) -> Result<Option<Vec<DocId>>, StateError> {
         let mut goal = self.search.goal(limit);
-        goal.exact_count = limit.min(goal.exact_count * limit.div_ceil(self.goal.limit.max(1)));
+        let candidates_per_hit = limit.div_ceil(self.goal.limit.max(1));
+        goal.exact_count = limit.min(goal.exact_count * candidates_per_hit);
 
         let mut examined_docs = Vec::new();
         for mut candidate in self.search.top_candidates(scope, goal)? {
@@ -103,17 +105,16 @@ impl CollapsedPage<'_> {
                 self.hits.push(candidate);
             }
         }
-        Ok((examined_docs.len() == limit && self.hits.len() < self.goal.limit).then_some(examined_docs))
+
+        let needs_another_round = examined_docs.len() == limit && self.hits.len() < self.goal.limit;
+        Ok(needs_another_round.then_some(examined_docs))
     }
 
+    /// Returns a document's value of the attribute by which hits are collapsed.
     fn value(&self, doc: DocId) -> Result<Option<AttributeValue>, StateError> {
         let names = std::slice::from_ref(&self.collapse.attribute);
-        Ok(self
-            .search
-            .attribute_values(&[doc], names)?
-            .into_iter()
-            .flatten()
-            .next())
+        let values_by_doc = self.search.attribute_values(&[doc], names)?;
+        Ok(values_by_doc.into_iter().flatten().next())
     }
 
     /// Removes `examined_docs` from `scope`, and the other images that share a saturated value with them. Returns the

@@ -37,7 +37,7 @@ impl<'a> HitBuilder<'a> {
         }
     }
 
-    /// Builds hits that have only an ID, a score and the values of `attributes`.
+    /// Builds summaries: hits that have only an ID, a score and the values of `attributes`.
     pub(super) fn build_summaries(
         &mut self,
         candidates: Vec<Candidate>,
@@ -49,10 +49,12 @@ impl<'a> HitBuilder<'a> {
         for batch in docs.chunks(SUMMARY_BATCH_SIZE) {
             let values = self.search.attribute_values(batch, attributes)?;
             for (attributes, candidate) in values.into_iter().zip(&mut candidates) {
-                summaries.push(self.count_bytes(GroupHit {
+                let summary = GroupHit {
                     attributes,
                     ..minimal_hit(candidate)
-                })?);
+                };
+                self.add_to_response_size(&summary)?;
+                summaries.push(summary);
             }
         }
         Ok(summaries)
@@ -82,7 +84,8 @@ impl<'a> HitBuilder<'a> {
             explanation: query.explain.then(|| self.explain(&candidate, terms)),
             ..minimal_hit(candidate)
         };
-        self.count_bytes(hit)
+        self.add_to_response_size(&hit)?;
+        Ok(hit)
     }
 
     /// Scores the stored text of a keyword match again, to find out which words matched.
@@ -98,8 +101,8 @@ impl<'a> HitBuilder<'a> {
     fn explain(&self, candidate: &Candidate, terms: Vec<TermScore>) -> Explanation {
         let filters = self.search.filters;
         let mut scores_without_keywords = candidate.scores.clone();
-        if let Some((retriever, _)) = &filters.keywords {
-            scores_without_keywords[*retriever] = None;
+        if let Some(keywords) = &filters.keywords {
+            scores_without_keywords[keywords.retriever] = None;
         }
         let semantic = fusion::fuse(&self.search.fusion, &scores_without_keywords).value;
         let boosts = filters.boosts.iter();
@@ -111,12 +114,12 @@ impl<'a> HitBuilder<'a> {
         }
     }
 
-    fn count_bytes(&mut self, hit: GroupHit) -> Result<GroupHit, StateError> {
+    fn add_to_response_size(&mut self, hit: &GroupHit) -> Result<(), StateError> {
         self.response_bytes += hit.encoded_len();
         if self.response_bytes > MAX_MESSAGE_BYTES {
             return Err(StateError::ResponseTooLarge);
         }
-        Ok(hit)
+        Ok(())
     }
 }
 

@@ -22,8 +22,8 @@ impl Search<'_> {
             return candidates;
         };
         matches.remove_keys(scope.excluded_docs.iter().copied());
-        if let Some((_, keywords)) = &self.filters.keywords {
-            matches.remove_all(&keywords.select(..));
+        if let Some(keywords) = &self.filters.keywords {
+            matches.remove_all(&keywords.scores.select(..));
         }
 
         candidates.extend(self.top_by_boost(&matches, scope, goal));
@@ -42,10 +42,8 @@ impl Search<'_> {
         for fraction in BOOST_RANGE_FRACTIONS {
             let min_boost = max - fraction * (max - min);
             let best = top_of(matches.intersection(&boosts.above(min_boost)).keys().collect());
-            if best
-                .get(goal.limit - 1)
-                .is_some_and(|last| last.boost > min_boost + SCORE_EPSILON)
-            {
+            let last_hit = best.get(goal.limit - 1);
+            if last_hit.is_some_and(|hit| hit.boost > min_boost + SCORE_EPSILON) {
                 return best;
             }
         }
@@ -59,7 +57,7 @@ impl Search<'_> {
         goal: Goal,
         predicate: impl Fn(DocId) -> bool,
     ) -> Vec<Candidate> {
-        let matches = self.filters.keywords.iter().flat_map(|(_, scores)| scores.iter());
+        let matches = self.filters.keywords.iter().flat_map(|keywords| keywords.scores.iter());
         self.top_documents(matches.map(|(doc, score)| (doc, Some(score))), scope, goal, predicate)
     }
 
@@ -76,8 +74,8 @@ impl Search<'_> {
         let mut scores = vec![None; self.query.retrievers.len()];
         let mut top: TopK<((&str, DocId), f32)> = TopK::new(goal.limit);
         for (doc, keyword_score) in docs {
-            if let Some((retriever, _)) = &self.filters.keywords {
-                scores[*retriever] = keyword_score.map(whole_image_score);
+            if let Some(keywords) = &self.filters.keywords {
+                scores[keywords.retriever] = keyword_score.map(whole_image_score);
             }
             for &retriever in self.filters.conditions.keys() {
                 scores[retriever] = self.filters.score(retriever, doc).map(whole_image_score);

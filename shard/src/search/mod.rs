@@ -2,7 +2,8 @@
 //! returns the images with the highest fused scores. `coordinator/src/search` executes the rest of the plan.
 //!
 //! A *retriever* finds and scores images, for example by vector similarity or by keywords. The *fused* score of an
-//! image combines the scores of all retrievers.
+//! image combines the scores of all retrievers. A *summary* is a lightweight hit for totals, facets and sorting, whose
+//! score may be an estimate.
 //!
 //! | Module | Responsibility |
 //! |---|---|

@@ -27,12 +27,19 @@ pub(super) struct FilterResults {
     all_docs: Option<Selection>,
     /// The matches of each condition retriever, by its position in the query.
     pub(super) conditions: BTreeMap<usize, Selection>,
-    /// The position and the scores of the keyword retriever, unless it has no matches.
-    pub(super) keywords: Option<(usize, KeywordScores)>,
+    /// `None` if the query has no keyword retriever, or if no document matches it.
+    pub(super) keywords: Option<KeywordMatches>,
     /// `None` if the query has no boosts.
     pub(super) boosts: Option<Boosts>,
     /// The image IDs, and the attributes of summaries. `None` for a plain nearest-neighbor search.
     pub(super) doc_values: Option<DocValues>,
+}
+
+/// The result of a query's keyword retriever.
+pub(super) struct KeywordMatches {
+    /// The position of the retriever in the query.
+    pub(super) retriever: usize,
+    pub(super) scores: KeywordScores,
 }
 
 impl FilterResults {
@@ -59,10 +66,10 @@ impl FilterResults {
         let allowed = results.scope.allowed.as_ref();
         profile.finish_step("filter", &[("matches", allowed.map_or(index.len(), Selection::len))]);
 
-        if let Some((position, keywords)) = plan::find_keyword_retriever(query) {
+        if let Some((retriever, keywords)) = plan::find_keyword_retriever(query) {
             let scores = index.keyword_scores(keywords, allowed);
             profile.finish_step("keyword_search", &[("matches", scores.len())]);
-            results.keywords = (!scores.is_empty()).then_some((position, scores));
+            results.keywords = (!scores.is_empty()).then_some(KeywordMatches { retriever, scores });
         }
         if !query.boosts.is_empty() {
             results.boosts = Some(evaluator.boosts(&query.boosts, allowed));
@@ -78,7 +85,8 @@ impl FilterResults {
         results
     }
 
-    /// Whether the hits are simply the nearest neighbors, and it takes a vector index to find them.
+    /// Whether the query is a plain nearest-neighbor search. A query whose filter allows at most `limit` images is not,
+    /// because these can be scored without a vector index.
     fn is_plain_search(&self, query: &GroupQuery) -> bool {
         let mut kinds = query.retrievers.iter().map(|retriever| &retriever.kind);
         let allowed = self.scope.allowed.as_ref();
@@ -97,13 +105,13 @@ impl FilterResults {
     /// Returns the score that a condition or keyword retriever gives to a document.
     pub(super) fn score(&self, retriever: usize, doc: DocId) -> Option<f32> {
         match &self.keywords {
-            Some((position, scores)) if *position == retriever => scores.get(doc),
+            Some(keywords) if keywords.retriever == retriever => keywords.scores.get(doc),
             _ => self.conditions.get(&retriever)?.contains(doc).then_some(1.0),
         }
     }
 
     pub(super) fn keyword_score(&self, doc: DocId) -> Option<f32> {
-        self.keywords.as_ref().and_then(|(_, scores)| scores.get(doc))
+        self.keywords.as_ref().and_then(|keywords| keywords.scores.get(doc))
     }
 
     /// Returns the sum of a document's boosts.

@@ -1,4 +1,5 @@
-//! Describes a video frame for its events, from which the coordinator builds appearances.
+//! Describes a video frame in the subscription events that it causes. The coordinator merges the events of nearby
+//! frames into one *appearance*.
 
 use omma_common::file_attributes::{Attributes, FILE_DIGEST};
 use omma_common::{frames, objects};

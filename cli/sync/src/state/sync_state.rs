@@ -485,10 +485,7 @@ fn parse(text: &str) -> Option<SyncState> {
             .filter(|_| has_valid_checksum(text))
             .unwrap_or_default(),
         indexed: lines.lines().filter_map(IndexedFile::parse).collect(),
-        containers: lines
-            .lines()
-            .filter_map(parse_container_line)
-            .collect(),
+        containers: lines.lines().filter_map(parse_container_line).collect(),
         ..SyncState::default()
     })
 }

@@ -54,9 +54,9 @@ pub(crate) async fn list(
 ) -> Result<pb::ListEventsResponse, ApiError> {
     validate::resource_name("subscription", &request.subscription)?;
     let client_cursor = page::decode_cursor(&request.cursor)?;
-    let wait = request.wait.map_or(Some(Duration::ZERO), |wait| {
-        validate::duration_at_most(wait, MAX_WAIT)
-    });
+    let wait = request
+        .wait
+        .map_or(Some(Duration::ZERO), |wait| validate::duration_at_most(wait, MAX_WAIT));
     let wait = wait
         .ok_or_else(|| ApiError::invalid_field("wait", format!("must be from 0 to {} seconds", MAX_WAIT.as_secs())))?;
     // Leave a quarter of the remaining time for building the response.

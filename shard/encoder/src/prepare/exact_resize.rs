@@ -12,7 +12,7 @@ const FIXED_POINT_ONE: i32 = 1 << WEIGHT_BITS;
 /// The distance beyond which [`cubic`] is zero.
 const FILTER_RADIUS: f64 = 2.0;
 
-/// Converts `image` to sRGB, and then stretches it to `width` × `height` pixels. Returns them as row-major RGB.
+/// Converts `image` to sRGB, and then stretches it to `width` × `height`. Returns the pixels as row-major RGB.
 /// Neither the image nor the output may be empty.
 pub(super) fn resize(image: &RgbImage, to_srgb: Option<&SrgbConversion>, (width, height): (u32, u32)) -> Vec<u8> {
     let row_bytes = 3 * width as usize;

@@ -18,7 +18,8 @@ use super::{AttributeIndex, KeyLookup, Selection};
 
 /// The number of levels of a boost by a number or a timestamp. Each level costs one range query.
 const CURVE_LEVELS: u32 = 8;
-/// For a search among at most this many records, scoring all of them costs less than the range queries.
+/// A search among at most this many records uses a single level, because scoring them all costs less than the range
+/// queries.
 const MAX_RECORDS_WITHOUT_LEVELS: usize = 1_000;
 /// Upper bounds are rounded up to this many steps between the lowest and the highest one.
 const BOUND_STEPS: f32 = 128.0;
@@ -94,6 +95,7 @@ struct Scorer {
     levels: Vec<Level>,
 }
 
+/// The source of a boost's strength, which is a number from 0 to 1 for each row.
 enum Strength {
     Filter(RoaringBitmap),
     Curve(Curve, ColumnValues),

@@ -31,14 +31,12 @@ struct FullChunks {
     block_starts: Vec<Arc<[u64]>>,
 }
 
-/// How far the search for a key gets without reading the full list of keys.
+/// The result of looking up a key in the chunk and block starts, without reading the full list of keys.
 enum Location<'a> {
+    /// The key's block has no gaps, so its row is already known.
     Row(usize),
     /// If the key exists, it is one of `keys`.
-    Within {
-        first_row: usize,
-        keys: &'a [u64],
-    },
+    Within { first_row: usize, keys: &'a [u64] },
 }
 
 impl Location<'_> {
@@ -102,12 +100,9 @@ impl Keys {
         let mut rows = Vec::with_capacity(keys.len());
         for batch in keys.chunks(PREFETCH_BATCH) {
             let locations: Vec<_> = batch.iter().map(|key| self.locate(*key)).collect();
-            rows.extend(
-                locations
-                    .into_iter()
-                    .zip(batch)
-                    .map(|(location, key)| location?.find(*key)),
-            );
+            for (location, key) in locations.into_iter().zip(batch) {
+                rows.push(location.and_then(|location| location.find(*key)));
+            }
         }
         rows
     }

@@ -20,7 +20,7 @@ const MIN_LAYER_1_EF: usize = 16;
 /// Nodes are expanded until this many neighbors can be scored together, so that their cache misses overlap.
 const MIN_BATCH_SIZE: usize = 24;
 
-/// A row and its score, packed for fast comparison. A higher score is greater, and among ties, a lower row is.
+/// A row and its score, packed for fast comparison. Orders by ascending score, then by descending row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ScoredRow(u64);
 
@@ -119,7 +119,7 @@ struct LayerState {
     unexpanded: Vec<ScoredRow>,
 }
 
-/// The state of a beam search. All its scores are coarse scores.
+/// The state of a beam search. All its scores come from [`Scorer::coarse_score`].
 pub(super) struct BeamSearch<'a> {
     graph: &'a Graph,
     rows: &'a Rows,

@@ -110,10 +110,8 @@ impl Graph {
     /// Checks that a search of this graph terminates, and stays within the first `row_count` rows.
     pub(super) fn is_valid(&self, row_count: usize) -> bool {
         let is_covered = |row: &u32| (*row as usize) < self.len();
-        self.layers
-            .iter()
-            .enumerate()
-            .all(|(level, layer)| layer.is_well_formed(level))
+        let mut layers = self.layers.iter().enumerate();
+        layers.all(|(level, layer)| layer.is_well_formed(level))
             && self.len() <= row_count
             && self.layers.iter().flat_map(|layer| &layer.edges).all(is_covered)
             && self.entry_point.iter().chain(&self.sorted_nodes).all(is_covered)

@@ -66,7 +66,7 @@ pub(super) struct Rows {
     chunks: [OnceLock<Box<Chunk>>; MAX_CHUNKS],
     len: AtomicUsize,
     key_count: AtomicUsize,
-    /// The lock also serializes appends.
+    /// The key of the last row. Its lock also serializes appends.
     last_key: Mutex<Option<u64>>,
     /// The removed rows, in order of removal.
     removal_log: Mutex<Vec<u32>>,

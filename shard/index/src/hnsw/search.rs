@@ -21,7 +21,7 @@ use crate::segment::Segment;
 const SCANNED_ROWS_PER_EF: usize = 40;
 /// Each batch of candidates is up to this many times as large as the one before.
 const BATCH_GROWTH: usize = 4;
-/// A filter that allows a smaller fraction of the rows is applied before a scan, and others only to candidates.
+/// A scan uses pre-filtering if the filter allows less than this fraction of the rows, and post-filtering otherwise.
 const MAX_PREFILTER_SELECTIVITY: f64 = 0.25;
 /// The number of rows by which prefetching runs ahead of scoring.
 const PREFETCH_DISTANCE: usize = 8;
@@ -83,7 +83,7 @@ impl<'a> HnswQuery<'a> {
         search
     }
 
-    /// The stopping rule. `search` must have at least `ef` results, and `ef` must be at least k.
+    /// Whether the beam search may stop. `search` must have at least `ef` results, and `ef` must be at least k.
     fn has_converged(&self, search: &BeamSearch, ef: usize, threshold: f32) -> bool {
         // The threshold may be the caller's `min_score`, which must not stop a search that is in the wrong cluster.
         let kth_score = threshold.min(search.score_at_rank(self.request.options.k));

@@ -24,13 +24,13 @@ const UNREACHABLE_TARGET_TOLERANCE: f32 = 0.005;
 const UNCALIBRATED_GRAPH_FACTOR: f32 = 1.4;
 /// Smaller indexes are not calibrated, because they have too few vectors to sample queries from.
 const MIN_VECTORS: usize = 200;
-/// An index is calibrated again when the changes since its last calibration exceed this fraction of its size then.
+/// An index is calibrated again when its [drift](Calibration::drift) exceeds this value.
 const MAX_DRIFT: f32 = 0.1;
-/// A calibration is no longer trusted when the changes exceed this multiple of the size that the index had.
+/// The drift at which the measured recall is no longer reported.
 const OBSOLETE_DRIFT: f32 = 2.0;
-/// During a bulk load, calibration is postponed until the changes exceed this multiple of that size.
+/// The maximum drift during a bulk load that grows the index.
 const MAX_DRIFT_DURING_BULK_LOAD: f32 = 4.0;
-/// The limit for a bulk load that mostly overwrites vectors. Even replacing all of them counts as a drift of only 1.
+/// The maximum drift during a bulk load that mostly overwrites vectors. Replacing all of them is a drift of only 1.
 const MAX_DRIFT_DURING_BULK_OVERWRITE: f32 = 0.9;
 
 /// The result of a calibration, and the state of the index that it applies to.
@@ -50,7 +50,7 @@ pub(super) struct Calibration {
 
 impl Calibration {
     /// The number of vectors that were inserted, removed or moved to a new IVF segment since this calibration, relative
-    /// to the size that the index had.
+    /// to the size of the index when it was calibrated.
     fn drift(&self, segments: &Segments) -> f32 {
         if self.segment_ids.is_empty() != segments.sealed.is_empty() {
             // The index has switched between HNSW and IVF.
@@ -210,11 +210,8 @@ fn choose_margin(min_margin: f32, target_recall: f32, measure: MeasureRecall) ->
     if highest_recall.mean >= target_recall {
         return Some(MAX_MARGIN);
     }
-    bisect(
-        min_margin,
-        highest_recall.lower_bound - UNREACHABLE_TARGET_TOLERANCE,
-        measure,
-    )
+    let reachable_recall = highest_recall.lower_bound - UNREACHABLE_TARGET_TOLERANCE;
+    bisect(min_margin, reachable_recall, measure)
 }
 
 /// Returns the smallest margin from `min_margin` on that reaches `target_recall`, or [`MAX_MARGIN`] if none does.

@@ -178,7 +178,7 @@ impl<'a> QuerySet<'a> {
     }
 }
 
-/// Computes the mean of per-query recalls, and its confidence bound. Without queries, nothing was missed.
+/// Computes the mean of per-query recalls, and its confidence bound. An empty set has a recall of 1.
 fn summarize(recalls: &[f32]) -> Recall {
     let count = recalls.len().max(1) as f32;
     let mean = 1.0 - recalls.iter().map(|recall| 1.0 - recall).sum::<f32>() / count;

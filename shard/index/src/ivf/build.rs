@@ -43,9 +43,11 @@ impl IvfSegment {
         // minutes, during which new writes could otherwise use it up.
         let mut codes = Codes::zeroed(dimension, count);
 
-        let vector_sample = source.read(sample_rows(count, pca_sample_size(count), rng).into_iter(), task)?;
+        let sampled_rows = sample_rows(count, pca_sample_size(count), rng);
+        let vector_sample = source.read(sampled_rows.into_iter(), task)?;
         let mean_query = queries.map_or_else(|| vec![0.0; dimension], Matrix::mean_row);
         let transform = Transform::from_means(&vector_sample.mean_row(), &mean_query);
+
         let (assignments, means) = if list_count(count) > 1 {
             let projection = Projection::train(vector_sample, queries, list_count(count), rng, task)?;
             let kmeans_centroids = train_kmeans(source, &projection, rng, task)?;
@@ -135,7 +137,8 @@ fn train_kmeans(source: &BuildSource, projection: &Projection, rng: &mut SmallRn
     let rows = sample_rows(source.keys.len(), list_count * TRAINING_VECTORS_PER_LIST, rng);
     let mut points = Matrix::with_capacity(rows.len(), projection.output_dimension());
     for batch in rows.chunks(BATCH_SIZE) {
-        for point in projection.apply(source.read(batch.iter().copied(), task)?).rows() {
+        let vectors = source.read(batch.iter().copied(), task)?;
+        for point in projection.apply(vectors).rows() {
             points.push_row(point);
         }
     }

@@ -49,11 +49,8 @@ impl ClusterMeans {
 /// Returns up to `cluster_count` centroids for `points`. Clusters that become empty are dropped.
 pub(super) fn train(points: &Matrix, cluster_count: usize, rng: &mut SmallRng, task: &mut Task) -> Option<Matrix> {
     let point_count = points.row_count();
-    let mut centroids = points.select_rows(rand::seq::index::sample(
-        rng,
-        point_count,
-        cluster_count.min(point_count),
-    ));
+    let initial_rows = rand::seq::index::sample(rng, point_count, cluster_count.min(point_count));
+    let mut centroids = points.select_rows(initial_rows);
     for _ in 0..ITERATIONS {
         let assigner = Assigner::new(&centroids, rng, task)?;
         let mut means = ClusterMeans::new(centroids.row_count(), points.column_count());
@@ -87,11 +84,8 @@ impl Assigner {
             train(centroids, 2 * centroids.row_count().isqrt(), rng, task)?
         };
         let mut members = vec![Vec::new(); centers.row_count()];
-        for (cluster, distances) in CentroidSet::new(centers.clone())
-            .distances(centroids)
-            .rows()
-            .enumerate()
-        {
+        let center_distances = CentroidSet::new(centers.clone()).distances(centroids);
+        for (cluster, distances) in center_distances.rows().enumerate() {
             members[index_of_minimum(distances)].push(cluster);
         }
 

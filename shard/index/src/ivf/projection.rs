@@ -94,7 +94,8 @@ fn principal_components(data: &Matrix, count: usize, rng: &mut SmallRng, task: &
 }
 
 /// Scales down each component along which the centered `data` has more than the mean variance (partial whitening).
-/// Its new variance is the geometric mean of the two. Weak components are not scaled up, because they may be noise.
+/// Its new variance is the geometric mean of its old variance and the mean variance. Weak components are not scaled up,
+/// because they may be noise.
 ///
 /// If all natural clusters vary along the same few directions, k-means would otherwise split the data only along these.
 /// Each list would then mix many clusters, and its centroid would predict the scores of its vectors poorly.

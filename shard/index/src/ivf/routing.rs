@@ -6,7 +6,8 @@
 //!
 //! The *gap* of a list is the number of standard deviations by which its centroid falls short of the search's k-th best
 //! score. A list is scanned if its gap is within a margin of the gaps of the best lists, similar to the query-aware
-//! pruning of SPANN (Chen et al., 2021). If a few lists stand out, only these are scanned. If all look alike, many are.
+//! pruning of SPANN (Chen et al., 2021). A search thus scans few lists if some clearly stand out, and many if their
+//! gaps are similar.
 
 use super::centroids::CentroidScore;
 

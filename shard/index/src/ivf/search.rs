@@ -27,7 +27,7 @@ const SHORTLIST_SIZE: usize = 96;
 /// The spread of a query's scores is estimated from this many of the best lists, and this many vectors of each.
 const SPREAD_SAMPLE_LISTS: usize = 16;
 const SPREAD_SAMPLE_PER_LIST: usize = 24;
-/// A filter that allows a smaller fraction of the vectors is applied before the scan, and others only to candidates.
+/// A search uses pre-filtering from the start if the filter allows less than this fraction of the vectors.
 const MAX_PREFILTER_SELECTIVITY: f32 = 0.03;
 /// Checking one candidate against the filter costs about as much as adding this many keys to a bitmap.
 const FILTER_CHECK_COST: usize = 8;
@@ -121,11 +121,10 @@ impl<'a> IvfSearch<'a> {
         };
         search.router.score_spread = search.estimate_score_spread();
 
+        // Always scan the lists that may hold the query's own vector, except in a leave-one-out recall measurement.
         if request.options.held_out_key.is_none() {
-            for list in segment
-                .signatures
-                .lists_for(&segment.transform.apply(request.rounded_query()))
-            {
+            let stored_query = segment.transform.apply(request.rounded_query());
+            for list in segment.signatures.lists_for(&stored_query) {
                 search.router.states[list] = ListState::Required;
             }
         }

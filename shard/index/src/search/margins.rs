@@ -39,7 +39,7 @@ impl Margins {
         }
         // The work of a search grows roughly with the cube of the margin.
         let margin = search_margin * options.accuracy.cbrt();
-        // These coefficients only divide the misses among the stages. Calibration determines their total.
+        // These coefficients only distribute the loss of recall among the stages. Calibration limits the total loss.
         Self {
             graph_distance_ratio: 1.0 + 0.05 * margin,
             probe: margin,

@@ -30,11 +30,8 @@ pub(super) fn compare(metadata: &Metadata, contents: &BTreeMap<GroupId, GroupCon
 
     let mut differences = SchemaDifferences::default();
     let retained = metadata.deleted_collections.iter().filter(|deleted| !deleted.purging);
-    for entry in metadata
-        .collections
-        .iter()
-        .chain(retained.flat_map(|deleted| &deleted.entry))
-    {
+    let retained_entries = retained.flat_map(|deleted| &deleted.entry);
+    for entry in metadata.collections.iter().chain(retained_entries) {
         if let Some(collection) = &entry.collection
             && let Some(copies) = copies_by_uid.get(&collection.uid)
         {

@@ -24,8 +24,8 @@ pub(super) struct SlotPlan {
 /// How good a group's copy of a slot is. Greater is better, and the fields are in order of priority.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Claim {
-    /// For a complete copy: the group's latest move. An outdated owner has not seen the end of the move that took the
-    /// slot away, so it cannot have seen a later move than the new owner. `None` for a partial or missing copy.
+    /// The ID of the latest slot move that the group knows, or `None` if its copy is partial or missing. A former owner
+    /// that still claims the slot has not finished the move that took it away, so its ID cannot exceed the new owner's.
     complete_as_of_move: Option<u64>,
     /// Within one move, the target's complete copy is at least as new as the source's.
     has_arrived: bool,

@@ -69,6 +69,7 @@ impl Recovery<'_> {
             .map_or("", |node| &node.address)
     }
 
+    /// Returns a function that converts the status of a failed request to `node_id` into the recovery's error.
     fn error(&self, node_id: NodeId) -> impl Fn(Status) -> ApiError {
         move |status| node_error(self.address(node_id), &status)
     }
@@ -150,8 +151,8 @@ impl Recovery<'_> {
         Ok(Survey::new(&self.first_survey.metadata.cluster_id, reports))
     }
 
-    /// Forces quorums until every group has a leader. It plans anew in each round, because logs could grow until the
-    /// fence was raised, and because the end of the metadata log may add groups.
+    /// Forces quorums until every group has a leader. Each round makes a new plan, because logs may have grown before
+    /// the fence was raised, and because applying the rest of the metadata log may add groups.
     async fn force_quorums(&self, inspection: InspectNodeRequest) -> Result<SurveyWithLeaders, ApiError> {
         loop {
             let survey = self.survey(inspection).await?;

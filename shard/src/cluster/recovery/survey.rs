@@ -62,10 +62,8 @@ impl Survey {
         let latest_fence = reports
             .iter()
             .max_by_key(|report| {
-                (
-                    descends_from(cluster_id_of(report), cluster_id),
-                    entered_generation(report),
-                )
+                let has_current_id = descends_from(cluster_id_of(report), cluster_id);
+                (has_current_id, entered_generation(report))
             })
             .and_then(|report| report.fence.clone())
             .unwrap_or_default();
@@ -216,8 +214,8 @@ impl Survey {
             .map_or(&[][..], |(_, best)| latest_voters(best));
         let mut voters = BTreeSet::from([plan.node_id]);
         let mut term = 0;
-        // Each recovery also raises the map's epoch by the gap. Starting from the epoch, even a recreated group thus
-        // continues above the indexes that earlier recoveries gave it.
+        // Each recovery also raises the cluster map's epoch by `INDEX_GAP`. Starting at the epoch therefore puts even a
+        // recreated group, which has no log, above the log indexes that earlier recoveries gave it.
         let mut index = self.metadata.epoch;
         for (node_id, replica) in self.replicas_of(group_id) {
             term = term.max(replica.term);

@@ -17,8 +17,8 @@ use super::RecordBuilder;
 use crate::features::deriver::ImageContext;
 use crate::inference::sampling::{Decision, MAX_CONSECUTIVE_MISMATCHES, MIN_SIMILARITY, Sampler, SamplerKey};
 
-/// Below this cosine similarity, other preprocessing cannot explain a mismatch. The embeddings of independently trained
-/// models are nearly orthogonal.
+/// A cosine similarity below this value indicates a different model, and not just different preprocessing. The
+/// embeddings of independently trained models are nearly orthogonal.
 const MIN_RELATED_SIMILARITY: f32 = 0.2;
 
 /// A precomputed embedding that has not been accepted yet.
@@ -45,7 +45,8 @@ impl<'a> RecordBuilder<'a> {
     /// that matches is kept. Returns whether one was replaced.
     ///
     /// # Errors
-    /// Fails if an embedding does not pass its check, or if too many earlier ones of the load did not.
+    /// Fails if an embedding does not pass its check, or if too many earlier embeddings of the same request or ingest
+    /// stream have failed theirs.
     pub(super) async fn add_precomputed(
         &self,
         index_in_request: usize,
@@ -96,7 +97,7 @@ impl<'a> RecordBuilder<'a> {
 
         let sample = self.decode_sample(index_in_request, field, &context.content).await?;
         let recomputed = sample.embed(field, ImageParts::Unspecified, Vec::new()).await?;
-        // The encoder darkens an image of a single color. Other programs do not, so their embedding proves nothing.
+        // The encoder darkens an image of a single color. Clients do not, so the embeddings are not comparable.
         if is_single_color(sample.decode_thumbnail().await?.as_raw()) {
             return Ok(recomputed);
         }

@@ -37,10 +37,8 @@ impl PendingChanges<'_> {
         match self.is_dropped(uid) {
             // This group has never stored an image of the collection.
             None => {
-                return Ok(retry::delete_outcome(vec![
-                    WriteEffect::Unchanged as i32;
-                    delete.ids.len()
-                ]));
+                let effects = vec![WriteEffect::Unchanged as i32; delete.ids.len()];
+                return Ok(retry::delete_outcome(effects));
             }
             Some(true) => return Ok(rejection_outcome(ImageRejection::CollectionDropped)),
             Some(false) => {}

@@ -153,8 +153,8 @@ impl ImageState {
         })
     }
 
-    /// Reads the images of backup `id` with the first `keys` that fit into `max_bytes`, but at least one. Returns `None`
-    /// if the snapshot lacks one of these keys.
+    /// Reads the images with the given `keys` from backup `id`, in order. Stops before the page exceeds `max_bytes`,
+    /// but reads at least one image. Returns `None` if it reaches a key that the snapshot lacks.
     pub(crate) fn read_backup_images(
         &self,
         id: u64,

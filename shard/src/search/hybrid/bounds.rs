@@ -4,9 +4,9 @@
 use omma_common::plan::fusion;
 use omma_proto::internal::v1::{Fusion, Signal, SignalInput};
 
-/// No similarity or keyword score has a greater magnitude.
+/// An upper bound on the magnitude of any similarity or keyword score.
 const SCORE_RANGE: f32 = 64.0;
-/// Enough to narrow [`SCORE_RANGE`] down to the precision of a score.
+/// The number of steps that narrows [`SCORE_RANGE`] down to the precision of a score.
 const BISECTION_STEPS: usize = 32;
 
 /// The parts of an image's score that are known without its vectors, or upper bounds on them for a set of images.
@@ -33,8 +33,8 @@ impl Prior {
 
 /// Bounds an image's *similarity*, the weighted sum of its signals, by the score of one retriever.
 ///
-/// With one signal, the similarity equals the highest bound from any input. With n signals, it is at most that: if
-/// their sum exceeds its baseline by x, then one of them exceeds its own baseline by x / n.
+/// With one signal, the similarity equals the highest bound from any input. With n signals, it cannot exceed that
+/// bound: if their sum exceeds its baseline by x, then one of them exceeds its own baseline by at least x / n.
 #[derive(Clone, Copy)]
 pub(super) struct SimilarityBound<'a> {
     pub(super) fusion: &'a Fusion,
@@ -50,12 +50,12 @@ impl SimilarityBound<'_> {
     }
 
     pub(super) fn to_retriever_score(self, similarity: f32) -> f32 {
-        highest_insufficient(|score| self.to_similarity(score) >= similarity)
+        bisect_threshold(|score| self.to_similarity(score) >= similarity)
     }
 }
 
 /// Returns a score just below the lowest one that satisfies the monotonic predicate `is_sufficient`, by bisection.
-pub(super) fn highest_insufficient(is_sufficient: impl Fn(f32) -> bool) -> f32 {
+pub(super) fn bisect_threshold(is_sufficient: impl Fn(f32) -> bool) -> f32 {
     let mut low = -SCORE_RANGE;
     let mut high = SCORE_RANGE;
     for _ in 0..BISECTION_STEPS {

@@ -14,7 +14,7 @@ use std::ops::Bound;
 use omma_index::AllowList;
 use omma_index::attributes::Selection;
 
-use self::bounds::{Prior, highest_insufficient};
+use self::bounds::{Prior, bisect_threshold};
 use self::pass::{Depth, Pass};
 use self::ranking::Ranking;
 use super::retrieve::{Candidate, Goal, SCORE_EPSILON, Search};
@@ -34,8 +34,11 @@ impl Search<'_> {
         let mut narrowed_scope = None;
         for depth in Depth::schedule(goal) {
             let scope: &SearchScope = narrowed_scope.as_ref().unwrap_or(scope);
-            let cutoff = Pass { max_prior, depth }.run(&mut ranking, scope)?;
-            let Some(contenders) = cutoff.and_then(|cutoff| self.select_contenders(&ranking, max_prior, cutoff)) else {
+            let pass = Pass { max_prior, depth };
+            let Some(cutoff) = pass.run(&mut ranking, scope)? else {
+                break;
+            };
+            let Some(contenders) = self.select_contenders(&ranking, max_prior, cutoff) else {
                 break;
             };
             narrowed_scope = Some(scope.intersection(&contenders));
@@ -51,8 +54,8 @@ impl Search<'_> {
         let mut total_boosts = vec![0.0; docs.len()];
         if let Some(doc_values) = &self.filters.doc_values {
             let batch = doc_values.batch(docs);
-            if let Some((_, keywords)) = &self.filters.keywords {
-                keyword_scores = keywords.get_batch(&batch);
+            if let Some(keywords) = &self.filters.keywords {
+                keyword_scores = keywords.scores.get_batch(&batch);
             }
             if let Some(boosts) = &self.filters.boosts {
                 total_boosts = boosts.totals(&batch);
@@ -74,37 +77,43 @@ impl Search<'_> {
             boost: self.filters.max_boost(),
             has_color: true,
         };
-        let Some((_, keywords)) = &self.filters.keywords else {
+        let Some(keywords) = &self.filters.keywords else {
             return Ok(prior(None));
         };
 
-        let best_remaining_score = keywords.nth_best(MIN_SEEDS + SEEDS_PER_HIT * ranking.goal.limit);
+        let seed_count = MIN_SEEDS + SEEDS_PER_HIT * ranking.goal.limit;
+        let best_remaining_score = keywords.scores.nth_best(seed_count);
         let lower_bound = best_remaining_score.map_or(Bound::Unbounded, Bound::Excluded);
-        let seeds = keywords.select((lower_bound, Bound::Unbounded));
+        let seeds = keywords.scores.select((lower_bound, Bound::Unbounded));
         let pass = Pass {
-            max_prior: prior(keywords.max_in(..)),
+            max_prior: prior(keywords.scores.max_in(..)),
             depth: Depth::UNLIMITED,
         };
         pass.run(ranking, &scope.intersection(&seeds))?;
         Ok(prior(best_remaining_score))
     }
 
-    /// Selects at least those images with a prior up to `max_prior` that could become hits with the similarity
-    /// `cutoff`. Returns `None` if there are certainly none.
+    /// Selects the images for the next pass: all whose prior is at most `max_prior`, but high enough to make them hits
+    /// at the similarity `cutoff`. The result may include other images. Returns `None` if no image can qualify.
     fn select_contenders(&self, ranking: &Ranking, max_prior: Prior, cutoff: f32) -> Option<Selection> {
         let with_keyword_score = |keyword_score| Prior {
             keyword_score,
             ..max_prior
         };
-        // Each class of images is paired with a bound on its priors.
-        let mut classes = Vec::new();
         let keywords_with_max = self.filters.keywords.as_ref().zip(max_prior.keyword_score);
-        let keyword_matches = keywords_with_max.map(|((_, keywords), max)| {
-            let min = highest_insufficient(|score| ranking.is_competitive(with_keyword_score(Some(score)), cutoff));
-            keywords.select(min..=max)
+        let keyword_matches = keywords_with_max.map(|(keywords, max)| {
+            let min = bisect_threshold(|score| ranking.is_competitive(with_keyword_score(Some(score)), cutoff));
+            keywords.scores.select(min..=max)
         });
-        classes.extend(keyword_matches.as_ref().map(|matches| (matches, max_prior)));
-        classes.extend(self.color_matches().map(|matches| (matches, with_keyword_score(None))));
+
+        // Keyword matches, color matches and all other images each have their own upper bound on the prior.
+        let mut classes = Vec::new();
+        if let Some(matches) = &keyword_matches {
+            classes.push((matches, max_prior));
+        }
+        if let Some(matches) = self.color_matches() {
+            classes.push((matches, with_keyword_score(None)));
+        }
         let other_prior = Prior {
             has_color: self.color_matches().is_none(),
             ..with_keyword_score(None)

@@ -1,4 +1,6 @@
 //! One pass of the threshold algorithm: searches each vector index for the images that could enter the ranking.
+//!
+//! An image's *prior* is the part of its score that is known without its vectors.
 
 use omma_index::{Candidate, Collector, Threshold};
 
@@ -13,12 +15,13 @@ const MAX_DIRECTLY_SCORED: usize = 24;
 /// The unit of a pass's depth. It is small in tests, so that they need all passes with few images.
 const BASE_DEPTH: usize = if cfg!(test) { 2 } else { 128 };
 
-/// Limits a pass to a number of nearest vectors. Beyond them, a pass over fewer images is cheaper.
+/// The maximum number of nearest vectors that a pass examines. Searching deeper would cost more than another pass with
+/// a narrower filter.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Depth {
     /// The limit while any image may still become a hit.
     any_image: usize,
-    /// The limit once only keyword matches may.
+    /// The limit at similarities so low that only keyword matches can still become hits.
     keyword_matches: usize,
 }
 

@@ -1,12 +1,15 @@
 //! The best images that the passes of a search have found so far. An image has an estimated score until it is
 //! *rescored* with its stored embeddings. That may cost a disk read, so it happens only if the result depends on it.
+//!
+//! The first `Goal::exact_count` hits are the *exact top hits*. The others are *summaries* for totals, facets and
+//! sorting, and may keep their estimated scores. The *query's minimum* is its `min_unboosted_score`.
 
 use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use omma_index::Threshold;
 
-use super::bounds::{Prior, highest_insufficient, score_at_rank};
+use super::bounds::{Prior, bisect_threshold, score_at_rank};
 use crate::group::state_machine::StateError;
 use crate::images::{DocId, SearchScope};
 use crate::search::retrieve::{Candidate, Goal, SCORE_EPSILON, Search, sort, whole_image_score};
@@ -15,8 +18,8 @@ use crate::search::retrieve::{Candidate, Goal, SCORE_EPSILON, Search, sort, whol
 const MIN_BATCH_SIZE: usize = 16;
 /// Bounds the reads at the default accuracy if the estimates cannot tell the candidates apart.
 const MAX_NEAR_TIES: usize = 2_000;
-/// Estimates cannot order the last summaries of a full result. An image is therefore not searched for unless its upper
-/// bound could exceed the last summary's score by this many standard errors.
+/// Once the result is full, the passes stop this many standard errors above the score of its last summary. Estimates
+/// are too imprecise to tell whether an image below that level would rank higher.
 const SUMMARY_TOLERANCE: f32 = 4.0;
 
 /// What a vector index knows about the similarity of an image.
@@ -30,10 +33,12 @@ pub(super) struct Similarity {
 /// How sure it is that an image reaches the query's minimum for the unboosted score.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Confidence {
+    /// The upper bound reaches the minimum.
     Possible,
-    /// The estimate has half its error margin to spare. More images lie just below a minimum than just above it, so
-    /// counting all estimates that reach it would overstate the total.
+    /// The estimate exceeds the minimum by half its error margin. More images lie just below a minimum than just above
+    /// it, so counting all estimates that reach it would overstate the total.
     Likely,
+    /// The estimate exceeds the minimum by its error margin plus two standard errors.
     Certain,
 }
 
@@ -63,7 +68,7 @@ pub(super) struct Ranking<'a> {
     exact: Vec<Candidate>,
     rescored_docs: HashSet<DocId>,
     estimates: HashMap<DocId, Estimate>,
-    /// An estimate counts as a hit from this confidence on.
+    /// The lowest confidence at which an estimate counts as a hit.
     min_confidence: Confidence,
     min_hit_score: f32,
     /// The highest mean standard error of any batch of estimates.
@@ -79,7 +84,7 @@ impl<'a> Ranking<'a> {
             exact: Vec::new(),
             rescored_docs: HashSet::new(),
             estimates: HashMap::new(),
-            // Collapsing can reduce a full result to a total below the cap, which must be accurate.
+            // A total below the limit must be accurate, and collapsing can reduce a full result to such a total.
             min_confidence: match search.query.collapse {
                 Some(_) => Confidence::Certain,
                 None => Confidence::Likely,
@@ -100,7 +105,7 @@ impl<'a> Ranking<'a> {
         self.exact_threshold().score.min(self.min_hit_score + tolerance)
     }
 
-    /// What an image must be able to score to become one of the exact top hits.
+    /// The pruning threshold for the exact top hits.
     pub(super) fn exact_threshold(&self) -> Threshold {
         let score_at = |rank: usize| {
             self.exact
@@ -121,7 +126,7 @@ impl<'a> Ranking<'a> {
 
     /// Returns the similarity that an image with `prior` must exceed to reach both `score` and the query's minimum.
     pub(super) fn required_similarity(&self, prior: Prior, score: f32) -> f32 {
-        highest_insufficient(|similarity| self.reaches(prior, similarity, score))
+        bisect_threshold(|similarity| self.reaches(prior, similarity, score))
     }
 
     fn reaches(&self, prior: Prior, similarity: f32, score: f32) -> bool {
@@ -144,7 +149,7 @@ impl<'a> Ranking<'a> {
         }
     }
 
-    /// If an image has several vectors, the best one counts.
+    /// Records the estimate of an image. If the image has several vectors, the best one counts.
     fn insert_estimate(&mut self, doc: DocId, estimate: Estimate) {
         let search = self.search;
         let is_in_other_slot = search.snapshot.has_slot_filter() && search.eligible_id(self.scope, doc).is_none();
@@ -167,10 +172,10 @@ impl<'a> Ranking<'a> {
         }
 
         let margin = similarity.upper_bound - similarity.estimate;
-        let tolerates = |error: f32| self.search.meets_minimum(unboosted(similarity.estimate - error));
-        let confidence = if tolerates(margin + 2.0 * similarity.standard_error) {
+        let meets_minimum_despite = |error: f32| self.search.meets_minimum(unboosted(similarity.estimate - error));
+        let confidence = if meets_minimum_despite(margin + 2.0 * similarity.standard_error) {
             Confidence::Certain
-        } else if tolerates(margin / 2.0) {
+        } else if meets_minimum_despite(margin / 2.0) {
             Confidence::Likely
         } else {
             Confidence::Possible
@@ -255,7 +260,7 @@ impl<'a> Ranking<'a> {
         }
 
         if exact_count < limit {
-            // A few spare hits replace those that rescoring may still reject.
+            // Keep `exact_count` extra hits, to replace those that rescoring may still reject.
             let last_score = score_at_rank(&mut self.hit_scores(), limit + exact_count);
             self.min_hit_score = self.min_hit_score.max(last_score.min(self.exact_threshold().score));
         }
@@ -293,11 +298,12 @@ impl<'a> Ranking<'a> {
         for (&doc, id) in docs.iter().zip(ids) {
             let Estimate { score, boost, .. } = self.estimates[&doc];
             if let Some(id) = id {
+                let unboosted = (score.min(max_score) - boost).max(min_unboosted);
                 self.exact.push(Candidate {
                     doc,
                     id: id.to_owned(),
                     scores: Vec::new(),
-                    unboosted: whole_image_score((score.min(max_score) - boost).max(min_unboosted)),
+                    unboosted: whole_image_score(unboosted),
                     boost,
                     collapse_fingerprints: Bytes::new(),
                 });
@@ -306,7 +312,7 @@ impl<'a> Ranking<'a> {
         Ok(self.exact)
     }
 
-    /// The number of images that one stage may rescore without their becoming top hits.
+    /// The number of images that each stage of [`Self::finish`] may rescore in addition to the top hits.
     fn read_budget(&self) -> usize {
         (MAX_NEAR_TIES.max(4 * self.goal.limit) as f32 * self.search.accuracy()) as usize
     }
@@ -331,7 +337,7 @@ impl<'a> Ranking<'a> {
     }
 
     /// Rescores the estimates that may lie on either side of the query's minimum, until the result is full. A total
-    /// below the cap then does not depend on estimates.
+    /// below the limit then does not depend on estimates.
     fn rescore_near_minimum(&mut self) -> Result<(), StateError> {
         // A minimum score means that other shard groups have already filled the result.
         if self.goal.min_score.is_some() {

@@ -250,7 +250,15 @@ mod tests {
     fn sidecar_names_may_have_a_language() {
         let belongs_to_a = |name: &str| video_stems(Path::new(name)).any(|stem| stem == Path::new("a"));
         assert_eq!(
-            ["a.srt", "a.pt-BR.forced.srt", "a.es-419.srt", "a.2.srt", "a.cd-2.srt", "ab.srt"].map(belongs_to_a),
+            [
+                "a.srt",
+                "a.pt-BR.forced.srt",
+                "a.es-419.srt",
+                "a.2.srt",
+                "a.cd-2.srt",
+                "ab.srt"
+            ]
+            .map(belongs_to_a),
             [true, true, true, false, false, false]
         );
     }

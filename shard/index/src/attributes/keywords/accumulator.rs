@@ -1,4 +1,5 @@
-//! Adds up the impacts of a query's terms, one term at a time, in windows of rows that fit into the CPU cache.
+//! Adds up the impacts (quantized BM25 scores) of a query's terms, one term at a time, in windows of rows that fit into
+//! the CPU cache.
 
 use std::ops::RangeInclusive;
 
@@ -30,14 +31,10 @@ pub(super) fn score_rows(bm25: &Bm25, mut terms: Vec<Vec<Postings>>) -> Vec<(u32
     let mut scores = Vec::with_capacity(posting_count as usize);
     let mut window = Window::new(WINDOW_ROWS.min(last_row as usize + 1));
     for first_row in (0..=last_row).step_by(WINDOW_ROWS) {
+        let rows = first_row..=first_row + (WINDOW_ROWS as u32 - 1);
         for (term, (lists, tables)) in (0..).zip(terms.iter().zip(&tables)) {
             for (postings, impacts) in lists.iter().zip(tables) {
-                window.add(
-                    first_row..=first_row + (WINDOW_ROWS as u32 - 1),
-                    term,
-                    postings,
-                    impacts,
-                );
+                window.add(rows.clone(), term, postings, impacts);
             }
         }
         window.drain(|offset, total_impact| {
@@ -129,10 +126,8 @@ impl Window {
         for (word, bits) in self.used.iter_mut().enumerate() {
             while *bits != 0 {
                 let offset = word * 64 + bits.trailing_zeros() as usize;
-                visit(
-                    offset as u32,
-                    std::mem::take(&mut self.accumulators[offset]).total_impact,
-                );
+                let accumulator = std::mem::take(&mut self.accumulators[offset]);
+                visit(offset as u32, accumulator.total_impact);
                 *bits &= *bits - 1;
             }
         }

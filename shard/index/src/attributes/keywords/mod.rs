@@ -104,7 +104,8 @@ impl AttributeIndex {
             .union()
     }
 
-    /// Returns the matches of a term among the rows in `scope`. If a row is listed more than once, its best match counts.
+    /// Returns the matches of a term among the rows in `scope`. A row may be listed more than once, in which case its
+    /// best match counts.
     fn postings<'a>(
         &'a self,
         query: &'a KeywordQuery,

@@ -40,6 +40,7 @@ impl KeywordScores {
             generation: index.generation,
         }
     }
+
     /// Returns the number of matching records.
     pub fn len(&self) -> usize {
         self.scores.len()

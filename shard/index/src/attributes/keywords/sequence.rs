@@ -33,7 +33,7 @@ pub(super) fn encode(document: &Document) -> Vec<u8> {
     sequence
 }
 
-/// The hashes of a phrase, at each width from 1.
+/// The concatenated token hashes of a phrase. In element `i`, each hash is truncated to `i + 1` bytes.
 pub(super) struct PhrasePattern([Vec<u8>; MAX_WIDTH]);
 
 impl PhrasePattern {

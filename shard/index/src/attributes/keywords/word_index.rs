@@ -15,7 +15,7 @@ use crate::simd::int8::{PREFETCH_BATCH, prefetch};
 
 /// Lists the rows that have at least one token.
 const HAS_TEXT_KEY: [u8; 1] = [0xfd];
-/// The key `[LENGTH_MARKER, n]` lists the rows in whose number of tokens, minus 1, bit `n` is set. With such a bit-sliced
+/// The key `[LENGTH_MARKER, n]` lists the rows for which bit `n` of `token_count - 1` is set. With such a bit-sliced
 /// index, a few intersections give the total length of any set of rows.
 const LENGTH_MARKER: u8 = 0xfe;
 /// The key `[FREQUENCY_MARKER, word, FREQUENCY_MARKER, n]` lists the rows that have a word `n` times, for `n` above 1.
@@ -61,7 +61,7 @@ impl WordIndex {
             let scope = rows.as_ref().unwrap_or(scope);
             let matches = spellings
                 .iter()
-                .map(|phrase| self.verify(phrase, self.rows_with_tokens(phrase, scope)));
+                .map(|phrase| self.verify_phrase(phrase, self.rows_with_tokens(phrase, scope)));
             rows = Some(matches.union());
         }
         rows.unwrap_or_default()
@@ -105,7 +105,7 @@ impl WordIndex {
             if let Some(exact_rows) = matches.get(&(MatchKind::Exact, 1)) {
                 candidates -= exact_rows;
             }
-            *matches.entry((kind, 1)).or_default() |= self.verify(&phrase, candidates);
+            *matches.entry((kind, 1)).or_default() |= self.verify_phrase(&phrase, candidates);
         }
         matches
     }
@@ -140,7 +140,7 @@ impl WordIndex {
     }
 
     /// Keeps the `candidates` in which a phrase's tokens are adjacent and in order. Each must have all of the tokens.
-    fn verify(&self, phrase: &[String], candidates: RoaringBitmap) -> RoaringBitmap {
+    fn verify_phrase(&self, phrase: &[String], candidates: RoaringBitmap) -> RoaringBitmap {
         if phrase.len() == 1 || candidates.is_empty() {
             return candidates;
         }

@@ -38,7 +38,8 @@ impl<'a> Annotation<'a> {
         (!text.trim().is_empty()).then_some(text)
     }
 
-    /// Whether the annotation shows text on the page, but leaves it to the viewer to typeset it. hayro does not.
+    /// Whether the annotation shows text on the page, but leaves its typesetting to the viewer. hayro cannot render
+    /// such text.
     pub(super) fn lacks_appearance(&self) -> bool {
         let subtype = self.0.get::<Name<'_>>("Subtype");
         let shows_text = subtype.is_some_and(|subtype| matches!(subtype.as_str(), "Widget" | "FreeText"));

@@ -97,7 +97,7 @@ impl<'a> Device<'a> for Collector {
     }
 
     fn draw_image(&mut self, image: Image<'a, '_>, props: ImageDrawProps<'a>) {
-        // Some scanners hide their OCR results behind the scan, where no letters are missed.
+        // Some scanners draw the scan over their OCR text. Letters that an image covers need no placeholder.
         let pixels = Rect::new(0.0, 0.0, image.width().into(), image.height().into());
         let covered = props.transform.transform_rect_bbox(pixels);
         self.page.missing.retain(|letter| !covered.contains(letter.center()));

@@ -8,7 +8,8 @@ use super::unicode::is_rtl;
 
 /// The maximum offset of an overprinted copy from the original glyph, in ems.
 const MAX_OVERPRINT_OFFSET: f64 = 0.2;
-/// The number of preceding glyphs that are searched for the original. A later copy only repeats whole words.
+/// The number of preceding glyphs that are searched for the original. A more distant copy is harmless, because it
+/// repeats whole words instead of doubling their letters.
 const OVERPRINT_WINDOW: usize = 256;
 /// The tolerance for rounding errors in positions, in ems.
 const TOLERANCE: f64 = 0.02;

@@ -87,12 +87,12 @@ fn parse_rules<'a>(mut css: &'a str, depth: usize, warnings: &mut Warnings) -> V
     while !css.trim_start().is_empty() {
         let (prelude, rest) = split_top_level(css, &['{', ';']);
         let has_block = css[prelude.len()..].starts_with('{');
-        let block;
-        (block, css) = if has_block {
+        let (block, after_rule) = if has_block {
             split_top_level(rest, &['}'])
         } else {
             ("", rest)
         };
+        css = after_rule;
 
         match prelude.trim().strip_prefix('@') {
             None => rules.extend(parse_style_rule(prelude, block, warnings)),
@@ -136,7 +136,7 @@ fn evaluate_at_rule(prelude: &str, warnings: &mut Warnings) -> bool {
             warnings.insert(UNSUPPORTED_RULE.to_owned());
             false
         }
-        // A web font is no loss, because all text is rendered in the bundled font.
+        // An imported web font needs no warning, because all text is rendered in the bundled font.
         ["import", ..] if !prelude.contains("font") => {
             warnings.insert(EXTERNAL_RESOURCE.to_owned());
             false
