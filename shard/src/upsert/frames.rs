@@ -1,6 +1,8 @@
 //! Describes a video frame in the subscription events that it causes. The coordinator merges the events of nearby
 //! frames into one *appearance*.
 
+use std::collections::BTreeSet;
+
 use omma_common::file_attributes::{Attributes, FILE_DIGEST};
 use omma_common::{frames, objects};
 use omma_proto::internal::v1::FrameRange;
@@ -39,26 +41,32 @@ pub(super) fn frame_range(attributes: &Attributes) -> Option<FrameRange> {
 
 /// Counts the detected objects that have a label which `filter` asks for, as in `objects = 'car'`.
 pub(super) fn count_objects(filter: &Filter, attributes: &Attributes) -> u32 {
+    let count = |name: &String| match attributes.get(name)?.kind {
+        Some(Kind::IntegerValue(count)) => u32::try_from(count).ok(),
+        _ => None,
+    };
+    count_attributes(filter)
+        .iter()
+        .filter_map(count)
+        .fold(0, u32::saturating_add)
+}
+
+/// Returns the names of the attributes that hold the object counts for the labels in `filter`.
+fn count_attributes(filter: &Filter) -> BTreeSet<String> {
     let (field, labels) = match &filter.condition {
         Some(Condition::Equals(equals)) => (&equals.attribute, equals.value.as_slice()),
         Some(Condition::In(is_in)) => (&is_in.attribute, is_in.values.as_slice()),
         Some(Condition::AllOf(list) | Condition::AnyOf(list)) => {
-            let counts = list.filters.iter().map(|filter| count_objects(filter, attributes));
-            return counts.fold(0, u32::saturating_add);
+            return list.filters.iter().flat_map(count_attributes).collect();
         }
-        _ => return 0,
+        _ => return BTreeSet::new(),
     };
 
-    let count = |label: &AttributeValue| {
-        let Some(Kind::StringValue(label)) = &label.kind else {
-            return None;
-        };
-        match attributes.get(&objects::count_attribute(field, label))?.kind {
-            Some(Kind::IntegerValue(count)) => u32::try_from(count).ok(),
-            _ => None,
-        }
+    let attribute_name = |label: &AttributeValue| match &label.kind {
+        Some(Kind::StringValue(label)) => Some(objects::count_attribute(field, label)),
+        _ => None,
     };
-    labels.iter().filter_map(count).fold(0, u32::saturating_add)
+    labels.iter().filter_map(attribute_name).collect()
 }
 
 #[cfg(test)]
@@ -75,10 +83,11 @@ mod tests {
             "video = 'a' and objects = 'car'",
             "objects in ('car', 'dog', 'cat')",
             "not objects = 'car'",
+            "(objects = 'car' and video = 'a') or (objects = 'car' and video = 'b')",
         ];
         assert_eq!(
             filters.map(|text| count_objects(&parse(text).unwrap(), &attributes)),
-            [2, 3, 0]
+            [2, 3, 0, 2]
         );
     }
 }
