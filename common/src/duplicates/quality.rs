@@ -14,6 +14,7 @@ use omma_proto::v1::KeepReason;
 use self::detail::Detail;
 use super::FileAttributesView;
 use crate::file_attributes::{Attributes, MISSING_FLAG};
+use crate::ids::video_of;
 
 /// The JPEG quality that is assumed for lossy formats that do not record one.
 const ASSUMED_QUALITY: u8 = 60;
@@ -58,8 +59,7 @@ impl FileQuality {
     pub fn new(id: &str, attributes: &Attributes) -> Self {
         let file = FileAttributesView(attributes);
         let side = |name| file.integer(name).map_or(0, i64::unsigned_abs);
-        // The ID of a video frame ends in its time, as in "clip.mp4#t=2.0".
-        let is_video_frame = id.contains("#t=");
+        let is_video_frame = video_of(id).is_some();
         let recorded_quality = file.integer("quality").and_then(|quality| u8::try_from(quality).ok());
 
         // The "evidence.*" attributes are internal measurements that serve to tell an original from its copies.

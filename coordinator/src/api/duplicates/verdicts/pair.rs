@@ -3,6 +3,7 @@
 
 use omma_common::duplicates::{FileAttributesView, find_extra_data, metadata_item_count};
 use omma_common::file_attributes::{BOXES, FILE_DIGEST, MISSING_FLAG, SYMLINK_FLAG};
+use omma_common::ids::video_of;
 use omma_proto::v1::{Decision, DuplicateImage, KeepReason, ReviewReason, Verdict};
 
 use super::Candidate;
@@ -83,9 +84,8 @@ fn has_fine_detail(file: FileAttributesView<'_>) -> bool {
 /// Returns whether both images come from byte-identical files, and from the same page or frame of them.
 fn has_identical_content(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
     let is_equal = |name: &str| copy.image.file_attributes.get(name) == kept.image.file_attributes.get(name);
-    // The ID of a video frame ends with its time, as in `clip.mp4#t=12.5`.
     let is_page_or_frame =
-        |candidate: &Candidate<'_>| candidate.file().is_later_page() || candidate.image.id.contains("#t=");
+        |candidate: &Candidate<'_>| candidate.file().is_later_page() || video_of(&candidate.image.id).is_some();
     // The `content_digest` of a frame or a page does not cover the rest of its file. Such files are only known to be
     // identical if they also have a `FILE_DIGEST`, which covers the whole file.
     let is_whole_file_covered =
