@@ -23,9 +23,12 @@ pub fn metadata(bytes: &[u8]) {
 
         let outcome = apply(&mut metadata, index, command.clone());
         let replica_outcome = apply(&mut replica, index, command);
-        assert!(outcome == replica_outcome && metadata == replica);
+        // Compare the encodings, because a message that contains NaN does not equal itself.
+        assert_eq!(outcome.encode_to_vec(), replica_outcome.encode_to_vec());
+        assert_eq!(metadata.encode_to_vec(), replica.encode_to_vec());
     }
 
-    let decoded = Metadata::decode(&metadata.encode_to_vec()[..]);
-    assert!(decoded.as_ref() == Ok(&metadata), "{metadata:?} became {decoded:?}");
+    let encoded = metadata.encode_to_vec();
+    let reencoded = Metadata::decode(&encoded[..]).map(|decoded| decoded.encode_to_vec());
+    assert!(reencoded == Ok(encoded), "decoding changed {metadata:?}");
 }
