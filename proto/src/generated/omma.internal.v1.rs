@@ -8905,8 +8905,9 @@ pub struct GroupRequestHeader {
     /// can tell from it that the collection has been undeleted.
     #[prost(uint64, tag = "20")]
     pub live_at_version: u64,
-    /// For a read by a caller with a namespace: keyword statistics and missing_counts only cover the IDs with this prefix.
-    /// It does not restrict the results, for which the coordinator extends the request's filters.
+    /// The ID prefix of the caller's namespace, if it has one. Keyword statistics and missing_counts then cover only those
+    /// IDs, and write conditions cannot test fields that depend on other images. The prefix does not restrict the results,
+    /// for which the coordinator extends the request's filters.
     #[prost(string, tag = "17")]
     pub namespace_prefix: ::prost::alloc::string::String,
 }
