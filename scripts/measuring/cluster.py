@@ -87,7 +87,8 @@ class Cgroup:
 class Server:
     """A shard node, a coordinator, or both in one process."""
 
-    def __init__(self, name, kind, log, flags):
+    def __init__(self, binary, name, kind, log, flags):
+        self.binary = binary
         self.name = name
         self.kind = kind
         self.log = log
@@ -98,42 +99,47 @@ class Server:
         self.cgroup = None
 
     def start(self):
-        args = [OMMA, self.kind, "--listen", self.address, "--admin-listen", self.admin, "--log", "warn", *self.flags]
+        args = [self.binary, self.kind, "--listen", self.address, "--admin-listen", self.admin, "--log", "warn", *self.flags]
         with open(self.log, "ab") as log:
             args = ["env", JEMALLOC, *map(str, args)]
             join = self.cgroup and self.cgroup.join
             self.process = subprocess.Popen(args, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=join)
 
     def kill(self):
-        if self.process:
-            self.process.send_signal(signal.SIGKILL)
-            self.process.wait()
-            self.process = None
+        process = self.process
+        # Clear the attribute first, so that other threads do not mistake the kill for a crash.
+        self.process = None
+        if process:
+            process.send_signal(signal.SIGKILL)
+            process.wait()
 
 
 class Cluster:
     """An empty cluster of shard nodes and a coordinator. A single node runs in one process with the coordinator, as in
     `omma serve`. Use it in a `with` statement, which stops it at the end."""
 
-    def __init__(self, nodes=1, groups=None, memory=None, shard_flags=()):
-        """`memory` is the limit for a single node, in bytes. Each of `shard_flags` has the form `name=value`."""
+    def __init__(self, nodes=1, groups=None, memory=None, shard_flags=(), coordinator_flags=(), binary=OMMA, work=WORK):
+        """`memory` is the limit for a single node, in bytes. Each flag has the form `name=value`, and `coordinator_flags`
+        apply only with several nodes. The data and the logs are stored under the folder `work`."""
+        self.binary = binary
         self.nodes = nodes
         self.groups = groups or nodes
         self.shard_flags = shard_flags
+        self.coordinator_flags = coordinator_flags
         self.cgroup = memory and Cgroup(memory)
-        self.folder = WORK / f"data-{os.getpid()}-{next(CLUSTER_COUNTER)}"
+        self.folder = work / f"data-{os.getpid()}-{next(CLUSTER_COUNTER)}"
 
     def __enter__(self):
         shutil.rmtree(self.folder, ignore_errors=True)
         self.folder.mkdir(parents=True)
 
-        encoder = ["--onnxruntime", run(OMMA, "runtime-library").strip(), "--device", "cpu"]
+        encoder = ["--onnxruntime", run(self.binary, "runtime-library").strip(), "--device", "cpu"]
         self.shards = []
         kind = "serve" if self.nodes == 1 else "shard"
         for i in range(self.nodes):
             flags = ["--data", self.folder / f"shard-{i}", "--groups", self.groups, *encoder]
             flags += [f"--shard-flag={flag}" if kind == "serve" else f"--{flag}" for flag in self.shard_flags]
-            self.shards.append(Server(f"shard-{i}", kind, self.folder / f"shard-{i}.log", flags))
+            self.shards.append(Server(self.binary, f"shard-{i}", kind, self.folder / f"shard-{i}.log", flags))
 
         if self.nodes == 1:
             self.coordinator = self.shards[0]
@@ -150,7 +156,8 @@ class Cluster:
         for shard in self.shards:
             shard.flags += ["--advertise", shard.address, "--peers", peers, "--replication", self.nodes]
             shard.start()
-        self.coordinator = Server("coordinator", "coordinator", self.folder / "coordinator.log", ["--shard-nodes", peers])
+        flags = ["--shard-nodes", peers, *(f"--{flag}" for flag in self.coordinator_flags)]
+        self.coordinator = Server(self.binary, "coordinator", "coordinator", self.folder / "coordinator.log", flags)
         self.coordinator.start()
 
     def __exit__(self, *_):
@@ -165,7 +172,7 @@ class Cluster:
 
     def omma(self, *args, check=True):
         """Runs a command of `omma`, or `omma-bench` for `bench`, and returns its output."""
-        args = [BENCH, *args[1:]] if args[0] == "bench" else [OMMA, *args, "--json"]
+        args = [BENCH, *args[1:]] if args[0] == "bench" else [self.binary, *args, "--json"]
         return run(*args, "--endpoint", f"http://{self.coordinator.address}", check=check)
 
     def bench(self, *args):
