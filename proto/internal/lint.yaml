@@ -1,4 +1,4 @@
-# buf's configuration for scripts/lint-protos, with paths from the folder above. It also covers the protocol between nodes.
+# buf's configuration for all files, including the protocol between nodes. Paths are relative to the folder above.
 version: v2
 modules:
   - path: .
@@ -12,3 +12,8 @@ lint:
     RPC_REQUEST_RESPONSE_UNIQUE: [internal/raft_service.proto]
     RPC_REQUEST_STANDARD_NAME: [internal/raft_service.proto]
     RPC_RESPONSE_STANDARD_NAME: [internal/raft_service.proto]
+breaking:
+  # Internal messages are stored on disk, and exchanged with older nodes during a rolling upgrade. Their encoding and
+  # their RPCs must therefore stay, but fields may be renamed. buf does not compare the fields of a renamed message, so
+  # messages and enums must keep their names.
+  use: [WIRE, RPC_NO_DELETE, PACKAGE_SERVICE_NO_DELETE, PACKAGE_MESSAGE_NO_DELETE, PACKAGE_ENUM_NO_DELETE]
