@@ -16,6 +16,7 @@ mod chaos;
 mod clients;
 mod cluster_replacement;
 mod collections;
+mod compatibility;
 mod conditional_upserts;
 mod damage;
 mod date_parsing;

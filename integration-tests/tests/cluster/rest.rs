@@ -1,6 +1,6 @@
 //! Tests the REST API of `omma serve`, with the kinds of requests that curl and the web UI send.
 
-mod client;
+pub(crate) mod client;
 mod cluster;
 mod errors;
 mod images;

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::TIMEOUT;
 
-pub(super) struct RestClient {
+pub(crate) struct RestClient {
     pub(super) http: Client<HttpConnector, Full<Bytes>>,
     pub(super) port: u16,
     pub(super) grpc_port: u16,
@@ -24,7 +24,7 @@ pub(super) struct RestClient {
 
 impl RestClient {
     /// Creates a client, and fetches the server's OpenAPI document.
-    pub(super) async fn connect(port: u16, grpc_port: u16) -> Result<Self> {
+    pub(crate) async fn connect(port: u16, grpc_port: u16) -> Result<Self> {
         let mut rest = Self {
             http: Client::builder(TokioExecutor::new()).build_http(),
             port,
@@ -54,7 +54,7 @@ impl RestClient {
 
     /// Sends a JSON request, or one without a body if `body` is null. Fails unless the response has the expected
     /// `status` and matches its schema.
-    pub(super) async fn json(&self, status: u16, method: Method, path: &str, body: Value) -> Result<Value> {
+    pub(crate) async fn json(&self, status: u16, method: Method, path: &str, body: Value) -> Result<Value> {
         let body = if body.is_null() {
             String::new()
         } else {
