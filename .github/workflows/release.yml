@@ -84,7 +84,7 @@ jobs:
     steps:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with: { persist-credentials: false }
-      - run: scripts/release/clients
+      - run: scripts/release/clients "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with: { name: clients, path: target/dist/files, if-no-files-found: error, retention-days: 7 }
 
@@ -112,6 +112,8 @@ jobs:
     permissions:
       contents: read
       packages: write
+      # Identifies the workflow to Sigstore. The package registries only accept tokens from their own environments.
+      id-token: write
     steps:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with: { persist-credentials: false }
@@ -123,13 +125,16 @@ jobs:
         env:
           TOKEN: ${{ github.token }}
       - run: scripts/release/push "$REGISTRY"
+      - run: scripts/release/sign
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with: { name: signature, path: target/dist/files/SHA256SUMS.sigstore.json, if-no-files-found: error, retention-days: 7 }
 
   # Runs after the images are published, because a published wheel can never be replaced.
   publish-wheels:
     needs: publish-images
     runs-on: ubuntu-24.04
     timeout-minutes: 15
-    environment: release
+    environment: release-wheels
     permissions:
       id-token: write
     steps:
@@ -140,8 +145,26 @@ jobs:
         # Lets a rerun upload the remaining wheels after a partial failure.
         with: { skip-existing: true }
 
-  publish-release:
+  publish-npm:
     needs: publish-wheels
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: release-npm
+    permissions:
+      contents: read
+      id-token: write
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with: { persist-credentials: false }
+      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
+        # Trusted publishing needs npm 11.5.1 or later.
+        with: { node-version: "24", package-manager-cache: false }
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+        with: { name: files, path: target/dist/files }
+      - run: scripts/release/publish-npm "$(npm config get registry)"
+
+  publish-release:
+    needs: publish-npm
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     environment: release
@@ -152,7 +175,15 @@ jobs:
         with: { persist-credentials: false }
       - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
         with: { name: files, path: target/dist/files }
-      - run: scripts/release/notes "$GITHUB_REF_NAME" > notes.md
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --title "Omma ${GITHUB_REF_NAME#v}" --notes-file notes.md target/dist/files/*
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+        with: { name: signature, path: target/dist/files }
+      - run: gh auth setup-git && scripts/release/publish-go "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
         env:
           GH_TOKEN: ${{ github.token }}
+      - run: scripts/release/notes "$GITHUB_REF_NAME" > notes.md
+      - run: >-
+          gh release create "$GITHUB_REF_NAME" --verify-tag --prerelease="$PRERELEASE"
+          --title "Omma ${GITHUB_REF_NAME#v}" --notes-file notes.md target/dist/files/*
+        env:
+          GH_TOKEN: ${{ github.token }}
+          PRERELEASE: ${{ contains(github.ref_name, '-rc.') }}
