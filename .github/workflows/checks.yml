@@ -21,13 +21,25 @@ jobs:
       - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
         # The oldest version that the client supports.
         with: { python-version: "3.11" }
-      - run: .github/prepare-runner disk rust tests
+      - id: prepare
+        run: .github/prepare-runner disk rust tests
+      # A release uses no cache, so that no earlier run can influence it.
+      - if: github.ref_type != 'tag'
+        uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
+        with:
+          key: ${{ steps.prepare.outputs.cache-key }}
+          path: |
+            ~/.cargo/registry
+            ~/.cache/omma-ci/target/compiler
+            ~/.cache/omma-ci/target/debug
       # The disk fault and power failure tests need root to mount file systems.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
         # The test images are not in the repository.
         env: { OMMA_ALLOWED_SKIPS: test-data }
-      - if: failure()
-        run: sudo chown -R "$USER" ~/.cache/omma-ci
+      - if: ${{ !cancelled() }}
+        run: sudo chown -R "$USER" ~/.cache/omma-ci ~/.cargo
+      # Cache only the dependencies, because .ci/run always recompiles Omma's crates.
+      - run: cargo clean --workspace --target-dir ~/.cache/omma-ci/target
       - if: failure()
         uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with: { name: cluster-logs, path: ~/.cache/omma-ci/target/cluster-logs, retention-days: 7 }

@@ -37,7 +37,16 @@ jobs:
       - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
         # The oldest supported grpcio has no wheels for recent versions of Python.
         with: { python-version: "3.11" }
-      - run: .github/prepare-runner disk rust tests
+      - id: prepare
+        run: .github/prepare-runner disk rust tests
+      # Restores the cache that checks.yml saves, which requires the same list of paths.
+      - uses: actions/cache/restore@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
+        with:
+          key: ${{ steps.prepare.outputs.cache-key }}
+          path: |
+            ~/.cargo/registry
+            ~/.cache/omma-ci/target/compiler
+            ~/.cache/omma-ci/target/debug
       # The runner has cgroup v2, which deploy/local-kubernetes does not support, so this part falls back to kind.
       - if: matrix.part == 'kubernetes'
         run: .github/prepare-runner kind
@@ -47,7 +56,7 @@ jobs:
           PART: ${{ matrix.part }}
           # The test images are not in the repository.
           OMMA_ALLOWED_SKIPS: test-data
-          # Every job starts with an empty cache, so the limit includes a full build.
+          # The cache has no release build, so the limit includes a full build.
           OMMA_NIGHTLY_MINUTES: "120"
       - if: failure()
         run: sudo chown -R "$USER" ~/.cache/omma-ci .
