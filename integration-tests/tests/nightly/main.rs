@@ -1,4 +1,4 @@
-//! Benchmarks and long-running tests for `.ci/nightly`. Neither `cargo test --workspace` nor `.ci/run` builds them, so
+//! Benchmarks and long-running tests for `.ci/nightly`. Neither `cargo test --workspace` nor `.ci/run` runs them, so
 //! every guarantee also needs a test elsewhere.
 
 mod alerts;
