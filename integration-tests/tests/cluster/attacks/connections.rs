@@ -14,6 +14,7 @@ use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::image_service_client::ImageServiceClient;
 use omma_proto::v1::search_service_client::SearchServiceClient;
 use omma_proto::v1::{AttributeValue, BatchSearchRequest, IngestImagesRequest, NewImage, Query};
+use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tonic::transport::Endpoint;
@@ -35,21 +36,12 @@ const READ_DELAY: Duration = Duration::from_secs(8);
 /// Interval of the messages that keep a stream alive.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Raises this process's limit of open files: each connection needs one.
+/// Raises this process's limit of open files, because each connection needs one. Only root can exceed the hard limit.
 pub(crate) fn allow_many_connections() -> Result<()> {
-    // Uses `prlimit`: std cannot change the limit, and this crate forbids unsafe code.
-    let command = format!(
-        "prlimit --pid {} --nofile={}:",
-        std::process::id(),
-        NIGHTLY_ATTACK_CONNECTIONS + 5_000
-    );
-    let output = std::process::Command::new("sh").args(["-c", &command]).output()?;
-    ensure!(
-        output.status.success(),
-        "cannot open enough files: {}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    Ok(())
+    let wanted_files = NIGHTLY_ATTACK_CONNECTIONS as u64 + 5_000;
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = Some(wanted_files.min(limit.maximum.unwrap_or(u64::MAX)));
+    setrlimit(Resource::Nofile, limit).context("cannot raise the limit of open files")
 }
 
 pub(crate) async fn silent_streams(client: &Client) -> Result<String> {
