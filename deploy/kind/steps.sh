@@ -96,8 +96,6 @@ roll_back() {
     wait_for_shards 4
 }
 
-finished_backups() { toolbox omma --json backup list /backups | jq -r '.backups[].backup'; }
-
 two_jobs_succeeded() {
     k get jobs --selector app.kubernetes.io/component=backup -o json |
         jq -e '(.items | length >= 2) and all(.items[]; .status.succeeded == 1)' > /dev/null
@@ -106,7 +104,8 @@ two_jobs_succeeded() {
 back_up_on_a_schedule() {
     upgrade --set 'backup.schedule=* * * * *' --set backup.keep=1
     eventually two_jobs_succeeded
-    expect "the number of kept backups" 1 "$(finished_backups | grep -c .)"
+    # The next Job may have added its backup, but not yet pruned the previous one.
+    eventually omma_matches '.backups | length == 1' backup list /backups
 }
 
 # Prints the content digest of each collection.
@@ -123,7 +122,7 @@ restore_into_a_new_cluster() {
     h uninstall omma --cascade foreground --wait --timeout 5m
     k delete pvc --selector app.kubernetes.io/component=shard
     install_chart --set "models.default=$MODEL"
-    toolbox omma restore --from /backups --backup "$(finished_backups | sort | tail -1)"
+    toolbox omma restore --from /backups
     expect "the digest of the restored images" "$before" "$(digests)"
     search_with_the_model
 }
