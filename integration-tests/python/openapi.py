@@ -14,8 +14,9 @@ from pathlib import Path
 
 TOOLS = Path(sys.executable).parent
 CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance"
-# These operations would destroy the state that the others need. schemathesis cannot generate an ingest stream.
-EXCLUDED_OPERATIONS = "DeleteCollection|DeleteImage|SetGroupCount|IngestImages"
+# These operations would destroy the state that the others need. schemathesis cannot generate an ingest stream, and
+# an event stream never ends.
+EXCLUDED_OPERATIONS = "DeleteCollection|DeleteImage|SetGroupCount|IngestImages|FollowEvents"
 # Use existing names, so that most requests succeed.
 CONFIG = '[parameters]\n"path.collection" = "photos"\n"path.id" = "a.jpg"\n"path.alias" = "live"\n'
 
