@@ -5,7 +5,8 @@ mod content;
 mod field_kinds;
 mod hidden_copies;
 mod hiding;
-mod image_lifecycle;
+mod model_based;
+mod renamed_files;
 mod sample;
 mod supplied_values;
 

@@ -1,0 +1,248 @@
+//! Applies each step to both the cluster and the model, and compares them afterwards.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+use std::mem::take;
+
+use anyhow::{Context, Result};
+use futures::future::join_all;
+use omma_common::error::Reason;
+
+use super::api::{Api, COLLECTION, SUBSCRIPTION};
+use super::checks::{Check, Checker, compare};
+use super::coverage::{Disruption, Goal};
+use super::model::{Backup, Collection, Model};
+use super::nodes::{INITIAL_GROUPS, Nodes};
+use super::report::Report;
+use super::step::{Id, Operation, Outcome, Step, User, Victim, Write};
+use crate::interactions::{empty_decisions, events, group_duplicates};
+
+/// Older backups are pruned.
+const KEPT_BACKUPS: usize = 2;
+/// Older deleted collections are purged.
+const KEPT_DELETED_COLLECTIONS: usize = 2;
+const NO_COLLECTION: &str = "the step needs a collection";
+
+pub(super) struct Run {
+    api: Api,
+    pub(super) model: Model,
+    pub(super) report: Report,
+    step_count: usize,
+    requested_groups: usize,
+    settled_groups: usize,
+    /// The disruptions of the current step.
+    disruptions: Vec<Disruption>,
+}
+
+impl Run {
+    pub(super) fn new(api: Api) -> Self {
+        Self {
+            api,
+            model: Model {
+                live: Some(Collection::default()),
+                ..Model::default()
+            },
+            report: Report::new(),
+            step_count: 0,
+            requested_groups: INITIAL_GROUPS,
+            settled_groups: INITIAL_GROUPS,
+            disruptions: Vec::new(),
+        }
+    }
+
+    /// Runs a step, and records its mismatches. Fails only if the run cannot continue.
+    pub(super) async fn step(&mut self, nodes: &mut Nodes, step: Step) -> Result<()> {
+        self.report.record_step(step);
+        self.step_count += 1;
+        self.disruptions.clear();
+
+        if let Some(kill) = step.kill {
+            tokio::try_join!(nodes.kill(kill), self.apply(step.operation))?;
+            self.disruptions.push(match kill.victim {
+                Victim::Node(_) => Disruption::NodeKill,
+                Victim::AllNodes => Disruption::ClusterKill,
+                Victim::Coordinator => Disruption::CoordinatorKill,
+            });
+        } else {
+            self.apply(step.operation).await?;
+        }
+        if matches!(step.operation, Operation::Settle) {
+            self.settle(nodes).await?;
+        }
+
+        if self.model.live.is_none() {
+            return self.check_deleted_collections().await;
+        }
+        self.check_reads(Check::select(step, self.step_count)).await?;
+        self.check_events().await
+    }
+
+    async fn apply(&mut self, operation: Operation) -> Result<()> {
+        match operation {
+            Operation::Write(write) => self.write(write).await,
+            Operation::Rename { user, from, to } => self.rename(user, from, to).await,
+            Operation::Hide(id) => self.hide(id).await,
+            Operation::BackUp => self.back_up().await,
+            Operation::Restore(position) => self.restore(position).await,
+            Operation::DeleteCollection => self.delete_collection().await,
+            Operation::Undelete(position) => self.undelete(position).await,
+            Operation::Reshard(groups) => {
+                self.requested_groups = groups;
+                Ok(self.api.operator.set_group_count(groups as u32).await?)
+            }
+            Operation::Settle => Ok(()),
+        }
+    }
+
+    async fn write(&mut self, write: Write) -> Result<()> {
+        let collection = self.model.live.as_mut().context(NO_COLLECTION)?;
+        let expected = collection.write(write);
+        let mut outcome = self.api.write(write).await?;
+        // A delete also counts an expired image that the cluster has not deleted yet.
+        if outcome == Outcome::Deleted && collection.expired.remove(write.id) {
+            outcome = Outcome::NotFound;
+        }
+        self.report.record("write", compare("outcome", outcome, expected));
+        self.report.reached_goals.insert(Goal::Write(outcome));
+        Ok(())
+    }
+
+    async fn rename(&mut self, user: User, from: Id, to: Id) -> Result<()> {
+        let collection = self.model.live.as_mut().context(NO_COLLECTION)?;
+        collection.rename(user, from, to);
+        self.api.rename(user, from, to, collection.images[to].values).await
+    }
+
+    async fn hide(&mut self, id: Id) -> Result<()> {
+        let collection = self.model.live.as_mut().context(NO_COLLECTION)?;
+        group_duplicates(&self.api.operator, COLLECTION).await?;
+        collection.group_duplicates(&self.api.search_by_image(User::Operator).await?);
+
+        if collection.has_kept_copy(id, |_| true) {
+            let mut decisions = empty_decisions(COLLECTION);
+            decisions.hide.push(id.into());
+            self.api.operator.decide_duplicates(decisions).await?;
+            collection.mark_as_hidden(id);
+        }
+        Ok(())
+    }
+
+    async fn back_up(&mut self) -> Result<()> {
+        let mut collection = self.model.live.clone().context(NO_COLLECTION)?;
+        // A backup has the subscription, but not its events.
+        collection.cursor.clear();
+
+        let arguments = format!("backup -c {COLLECTION} --to backups --keep {KEPT_BACKUPS}");
+        let output = self.api.run_command(&arguments).await?;
+        let added_count = output["added_images"].as_u64().context("no count of added images")?;
+        self.model.backups.push_front(Backup {
+            id: output["backup"].as_str().context("no backup ID")?.to_owned(),
+            is_incremental: (1..collection.images.len() as u64).contains(&added_count),
+            collection,
+        });
+        self.model.backups.truncate(KEPT_BACKUPS);
+        Ok(())
+    }
+
+    async fn restore(&mut self, position: usize) -> Result<()> {
+        let backup = &self.model.backups[position];
+        self.api
+            .run_command(&format!("restore --from backups --backup {}", backup.id))
+            .await?;
+        self.model.live = Some(backup.collection.clone());
+        if backup.is_incremental {
+            self.disruptions.push(Disruption::IncrementalRestore);
+        }
+        Ok(())
+    }
+
+    async fn delete_collection(&mut self) -> Result<()> {
+        let collection = self.model.live.take().context(NO_COLLECTION)?;
+        let uid = self.api.operator.delete_collection(COLLECTION).await?.uid;
+        self.model.deleted.push_front((uid, collection));
+        if let Some((oldest_uid, _)) = self.model.deleted.remove(KEPT_DELETED_COLLECTIONS) {
+            self.api.operator.purge_collection(COLLECTION, Some(oldest_uid)).await?;
+        }
+        Ok(())
+    }
+
+    async fn undelete(&mut self, position: usize) -> Result<()> {
+        let (uid, collection) = self.model.deleted.remove(position).context(NO_COLLECTION)?;
+        self.api
+            .operator
+            .undelete_collection(COLLECTION, Some(uid), None)
+            .await?;
+        self.model.live = Some(collection);
+        self.disruptions.push(Disruption::Undelete);
+        Ok(())
+    }
+
+    async fn settle(&mut self, nodes: &mut Nodes) -> Result<()> {
+        nodes.settle(self.requested_groups).await?;
+        match self.requested_groups.cmp(&self.settled_groups) {
+            Ordering::Greater => self.disruptions.push(Disruption::AddedGroups),
+            Ordering::Less => self.disruptions.push(Disruption::RemovedGroups),
+            Ordering::Equal => {}
+        }
+        self.settled_groups = self.requested_groups;
+
+        // With more embeddings than groups, some index has two. It is then an IVF index, which needs the sample.
+        let images = self.model.live.iter().flat_map(|collection| collection.images.values());
+        let embedding_count = images.filter(|image| image.values.is_near.is_some()).count();
+        if embedding_count > self.settled_groups {
+            self.report.record("query sample", nodes.wait_for_query_samples().await);
+            self.report.reached_goals.insert(Goal::QuerySampleLoaded);
+        }
+        Ok(())
+    }
+
+    async fn check_reads(&mut self, checks: Vec<(Check, User)>) -> Result<()> {
+        let api = &self.api;
+        let expected = self.model.live.as_ref().context(NO_COLLECTION)?;
+        let results = join_all(
+            checks
+                .iter()
+                .map(|&(check, user)| Checker { api, expected, user }.run(check)),
+        )
+        .await;
+
+        for ((check, user), result) in checks.into_iter().zip(results) {
+            let is_exercised = self.report.record(&format!("{check:?} as {user:?}"), result);
+            if is_exercised == Some(true) {
+                let goals = self
+                    .disruptions
+                    .iter()
+                    .map(|disruption| Goal::Check(check, user, *disruption));
+                self.report.reached_goals.extend(goals);
+            }
+        }
+        Ok(())
+    }
+
+    async fn check_events(&mut self) -> Result<()> {
+        let collection = self.model.live.as_mut().context(NO_COLLECTION)?;
+        let ids = events(&self.api.operator, COLLECTION, SUBSCRIPTION, &mut collection.cursor).await?;
+        if !ids.is_empty() {
+            self.report.reached_goals.insert(Goal::SubscriptionEvent);
+        }
+        let expected = take(&mut collection.unread_events);
+        self.report.record("subscription", compare("events", ids, expected));
+        Ok(())
+    }
+
+    async fn check_deleted_collections(&mut self) -> Result<()> {
+        let count = self.api.operator.count_images(COLLECTION, None, Vec::new(), 0).await;
+        let reason = count.err().and_then(|error| error.reason());
+        self.report.record(
+            "deletion",
+            compare("error of a read", reason, Some(Reason::CollectionNotFound)),
+        );
+
+        let deleted = self.api.operator.list_deleted_collections().await?;
+        let uids: BTreeSet<u64> = deleted.iter().map(|collection| collection.uid).collect();
+        let expected: BTreeSet<u64> = self.model.deleted.iter().map(|(uid, _)| *uid).collect();
+        self.report
+            .record("deletion", compare("deleted collections", uids, expected));
+        Ok(())
+    }
+}

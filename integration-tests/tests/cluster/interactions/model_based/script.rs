@@ -1,0 +1,121 @@
+//! The fixed steps with which every run begins. They ensure that no seed leaves a feature untested.
+
+use std::time::Duration;
+
+use super::step::{
+    Change, FRAMES, Id, Kill, Operation, PHOTO_FILES, PHOTOS, Step, TITLES, User, Values, Victim, Write,
+};
+
+pub(super) fn steps() -> Vec<Step> {
+    let operations = regressions().into_iter().chain(frames_and_versions());
+    operations.map(Step::from).chain(disruptions()).collect()
+}
+
+/// The kept copy of a hidden image is renamed, deleted, replaced and expired. Then an upsert matches the subscription
+/// only through an embedding that it inherits.
+fn regressions() -> Vec<Operation> {
+    let [a, b, c, d, e, ..] = PHOTOS;
+    let user = User::Operator;
+    vec![
+        write(a, upsert(0)),
+        write(b, upsert_with_embedding(0)),
+        Operation::Hide(b),
+        Operation::Rename { user, from: a, to: c },
+        Operation::Rename { user, from: b, to: d },
+        write(c, Change::Delete),
+        write(a, upsert(0)),
+        Operation::Hide(a),
+        write(a, upsert(1)),
+        write(e, upsert(1)),
+        write(e, Change::SetPublic(false)),
+        Operation::Hide(e),
+        write(a, Change::Expire),
+        write(e, Change::SetEmbedding { is_near: true }),
+        write(e, upsert(1)),
+        write(e, upsert(1)),
+        write(a, upsert(1)),
+        Operation::Hide(e),
+    ]
+}
+
+/// Stores both videos and a tombstone, and sends writes that must be rejected.
+fn frames_and_versions() -> Vec<Operation> {
+    let mut operations = Vec::new();
+    for (position, id) in FRAMES.into_iter().enumerate() {
+        operations.push(write(id, upsert_with_embedding(PHOTO_FILES + position)));
+    }
+    operations.extend([
+        seller_write("a/4", 2, Change::Delete),
+        seller_write("a/4", 2, upsert(0)),
+        seller_write("ab/1", 1, Change::Delete),
+    ]);
+    operations
+}
+
+/// Takes a collection that uses every feature through kills, resharding, a restore and an undelete.
+fn disruptions() -> Vec<Step> {
+    let split_moment = seller_write(FRAMES[2], 1, Change::SetEmbedding { is_near: false });
+    let change_title = seller_write(FRAMES[0], 1, Change::SetTitle(TITLES[0]));
+    vec![
+        Operation::BackUp.into(),
+        Operation::Reshard(3).into(),
+        with_kill(split_moment, Victim::Node(0)),
+        Operation::Settle.into(),
+        Operation::BackUp.into(),
+        with_kill(change_title, Victim::Coordinator),
+        Operation::DeleteCollection.into(),
+        Operation::Restore(0).into(),
+        Operation::Reshard(2).into(),
+        // The restore has undone this write, so it is not stale.
+        with_kill(change_title, Victim::AllNodes),
+        Operation::Settle.into(),
+        Operation::DeleteCollection.into(),
+        Operation::Undelete(1).into(),
+    ]
+}
+
+fn values(file: usize) -> Values {
+    Values {
+        file,
+        title: TITLES[file % TITLES.len()],
+        is_public: true,
+        is_near: None,
+    }
+}
+
+fn upsert(file: usize) -> Change {
+    Change::Upsert(values(file))
+}
+
+fn upsert_with_embedding(file: usize) -> Change {
+    Change::Upsert(Values {
+        is_near: Some(true),
+        ..values(file)
+    })
+}
+
+fn write(id: Id, change: Change) -> Operation {
+    Operation::Write(Write {
+        user: User::Operator,
+        id,
+        external_version: None,
+        change,
+    })
+}
+
+fn seller_write(id: Id, version: u64, change: Change) -> Operation {
+    Operation::Write(Write {
+        user: User::Seller,
+        id,
+        external_version: Some(version),
+        change,
+    })
+}
+
+fn with_kill(operation: Operation, victim: Victim) -> Step {
+    let delay = Duration::from_millis(10);
+    Step {
+        operation,
+        kill: Some(Kill { victim, delay }),
+    }
+}
