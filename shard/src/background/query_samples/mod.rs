@@ -9,6 +9,7 @@ mod prompts;
 mod source;
 
 use std::collections::{HashMap, HashSet};
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -30,19 +31,19 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(600);
 
 type LoadError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Loads the requested samples one at a time, and frees those of dropped fields. Never returns, and can be canceled at
-/// any time.
+/// Loads the requested samples, and frees those of dropped fields. Embeds the prompts for one model at a time. Never
+/// returns, and can be canceled at any time.
 pub(crate) async fn run(config: &ShardConfig, models: &Models) {
     let prompt_embeddings = PromptEmbeddings {
         directory: config.flags.data_dir.join("query-samples"),
         disk_space: config.disk_space.clone(),
     };
-    let text_encoder_id = |space_id: &str| {
-        let model = models.get(space_id)?;
-        let info = model.info();
-        info.supports_text.then(|| info.text_encoder_id.clone())
+    let mut loader = Loader {
+        samples: &config.images.query_samples,
+        models,
+        prompt_embeddings: &prompt_embeddings,
+        entries: HashMap::new(),
     };
-    let mut entries = HashMap::new();
     let mut metadata = models.metadata();
 
     loop {
@@ -50,17 +51,77 @@ pub(crate) async fn run(config: &ShardConfig, models: &Models) {
         for space_id in dropped_model_spaces(&previous_metadata, &metadata) {
             prompt_embeddings.delete(&space_id).await;
         }
-        reconcile(&mut entries, &config.images.query_samples, |uid, field| {
-            SampleSource::for_field(source::find_field(&metadata, uid, field)?, text_encoder_id)
-        });
+        loader.reconcile(&metadata);
 
-        let now = Instant::now();
-        let due_entry = entries.iter_mut().find(|(_, entry)| entry.is_due(now));
-        let Some((source, entry)) = due_entry else {
-            tokio::time::sleep(CHECK_INTERVAL).await;
-            continue;
+        match loader.find_due_source(|_| true) {
+            Some(source @ SampleSource::Supplied { .. }) => loader.load_supplied(&source).await,
+            Some(source @ SampleSource::Prompts { .. }) => loader.load_prompts(&source).await,
+            None => tokio::time::sleep(CHECK_INTERVAL).await,
+        }
+    }
+}
+
+struct Loader<'a> {
+    samples: &'a QuerySamples,
+    models: &'a Models,
+    prompt_embeddings: &'a PromptEmbeddings,
+    entries: HashMap<SampleSource, Entry>,
+}
+
+impl Loader<'_> {
+    fn reconcile(&mut self, metadata: &Metadata) {
+        let models = self.models;
+        let text_encoder_id = |space_id: &str| {
+            let model = models.get(space_id)?;
+            let info = model.info();
+            info.supports_text.then(|| info.text_encoder_id.clone())
         };
-        match Box::pin(load(source, models, &prompt_embeddings)).await {
+        reconcile(&mut self.entries, self.samples, |uid, field| {
+            SampleSource::for_field(source::find_field(metadata, uid, field)?, text_encoder_id)
+        });
+    }
+
+    fn find_due_source(&self, is_eligible: fn(&SampleSource) -> bool) -> Option<SampleSource> {
+        let now = Instant::now();
+        self.entries
+            .iter()
+            .find(|(source, entry)| is_eligible(source) && entry.is_due(now))
+            .map(|(source, _)| source.clone())
+    }
+
+    async fn load_supplied(&mut self, source: &SampleSource) {
+        let result = Box::pin(load(source, self.models, self.prompt_embeddings)).await;
+        self.record_result(source, result);
+    }
+
+    /// Embedding the prompts can take minutes on a busy node, so supplied samples continue to load meanwhile.
+    async fn load_prompts(&mut self, source: &SampleSource) {
+        let loading = Box::pin(load(source, self.models, self.prompt_embeddings));
+        let result = tokio::select! {
+            result = loading => result,
+            never = self.keep_loading_supplied() => match never {},
+        };
+        self.record_result(source, result);
+    }
+
+    async fn keep_loading_supplied(&mut self) -> Infallible {
+        loop {
+            let metadata = self.models.metadata();
+            self.reconcile(&metadata);
+            let due_source = self.find_due_source(|source| matches!(source, SampleSource::Supplied { .. }));
+            match due_source {
+                Some(source) => self.load_supplied(&source).await,
+                None => tokio::time::sleep(CHECK_INTERVAL).await,
+            }
+        }
+    }
+
+    fn record_result(&mut self, source: &SampleSource, result: Result<QuerySample, LoadError>) {
+        // The field may have been dropped during the load.
+        let Some(entry) = self.entries.get_mut(source) else {
+            return;
+        };
+        match result {
             Ok(sample) => entry.sample = Some(Arc::new(sample)),
             Err(error) => {
                 if entry.retry_at.is_none() {
