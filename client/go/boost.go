@@ -10,8 +10,9 @@ import (
 	"omma/ommav1"
 )
 
-// A Boost raises or lowers hits by their attributes. It has a strength from 0 to 1 for each image, and moves the image
-// by its weight times that strength. The strength is 0 if the image lacks the attribute.
+// A Boost raises or lowers hits by their attributes. It gives each image a strength from 0 to 1, and changes the
+// image's score in proportion to the boost's weight times that strength. The strength is 0 if the image lacks the
+// attribute.
 //
 // An invalid boost, including the zero Boost, causes an error in the search that uses it.
 type Boost struct {
@@ -67,5 +68,5 @@ func (b Boost) WithWeight(weight float32) Boost {
 	return Boost{encoded: weighted, err: b.err}
 }
 
-// Proto returns the boost for a request of the generated stubs.
+// Proto returns the boost as a protobuf message, for use with the generated gRPC stubs.
 func (b Boost) Proto() (*ommav1.Boost, error) { return b.encoded, b.err }

@@ -21,8 +21,8 @@ type DeleteResult struct {
 	Stale int
 }
 
-// DeleteVersioned deletes up to 1000 images, unless they have the same or a greater external version. The map has the
-// version of each deletion by ID.
+// DeleteVersioned deletes up to 1000 images, unless they have the same or a greater external version. versions maps
+// each image ID to the external version of its deletion.
 //
 // Each version is remembered for the collection's tombstone retention, even if the image does not exist. An older upsert
 // that arrives in that time is [Stale].

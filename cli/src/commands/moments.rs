@@ -53,7 +53,7 @@ fn format_time_of_day(seconds: i64) -> String {
     )
 }
 
-/// Returns what follows the video's ID in the ID of the moment's best frame, such as `#t=101.0`.
+/// Returns the ID suffix of the moment's best frame, such as `#t=101.0` for the frame `cam2.mp4#t=101.0`.
 pub(super) fn best_frame(moment: &Moment) -> String {
     format!("#t={:.1}", moment.best_second)
 }

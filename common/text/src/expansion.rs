@@ -182,7 +182,7 @@ impl StemmedPhrase {
         })
     }
 
-    /// Stems the keys that begin like the stem, and returns a phrase for each key that has this stem.
+    /// Finds the indexed words whose stem is `self.stem`, and returns `head` followed by each of them.
     fn find_inflections(&self, vocabulary: &impl Vocabulary) -> Vec<Phrase> {
         if !contains_all(vocabulary, &self.head) {
             return Vec::new();

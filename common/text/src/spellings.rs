@@ -41,7 +41,7 @@ pub(crate) fn remove_separators(tokens: &[Token]) -> Phrase {
     phrase
 }
 
-/// Returns the ways to write `phrase` with keys of the vocabulary, by inserting up to [`MAX_SPLITS`] separators.
+/// Returns the ways to split `phrase` into indexed tokens, by inserting up to [`MAX_SPLITS`] separators.
 pub(crate) fn insert_separators(phrase: &[String], vocabulary: &impl Vocabulary) -> Vec<Phrase> {
     let length = phrase.iter().map(|token| token.chars().count()).sum();
     let is_splittable = (MIN_SPLIT_CHARS..=MAX_SPLIT_CHARS).contains(&length);

@@ -9,7 +9,7 @@ const MIN_CHARS_TO_EDIT_FIRST: usize = 6;
 /// The first character of the CJK blocks in Unicode.
 const FIRST_CJK_CHARACTER: char = '\u{2e80}';
 
-/// Returns the keys for which `word` may be a typo. The result can have duplicates, and include `word`.
+/// Returns the indexed words that `word` may be a misspelling of. The result can contain duplicates and `word` itself.
 pub(crate) fn corrections(word: &str, vocabulary: &impl Vocabulary) -> Vec<String> {
     let length = word.chars().count();
     let fixed_chars = usize::from(length < MIN_CHARS_TO_EDIT_FIRST);

@@ -5,7 +5,7 @@ use prost_types::Timestamp;
 
 use crate::validate::filter::{negated_attributes, required_attributes};
 
-/// Converts the weights to units of score. `score_span` is the model's match threshold minus its typical score for
+/// Scales the weights to raw model scores. `score_span` is the model's match threshold minus its typical score for
 /// unrelated images. Relevance is calibrated by the same span, so a weight has the same effect with every model.
 pub(super) fn scale_weights(boosts: &mut [Boost], score_span: f32) {
     for boost in boosts {

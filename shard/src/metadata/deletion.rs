@@ -39,8 +39,9 @@ pub(crate) fn uid_of(deleted: &DeletedCollectionEntry) -> u64 {
     collection_of(deleted).map_or(0, |collection| collection.uid)
 }
 
-/// Whether a request for the collection `uid` must be rejected because of a deletion. Its sender saw the collection at
-/// the metadata version `live_at_version`. If that is newer than `metadata`, the collection has been undeleted.
+/// Whether a request for the collection `uid` must be rejected because of a deletion. `live_at_version` is the
+/// metadata version at which the request's sender saw the collection live. If `metadata` is older than that, any
+/// deletion that it lists has since been undone.
 pub(crate) fn is_deleted_since(metadata: &Metadata, uid: u64, live_at_version: u64) -> bool {
     live_at_version < metadata.version && metadata.deleted_collections.binary_search_by_key(&uid, uid_of).is_ok()
 }

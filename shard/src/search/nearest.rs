@@ -1,4 +1,5 @@
-//! Ranks images by vector similarity, for a query without keyword matches, boosts or summaries.
+//! Ranks images by vector similarity, for a query without keyword matches, boosts or summaries (the compact hits from
+//! which totals, facets and sorting are computed).
 //!
 //! The fused score is a weighted sum of *signals*. A signal takes its score from one or more retrievers, its *inputs*:
 //! for example, one that searches the embeddings of whole images, and one that searches those of image regions. Every
@@ -23,7 +24,8 @@ impl Search<'_> {
         let signals = &self.fusion.signals;
         let (candidate_limit, min_score) = match &signals[..] {
             [signal] => {
-                // The color condition never raises a score, so the signal alone must reach both minimums.
+                // A color in the query only lowers the scores of images without that color, so the signal alone must
+                // reach both `min_score` and `min_unboosted_score`.
                 let minimums = goal.min_score.into_iter().chain(self.query.min_unboosted_score);
                 let min_score = minimums.reduce(f32::max);
                 (goal.limit, min_score.map(|min| (min - SCORE_EPSILON) / signal.weight))
@@ -32,7 +34,7 @@ impl Search<'_> {
             _ => (2 * goal.limit + EXTRA_CANDIDATES, None),
         };
 
-        // Also search the images that satisfy the color condition on their own. Otherwise, equally similar images in
+        // Run a second search over only the images with the query's color. Otherwise, equally similar images in
         // other colors could take up all candidates.
         let color_scope = self.color_matches().map(|matches| scope.intersection(matches));
         let mut candidates_by_doc = BTreeMap::new();

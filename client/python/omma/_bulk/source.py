@@ -24,7 +24,7 @@ class Batch:
 
     rows: Sequence[Row]
     position: Any
-    """A JSON value other than None, with which `RowSource.read` continues after this batch."""
+    """The cursor to pass to `RowSource.read` to resume after this batch. It can be any JSON value except None."""
     file: str | None = None
     """The file that contains the rows, if any."""
     first_row: int | None = None

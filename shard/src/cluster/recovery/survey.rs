@@ -17,7 +17,7 @@ use crate::metadata::recovery::INDEX_GAP;
 pub(super) struct Survey {
     /// The newest surviving copy of the metadata.
     pub(super) metadata: Metadata,
-    /// The latest generation that any survivor has entered.
+    /// The highest generation of any survivor. A generation is a fencing token that each recovery increases.
     pub(super) generation: u64,
     pub(super) survivors: BTreeMap<NodeId, Node>,
     /// The surviving replicas of each group, by node.
@@ -58,7 +58,8 @@ impl Survey {
     /// yet, and nodes that an earlier recovery has fenced off, even if they were recovered separately.
     pub(super) fn new(cluster_id: &str, mut reports: Vec<InspectNodeResponse>) -> Self {
         reports.retain(|report| are_on_same_branch(cluster_id_of(report), cluster_id));
-        // A node with an earlier cluster ID may have a later fence, from an unfinished recovery of the lost nodes.
+        // A fence records a recovery's generation and survivors. Prefer nodes whose cluster ID is up to date: a node
+        // that was declared lost may have a higher generation, from a separate recovery that did not finish.
         let latest_fence = reports
             .iter()
             .max_by_key(|report| {
@@ -97,7 +98,8 @@ impl Survey {
         survey
     }
 
-    /// Returns whether the survivors have taken part in the recoveries that `cluster_id` lists.
+    /// Returns whether the survivors have taken part in the recoveries that produced `cluster_id`. Each completed
+    /// recovery appends its generation to the ID, as in `UUID.5.9`.
     pub(super) fn belongs_to(&self, cluster_id: &str) -> bool {
         descends_from(&self.metadata.cluster_id, cluster_id) || self.generation == generation_of(cluster_id)
     }
@@ -269,7 +271,8 @@ impl Survey {
             replicas.sort_by_key(|id| (!self.survivors.contains_key(id), group.replicas.first() != Some(id)));
             group.replicas = replicas;
             group.r#move = None;
-            // This keeps an empty replica from initializing the group again.
+            // An empty replica only initializes a group whose `finished_moves` is 0, so this prevents a second
+            // initialization.
             group.finished_moves += 1;
         }
         groups

@@ -33,7 +33,7 @@ impl Entry {
     }
 }
 
-/// Reads the entry with this key, if it exists. A document has its values for `fields`.
+/// Reads the entry with this key, if it exists. For a document, also loads the values of `fields`.
 pub(super) fn read_entry(
     images: &DocumentReader<TableView>,
     key: Version,
@@ -46,7 +46,7 @@ pub(super) fn read_entry(
     Ok(Some(Entry::Document(document)))
 }
 
-/// Iterates over the entries from `first_key` on, in ascending order. Documents have their values for `fields`.
+/// Iterates over the entries from `first_key` on, in ascending order. Loads each document's values of `fields`.
 pub(super) fn scan_entries(
     images: &DocumentReader<TableView>,
     first_key: Version,

@@ -12,7 +12,7 @@ use crate::search::retrieve::{Goal, SCORE_EPSILON};
 
 /// Reading this many stored embeddings costs about as much as starting a search of a large index.
 const MAX_DIRECTLY_SCORED: usize = 24;
-/// The unit of a pass's depth. It is small in tests, so that they need all passes with few images.
+/// The base from which each [`Depth`] is computed. It is small in tests, so that a few images exercise all passes.
 const BASE_DEPTH: usize = if cfg!(test) { 2 } else { 128 };
 
 /// The maximum number of nearest vectors that a pass examines. Searching deeper would cost more than another pass with
@@ -54,8 +54,8 @@ pub(super) struct Pass {
 }
 
 impl Pass {
-    /// Adds the competitive images in `scope` to `ranking`. If its depth ends the pass early, returns the similarity
-    /// above which it has found all images.
+    /// Adds the competitive images in `scope` to `ranking`. If the pass stops early at its depth limit, returns its
+    /// cutoff: the similarity down to which it has searched.
     pub(super) fn run(self, ranking: &mut Ranking, scope: &SearchScope) -> Result<Option<f32>, StateError> {
         let search = ranking.search;
         let exact_count = ranking.goal.exact_count;

@@ -26,7 +26,7 @@ struct Cue {
 /// The subtitles of a video in all languages.
 #[derive(Debug, Default)]
 pub(super) struct Subtitles {
-    /// The cues of the remaining frames, in order of their start.
+    /// The cues that later frames still need, sorted by start time.
     cues: Vec<Cue>,
     /// What could not be read, and why.
     pub(super) warnings: Vec<String>,
