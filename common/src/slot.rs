@@ -161,7 +161,9 @@ mod tests {
         // The placement of stored data depends on these values: if this fails, existing clusters would lose their
         // images.
         assert_eq!(slot_of(""), 0x2d0);
-        assert_eq!(slot_of("a"), slot_of("a"));
+        assert_eq!(slot_of("a"), 0xe6c);
+        assert_eq!(slot_of("photos/2024/beach.jpg"), 0xf41);
+        assert_eq!(slot_of(&"x".repeat(300)), 0xa5d);
     }
 
     #[test]
