@@ -25,7 +25,7 @@ impl ::prost::Name for KeywordQuery {
         "/omma.internal.v1.KeywordQuery".into()
     }
 }
-/// A word, a code or a phrase of a query.
+/// A word, a phrase or an alphanumeric code, such as a product number, in a query.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeywordTerm {
     /// One normalized token, or a phrase of tokens that are separated by spaces.
@@ -2048,6 +2048,9 @@ pub struct CompleteRecovery {
     pub newer_collections: ::prost::alloc::vec::Vec<CollectionEntry>,
     #[prost(message, optional, tag = "7")]
     pub time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The cluster ID to which the generation is appended. It may list recoveries that the surviving metadata lacks.
+    #[prost(string, tag = "8")]
+    pub previous_cluster_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for CompleteRecovery {
     const NAME: &'static str = "CompleteRecovery";

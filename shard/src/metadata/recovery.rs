@@ -28,7 +28,7 @@ pub(super) fn complete(metadata: &mut Metadata, command: CompleteRecovery) -> bo
         return false;
     }
 
-    metadata.cluster_id = append_generation(&metadata.cluster_id, command.generation);
+    metadata.cluster_id = append_generation(&command.previous_cluster_id, command.generation);
     metadata.groups = command.groups;
     metadata.slot_moves = command.slot_moves;
     metadata.last_move_id = command.last_move_id;
@@ -150,6 +150,7 @@ mod tests {
         assert!(has_expired(&metadata.deleted_collections[0], now));
 
         let command = CompleteRecovery {
+            previous_cluster_id: metadata.cluster_id.clone(),
             generation: 7,
             time: Some(now),
             ..Default::default()

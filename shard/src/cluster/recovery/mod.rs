@@ -56,6 +56,7 @@ pub(crate) async fn run(
         return Err(ApiError::new(Reason::ClusterForming, message));
     }
 
+    let previous_cluster_id = survey.latest_cluster_id(&request.cluster_id);
     let request = request.request.unwrap_or_default();
     let mut response = describe(&survey);
     if request.lost_node_ids.is_empty() || response.state() == RecoveryState::NotNeeded {
@@ -72,6 +73,7 @@ pub(crate) async fn run(
         cluster,
         request,
         first_survey: survey,
+        previous_cluster_id,
         generation,
         deadline,
     };

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use futures::future::try_join_all;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_common::generation::append_generation;
+use omma_common::generation::{append_generation, descends_from};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{
@@ -30,6 +30,8 @@ pub(super) struct Recovery<'a> {
     pub(super) request: RecoverClusterRequest,
     /// The survey that the confirmation was checked against. It determines the survivors.
     pub(super) first_survey: Survey,
+    /// The cluster ID that this recovery extends; see [`Survey::latest_cluster_id`].
+    pub(super) previous_cluster_id: String,
     pub(super) generation: u64,
     pub(super) deadline: Deadline,
 }
@@ -113,7 +115,15 @@ impl Recovery<'_> {
 
         let schemas = schemas::compare(&state.survey.metadata, &state.contents);
         let lost_nodes = self.first_survey.lost_nodes();
+        // Forcing the quorum may have applied the completion of an earlier recovery, whose ID coordinators then follow.
+        let applied_id = &state.survey.metadata.cluster_id;
+        let previous_cluster_id = if descends_from(&self.previous_cluster_id, applied_id) {
+            &self.previous_cluster_id
+        } else {
+            applied_id
+        };
         let mut command = CompleteRecovery {
+            previous_cluster_id: previous_cluster_id.clone(),
             generation: self.generation,
             groups: state.survey.placement(&lost_nodes),
             lost_nodes,
@@ -126,7 +136,7 @@ impl Recovery<'_> {
         }
         self.complete(state.leaders[&METADATA_GROUP], command).await?;
 
-        response.cluster_id = append_generation(&state.survey.metadata.cluster_id, self.generation);
+        response.cluster_id = append_generation(previous_cluster_id, self.generation);
         response.warnings = schemas.warnings;
         for job in state.survey.metadata.jobs.iter().filter(|job| must_pause(job)) {
             response.warnings.push(format!(

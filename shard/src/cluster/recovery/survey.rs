@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use omma_common::generation::{descends_from, generation_of};
+use omma_common::generation::{append_generation, descends_from, generation_of};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_proto::internal::v1::{
     ForceQuorumRequest, Group, InspectNodeResponse, InspectedReplica, Metadata, Node, NodeSet, RaftLogId,
@@ -102,6 +102,23 @@ impl Survey {
     /// recovery appends its generation to the ID, as in `UUID.5.9`.
     pub(super) fn belongs_to(&self, cluster_id: &str) -> bool {
         descends_from(&self.metadata.cluster_id, cluster_id) || self.generation == generation_of(cluster_id)
+    }
+
+    /// Returns the cluster ID that the next recovery must extend, given the ID that the coordinator knows.
+    ///
+    /// A recovery that the survivors entered may have completed on a node that is now lost. The result lists it in any
+    /// case, because the next recovery would otherwise start a branch, and fail to fence off that node.
+    pub(super) fn latest_cluster_id(&self, coordinator_id: &str) -> String {
+        let mut cluster_id = self.metadata.cluster_id.as_str();
+        if descends_from(coordinator_id, cluster_id) {
+            cluster_id = coordinator_id;
+        }
+
+        if self.generation > generation_of(cluster_id) {
+            append_generation(cluster_id, self.generation)
+        } else {
+            cluster_id.to_owned()
+        }
     }
 
     /// Returns the IDs of all groups, beginning with the metadata group.

@@ -143,3 +143,19 @@ fn lost_nodes_do_not_survive_through_a_recovery_of_their_own() {
         assert!(!Survey::new("c.5", vec![recovered(2, fork, 9)]).belongs_to("c.5"));
     }
 }
+
+#[test]
+fn a_recovery_continues_those_whose_completion_the_survivors_missed() {
+    let latest_id = |entered_generation, coordinator_id| {
+        let mut survivor = report(1, Vec::new());
+        survivor.fence = Some(Fence {
+            generation: entered_generation,
+            survivor_ids: vec![1, 2],
+        });
+        Survey::new(coordinator_id, vec![survivor]).latest_cluster_id(coordinator_id)
+    };
+    assert_eq!(latest_id(0, "c"), "c");
+    assert_eq!(latest_id(5, "c"), "c.5");
+    assert_eq!(latest_id(5, "c.5"), "c.5");
+    assert_eq!(latest_id(5, "c.3.5"), "c.3.5");
+}
