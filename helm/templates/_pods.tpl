@@ -96,13 +96,15 @@ readinessProbe:
   failureThreshold: 2
 {{- end -}}
 
-{{/* Environment variables of both servers: (dict "root" . "component" "shard"). */}}
+{{/* Environment variables of both servers: (dict "root" . "component" "shard" "values" .Values.shard). */}}
 {{- define "omma.env" -}}
 {{- $tls := .root.Values.tls -}}
 - name: POD_NAME
   valueFrom: {fieldRef: {fieldPath: metadata.name}}
+{{- if not (include "omma.isOverridden" (dict "values" .values "env" "OTEL_RESOURCE_ATTRIBUTES")) }}
 - name: OTEL_RESOURCE_ATTRIBUTES
   value: service.instance.id=$(POD_NAME)
+{{- end }}
 - name: OMMA_TRACE_SAMPLE
   value: {{ .root.Values.telemetry.traceSample | quote }}
 {{- with .root.Values.telemetry.log }}
