@@ -5,7 +5,7 @@
 //! permanently once it learns that the cluster has moved on without it.
 //!
 //! If the lost nodes are recovered too, the cluster's history forks, and a later generation proves nothing. The cluster
-//! ID therefore lists all completed recoveries, and a node only yields to a recovery that continues its own history.
+//! ID therefore lists the recoveries so far, and a node only yields to a recovery that continues its own history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;

@@ -146,6 +146,8 @@ export async function request(path, { noKeyPrompt = false, headers = {}, ...opti
     const newKey = await pendingKeyPrompt;
     if (!newKey) throw new ApiError('This server requires an API key. Reload the page to enter one.', { status: 401 });
     sessionStorage.setItem(API_KEY_STORAGE_NAME, newKey);
+    // The new key may have another namespace, or none. The next denied request reveals it.
+    auth.namespace = '';
   }
 }
 

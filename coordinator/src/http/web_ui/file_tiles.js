@@ -25,11 +25,11 @@ export function listsWholeFiles({ filter, order }) {
  * Restricts a filter to one image of each file. A video keeps its tile if its first frame is a hidden duplicate,
  * because different videos often begin with the same frame.
  * @param {string} filter The user's filter, which may be empty.
- * @param {string} visibleFilter `filter` without hidden duplicates.
+ * @param {(filter: string) => string} excludeHidden Removes the duplicates whose kept copies also match a filter.
  */
-export function firstPartsOnly(filter, visibleFilter) {
-  const frames = `exists(end_second)${filter && ` and (${filter})`}`;
-  return `((${visibleFilter}) or (${frames})) and not (${LATER_PARTS})`;
+export function firstPartsOnly(filter, excludeHidden) {
+  const firstParts = `not (${LATER_PARTS})${filter && ` and (${filter})`}`;
+  return `(${excludeHidden(firstParts)}) or (exists(end_second) and ${firstParts})`;
 }
 
 /**

@@ -143,7 +143,7 @@ async function browse(state, signal) {
   const { filter, order } = state;
   const collection = nonNull(state.collection);
   const hasWholeFiles = listsWholeFiles(state);
-  const visibleFilter = hasWholeFiles ? firstPartsOnly(filter, excludeHidden(filter)) : excludeHidden(filter);
+  const visibleFilter = hasWholeFiles ? firstPartsOnly(filter, excludeHidden) : excludeHidden(filter);
   const name = sortAttribute(state);
   /** @type {Params[]} */
   const listings = name
