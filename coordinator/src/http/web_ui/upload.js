@@ -11,7 +11,7 @@ async function uploadImage(collection, file) {
   try {
     await upsertImage(collection, namespace ? `${namespace}/${file.name}` : file.name, file);
   } catch (error) {
-    if (auth.namespace === namespace) throw error;
+    if (!auth.namespace || auth.namespace === namespace) throw error;
     // This request has revealed the namespace.
     await upsertImage(collection, `${auth.namespace}/${file.name}`, file);
   }
