@@ -124,9 +124,16 @@ async fn a_raft_snapshot_includes_deleted_collections() -> Result<()> {
 
     cluster.restart(LAGGING_NODE)?;
     cluster.wait_converged(TIMEOUT).await?;
-    let samples = admin::metrics(cluster.admin_ports()[LAGGING_NODE]).await?;
-    let snapshot_count = admin::sum(&samples, "omma_snapshots_installed_total", &[]);
-    ensure!(snapshot_count >= Some(2.0), "{snapshot_count:?} snapshots");
+    // A replica serves the new state before it removes the old one, and only then counts the snapshot.
+    let has_both_snapshots = async |cluster: &Cluster, _| {
+        let samples = admin::metrics(cluster.admin_ports()[LAGGING_NODE]).await?;
+        let snapshot_count = admin::sum(&samples, "omma_snapshots_installed_total", &[]);
+        ensure!(snapshot_count >= Some(2.0), "{snapshot_count:?} snapshots");
+        Ok(())
+    };
+    cluster
+        .wait_until("both snapshots are installed", TIMEOUT, has_both_snapshots)
+        .await?;
 
     undelete(&client, "c", "").await?;
     ensure!(read_images(&client, "c").await? == original_images);
