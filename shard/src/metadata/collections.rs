@@ -28,7 +28,9 @@ pub(super) fn create(metadata: &mut Metadata, requested: Option<Collection>) -> 
     }
     let position = position_for_new_name(metadata, &requested.name)?;
 
-    let mut entry = entry_without_fields(&requested, metadata.next_collection_uid);
+    let uid = metadata.next_collection_uid;
+    let next_uid = uid.checked_add(1).ok_or(MetadataRejection::Invalid)?;
+    let mut entry = entry_without_fields(&requested, uid);
     for field in requested.fields {
         fields::insert(&mut entry, &metadata.models, field)?;
     }
@@ -41,7 +43,7 @@ pub(super) fn create(metadata: &mut Metadata, requested: Option<Collection>) -> 
             jobs::start_backfill(metadata, &collection, field.id, collection.create_time);
         }
     }
-    metadata.next_collection_uid += 1;
+    metadata.next_collection_uid = next_uid;
     metadata.collections.insert(position, entry);
     Ok(Effect::changed(collection))
 }

@@ -171,7 +171,9 @@ fn collection_weights(collection: &Collection) -> impl Iterator<Item = &Weights>
 /// # Errors
 /// `TooManyProjections` if their total size exceeds [`MAX_PROJECTION_BYTES_PER_COLLECTION`].
 pub(super) fn check_weights_size(collection: &Collection) -> Result<(), MetadataRejection> {
-    let total_bytes: u64 = collection_weights(collection).map(|weights| weights.size_bytes).sum();
+    let total_bytes = collection_weights(collection)
+        .map(|weights| weights.size_bytes)
+        .fold(0, u64::saturating_add);
     if total_bytes > MAX_PROJECTION_BYTES_PER_COLLECTION {
         return Err(MetadataRejection::TooManyProjections);
     }

@@ -82,7 +82,9 @@ pub(super) fn add(metadata: &mut Metadata, add: AddGroup) -> ChangeResult {
         return Err(MetadataRejection::Invalid);
     }
 
-    let group_id = highest_group_id(metadata) + 1;
+    let group_id = highest_group_id(metadata)
+        .checked_add(1)
+        .ok_or(MetadataRejection::Invalid)?;
     metadata.last_group_id = group_id;
     metadata.groups.push(Group {
         group_id,
@@ -129,7 +131,7 @@ pub(super) fn begin_slot_move(metadata: &mut Metadata, begin: BeginSlotMove) -> 
         return Err(MetadataRejection::Invalid);
     }
 
-    metadata.last_move_id += 1;
+    metadata.last_move_id = metadata.last_move_id.checked_add(1).ok_or(MetadataRejection::Invalid)?;
     metadata.slot_moves.push(SlotMove {
         move_id: metadata.last_move_id,
         from_group_id,

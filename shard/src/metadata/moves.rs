@@ -48,7 +48,7 @@ pub(super) fn end(metadata: &mut Metadata, end: &EndMove) -> ChangeResult {
         .ok_or(MetadataRejection::Invalid)?;
 
     if end.done {
-        group.finished_moves += 1;
+        group.finished_moves = group.finished_moves.saturating_add(1);
         for replica in &mut group.replicas {
             if *replica == ended_move.from_node_id {
                 *replica = ended_move.to_node_id;

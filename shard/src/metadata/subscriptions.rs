@@ -96,8 +96,9 @@ pub(super) fn create(metadata: &mut Metadata, new_entry: SubscriptionEntry) -> C
         return Err(MetadataRejection::TooManySubscriptions);
     }
 
-    metadata.collections[position].last_subscription_id += 1;
-    let id = metadata.collections[position].last_subscription_id;
+    let last_id = metadata.collections[position].last_subscription_id;
+    let id = last_id.checked_add(1).ok_or(MetadataRejection::Invalid)?;
+    metadata.collections[position].last_subscription_id = id;
     let end = positions(metadata, uid).end;
     metadata
         .subscriptions

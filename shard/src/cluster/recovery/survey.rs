@@ -290,7 +290,7 @@ impl Survey {
             group.r#move = None;
             // An empty replica only initializes a group whose `finished_moves` is 0, so this prevents a second
             // initialization.
-            group.finished_moves += 1;
+            group.finished_moves = group.finished_moves.saturating_add(1);
         }
         groups
     }

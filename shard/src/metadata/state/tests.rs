@@ -1,6 +1,10 @@
+use omma_common::filter;
 use omma_proto::internal::v1::{
-    DeleteCollection, Group, IdempotencyKey, Node, PutNode, RaiseFeatureLevel, RemoveCollection, UpdateCollection,
+    AddGroup, BeginSlotMove, DeleteCollection, Group, IdempotencyKey, Node, PutNode, RaiseFeatureLevel,
+    RemoveCollection, SlotRange, SubscriptionEntry, UpdateCollection,
 };
+use omma_proto::v1::Subscription;
+use prost::Message;
 
 use super::*;
 use crate::metadata::testing;
@@ -243,4 +247,58 @@ fn invalid_commands_are_rejected() {
         run(&mut metadata, 4, Command::PutNode(PutNode { node: None })),
         rejection(MetadataRejection::Invalid)
     );
+}
+
+#[test]
+fn a_command_that_would_overflow_an_id_is_rejected_and_changes_nothing() {
+    let create_collection = |name: &str| testing::create_collection_command(testing::collection(name));
+    let slots = vec![SlotRange { first: 0, last: 0 }];
+    let mut metadata = formed_cluster();
+    run(&mut metadata, 3, create_collection("first"));
+    metadata.groups[0].replicas = vec![1];
+    metadata.groups[0].slots.clone_from(&slots);
+    metadata.groups.push(Group {
+        group_id: 2,
+        replicas: vec![2],
+        ..Group::default()
+    });
+
+    let mut exhausted = metadata.clone();
+    exhausted.next_collection_uid = u64::MAX;
+    exhausted.last_group_id = u32::MAX;
+    exhausted.last_move_id = u64::MAX;
+    exhausted.collections[0].last_subscription_id = u64::MAX;
+
+    let commands = [
+        create_collection("second"),
+        Command::AddGroup(AddGroup {
+            epoch: metadata.epoch,
+            replicas: vec![1],
+        }),
+        Command::BeginSlotMove(BeginSlotMove {
+            epoch: metadata.epoch,
+            from_group_id: 1,
+            to_group_id: 2,
+            slots,
+            ..BeginSlotMove::default()
+        }),
+        Command::CreateSubscription(SubscriptionEntry {
+            collection_uid: 1,
+            subscription: Some(Subscription {
+                name: "alerts".into(),
+                retention: Some(prost_types::Duration { seconds: 60, nanos: 0 }),
+                ..Subscription::default()
+            }),
+            filter: filter::exists("a").encode_to_vec().into(),
+            ..SubscriptionEntry::default()
+        }),
+    ];
+    for command in commands {
+        let outcome = run(&mut metadata.clone(), 4, command.clone());
+        assert!(matches!(outcome, Outcome::Done(_)), "{command:?}: {outcome:?}");
+
+        let before = exhausted.clone();
+        assert_eq!(run(&mut exhausted, 4, command), rejection(MetadataRejection::Invalid));
+        assert_eq!(exhausted, before);
+    }
 }
