@@ -9,6 +9,7 @@ mod cluster_service;
 mod model_service;
 mod services;
 mod store;
+mod subscription_service;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -19,6 +20,7 @@ use omma_proto::v1::collection_service_server::CollectionServiceServer;
 use omma_proto::v1::image_service_server::ImageServiceServer;
 use omma_proto::v1::model_service_server::ModelServiceServer;
 use omma_proto::v1::search_service_server::SearchServiceServer;
+use omma_proto::v1::subscription_service_server::SubscriptionServiceServer;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tonic::transport::server::TcpIncoming;
@@ -114,6 +116,7 @@ impl FakeServer {
             .add_service(SearchServiceServer::new(state.clone()).max_decoding_message_size(max_bytes))
             .add_service(ClusterServiceServer::new(state.clone()))
             .add_service(ModelServiceServer::new(state.clone()))
+            .add_service(SubscriptionServiceServer::new(state.clone()))
             .serve_with_incoming(TcpIncoming::from(listener));
         let task = tokio::spawn(async move { server.await.unwrap() });
         Self { address, state, task }

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use indicatif::ProgressBar;
-use omma_client::proto::Collection;
+use omma_client::proto::{Collection, Subscription};
 use omma_client::{ClientError, IngestOptions, IngestOutcome, Omma};
 use omma_common::error::Reason;
 use omma_common::retry::Backoff;
@@ -26,10 +26,10 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::Code;
 
 use crate::attributes::AttributesById;
 use crate::changes::renames::RenameDetector;
-use crate::error::is_unavailable;
 use crate::ids::source_file_id;
 use crate::kind::may_have_pages;
 use crate::pass_results::PassResults;
@@ -283,8 +283,11 @@ async fn run_pass(uploader: &uploader::Uploader<'_>, mut inputs: InputFiles) -> 
         files: Vec::new(),
         containers: Vec::new(),
     };
-    if inputs.containers.iter().any(is_video) && needs_ordered_frames(uploader.omma, uploader.collection).await? {
-        ordered_inputs.containers = inputs.containers.extract_if(.., |file| is_video(file)).collect();
+    if inputs.containers.iter().any(is_video) {
+        let subscriptions = uploader.omma.list_subscriptions(uploader.collection).await;
+        if needs_ordered_frames(subscriptions)? {
+            ordered_inputs.containers = inputs.containers.extract_if(.., |file| is_video(file)).collect();
+        }
     }
 
     ingest(uploader, inputs, IngestOptions::default().window_images).await?;
@@ -294,14 +297,14 @@ async fn run_pass(uploader: &uploader::Uploader<'_>, mut inputs: InputFiles) -> 
 
 /// Returns whether video frames must be stored in order, because a subscription emits one event for each run of
 /// matching frames (an *appearance*). A frame that is stored out of order would look like a new appearance.
-async fn needs_ordered_frames(omma: &Omma, collection: &str) -> Result<bool, ClientError> {
-    match omma.list_subscriptions(collection).await {
+fn needs_ordered_frames(subscriptions: Result<Vec<Subscription>, ClientError>) -> Result<bool, ClientError> {
+    match subscriptions {
         Ok(subscriptions) => Ok(subscriptions
             .iter()
             .any(|subscription| subscription.appearance_gap.is_some())),
-        Err(error) if is_unavailable(&error) => Err(error),
         // Indexing does not require the permission to list subscriptions.
-        Err(_) => Ok(false),
+        Err(error) if error.code() == Code::PermissionDenied => Ok(false),
+        Err(error) => Err(error),
     }
 }
 
@@ -354,4 +357,18 @@ async fn ingest(
         Ok::<(), ClientError>(())
     };
     tokio::try_join!(uploader.run(inputs, sender), collect_results).map(|_| ())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_denied_listing_of_subscriptions_is_ignored() {
+        let after_error = |code| needs_ordered_frames(Err(tonic::Status::new(code, "failed").into()));
+        assert!(!after_error(Code::PermissionDenied).unwrap());
+        for code in [Code::Unavailable, Code::ResourceExhausted, Code::Internal] {
+            assert!(after_error(code).is_err(), "{code:?}");
+        }
+    }
 }
