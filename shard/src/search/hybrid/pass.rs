@@ -109,13 +109,11 @@ impl<'a, 'search> PassCollector<'a, 'search> {
     }
 
     fn add_batch(&mut self, candidates: &[Candidate]) -> Result<(), StateError> {
-        let to_similarity = |candidate: &Candidate| Similarity {
-            estimate: self.bound.to_similarity(candidate.estimate),
-            upper_bound: self.bound.to_similarity(candidate.upper_bound) + SCORE_EPSILON,
-            standard_error: candidate.standard_error,
-        };
         let docs: Vec<_> = candidates.iter().map(|candidate| candidate.key).collect();
-        let similarities: Vec<_> = candidates.iter().map(to_similarity).collect();
+        let similarities: Vec<_> = candidates
+            .iter()
+            .map(|candidate| to_similarity(candidate, self.bound))
+            .collect();
         self.similarities
             .extend(similarities.iter().map(|similarity| similarity.estimate));
 
@@ -167,5 +165,50 @@ impl Collector for PassCollector<'_, '_> {
             batch_size *= 4;
         }
         Some(())
+    }
+}
+
+/// Converts a candidate's estimate and its uncertainty from the retriever's scale to the scale of similarities.
+fn to_similarity(candidate: &Candidate, bound: SimilarityBound<'_>) -> Similarity {
+    let estimate = bound.to_similarity(candidate.estimate);
+    Similarity {
+        estimate,
+        upper_bound: bound.to_similarity(candidate.upper_bound) + SCORE_EPSILON,
+        standard_error: bound.to_similarity(candidate.estimate + candidate.standard_error) - estimate,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_common::plan::fusion::region_input;
+    use omma_proto::internal::v1::{Fusion, Signal};
+
+    use super::*;
+
+    #[test]
+    fn the_standard_error_is_scaled_like_the_estimate() {
+        let signal = Signal {
+            weight: 0.5,
+            ..Signal::default()
+        };
+        let fusion = Fusion {
+            signals: vec![signal.clone()],
+            ..Fusion::default()
+        };
+        let bound = SimilarityBound {
+            fusion: &fusion,
+            signal: &signal,
+            input: &region_input(0),
+        };
+        let candidate = Candidate {
+            key: 1,
+            estimate: 0.5,
+            upper_bound: 0.6,
+            standard_error: 0.05,
+        };
+
+        let similarity = to_similarity(&candidate, bound);
+        let relative_error = similarity.standard_error / similarity.estimate;
+        assert!((relative_error - 0.1).abs() < 1e-4, "{similarity:?}");
     }
 }
