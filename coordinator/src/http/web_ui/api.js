@@ -61,7 +61,7 @@ export class ApiError extends Error {
  * @type {{
  *   promptForKey(wasRejected: boolean): Promise<string | null>,
  *   showOriginError(error: ApiError): void,
- *   onNamespaceDetected(): void,
+ *   onNamespaceChange(): void,
  *   namespace: string,
  *   readonly key: string | null,
  * }}
@@ -69,7 +69,7 @@ export class ApiError extends Error {
 export const auth = {
   promptForKey: async () => null,
   showOriginError: () => {},
-  onNamespaceDetected: () => {},
+  onNamespaceChange: () => {},
   namespace: '',
   get key() {
     return sessionStorage.getItem(API_KEY_STORAGE_NAME);
@@ -131,9 +131,10 @@ export async function request(path, { noKeyPrompt = false, headers = {}, ...opti
     if (response.status !== 401 || noKeyPrompt) {
       const error = await parseError(response);
       if (error.isOriginError) auth.showOriginError(error);
-      if (error.namespace) {
+      // A late response to the previous key says nothing about the current one.
+      if (error.namespace && auth.key === key) {
         auth.namespace = error.namespace;
-        auth.onNamespaceDetected();
+        auth.onNamespaceChange();
       }
       throw error;
     }
@@ -148,6 +149,7 @@ export async function request(path, { noKeyPrompt = false, headers = {}, ...opti
     sessionStorage.setItem(API_KEY_STORAGE_NAME, newKey);
     // The new key may have another namespace, or none. The next denied request reveals it.
     auth.namespace = '';
+    auth.onNamespaceChange();
   }
 }
 

@@ -15,8 +15,8 @@ export function showCurrentTab(view) {
 /** @param {(view: string) => void} openView */
 export function initTabs(openView) {
   // All views other than the grid need access to the whole collection.
-  auth.onNamespaceDetected = () => {
-    for (const tab of tabs()) tab.hidden = tab.dataset.view !== 'search';
+  auth.onNamespaceChange = () => {
+    for (const tab of tabs()) tab.hidden = auth.namespace !== '' && tab.dataset.view !== 'search';
   };
 
   for (const tab of tabs()) {

@@ -23,14 +23,7 @@ pub(super) async fn check(marketplace: &Marketplace) -> Result<()> {
     browser
         .open(&format!("http://{}/?collection=uploads", seller.http_address))
         .await?;
-    browser
-        .wait("document.activeElement.matches('dialog[open] input')")
-        .await?;
-    let sign_in = format!(
-        "Object.assign(document.activeElement, {{ value: {:?} }}).form.querySelector('button').click()",
-        seller.key
-    );
-    browser.evaluate(&sign_in).await?;
+    sign_in(&mut browser, &seller.key).await?;
     browser
         .wait("document.querySelectorAll('#tabs a:not([hidden])').length === 1")
         .await?;
@@ -51,5 +44,23 @@ pub(super) async fn check(marketplace: &Marketplace) -> Result<()> {
     browser
         .wait("document.querySelector('#download').textContent === 'Download thumbnail'")
         .await?;
+
+    // The next request prompts for another key.
+    browser
+        .evaluate("sessionStorage.setItem('omma.key', 'revoked')")
+        .await?;
+    browser.evaluate(DROP_FILE).await?;
+    sign_in(&mut browser, &marketplace.operator.key).await?;
+    browser.wait("!document.querySelector('#tabs a[hidden]')").await?;
+    Ok(())
+}
+
+async fn sign_in(browser: &mut Browser, key: &str) -> Result<()> {
+    browser
+        .wait("document.activeElement.matches('#key[open] input')")
+        .await?;
+    let submit =
+        format!("Object.assign(document.activeElement, {{ value: {key:?} }}).form.querySelector('button').click()");
+    browser.evaluate(&submit).await?;
     Ok(())
 }
