@@ -49,7 +49,7 @@ pub(crate) struct ServeArgs {
     /// alias.
     #[arg(long, value_name = "COLLECTION=FOLDER", value_parser = parse_originals_folder)]
     originals: Vec<(String, PathBuf)>,
-    /// Address of the embedded shard node. It must stay the same across restarts.
+    /// Address of the embedded shard node.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7701")]
     pub(super) shard_listen: String,
     /// Number of shard groups. Only used at the first start.
