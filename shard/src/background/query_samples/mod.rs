@@ -13,6 +13,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
 use omma_common::ids::FieldId;
 use omma_common::retry::Backoff;
 use omma_index::QuerySample;
@@ -38,10 +39,13 @@ pub(crate) async fn run(config: &ShardConfig, models: &Models) {
         directory: config.flags.data_dir.join("query-samples"),
         disk_space: config.disk_space.clone(),
     };
-    let mut loader = Loader {
-        samples: &config.images.query_samples,
+    let provider = NodeProvider {
         models,
         prompt_embeddings: &prompt_embeddings,
+    };
+    let mut loader = Loader {
+        samples: &config.images.query_samples,
+        provider: &provider,
         entries: HashMap::new(),
     };
     let mut metadata = models.metadata();
@@ -51,33 +55,59 @@ pub(crate) async fn run(config: &ShardConfig, models: &Models) {
         for space_id in dropped_model_spaces(&previous_metadata, &metadata) {
             prompt_embeddings.delete(&space_id).await;
         }
-        loader.reconcile(&metadata);
+        loader.load_next().await;
+    }
+}
 
-        match loader.find_due_source(|_| true) {
-            Some(source @ SampleSource::Supplied { .. }) => loader.load_supplied(&source).await,
-            Some(source @ SampleSource::Prompts { .. }) => loader.load_prompts(&source).await,
-            None => tokio::time::sleep(CHECK_INTERVAL).await,
-        }
+/// Finds and reads the query samples of fields.
+trait SampleProvider: Sync {
+    fn find_source(&self, collection_uid: u64, field: FieldId) -> Option<SampleSource>;
+
+    fn load<'a>(&'a self, source: &'a SampleSource) -> BoxFuture<'a, Result<QuerySample, LoadError>>;
+}
+
+/// Provides samples from this node's metadata and models.
+struct NodeProvider<'a> {
+    models: &'a Models,
+    prompt_embeddings: &'a PromptEmbeddings,
+}
+
+impl SampleProvider for NodeProvider<'_> {
+    fn find_source(&self, collection_uid: u64, field: FieldId) -> Option<SampleSource> {
+        let text_encoder_id = |space_id: &str| {
+            let model = self.models.get(space_id)?;
+            let info = model.info();
+            info.supports_text.then(|| info.text_encoder_id.clone())
+        };
+        let metadata = self.models.metadata();
+        SampleSource::for_field(source::find_field(&metadata, collection_uid, field)?, text_encoder_id)
+    }
+
+    fn load<'a>(&'a self, source: &'a SampleSource) -> BoxFuture<'a, Result<QuerySample, LoadError>> {
+        Box::pin(load(source, self.models, self.prompt_embeddings))
     }
 }
 
 struct Loader<'a> {
     samples: &'a QuerySamples,
-    models: &'a Models,
-    prompt_embeddings: &'a PromptEmbeddings,
+    provider: &'a dyn SampleProvider,
     entries: HashMap<SampleSource, Entry>,
 }
 
 impl Loader<'_> {
-    fn reconcile(&mut self, metadata: &Metadata) {
-        let models = self.models;
-        let text_encoder_id = |space_id: &str| {
-            let model = models.get(space_id)?;
-            let info = model.info();
-            info.supports_text.then(|| info.text_encoder_id.clone())
-        };
+    /// Loads a sample that is due, or waits briefly if there is none.
+    async fn load_next(&mut self) {
+        self.reconcile();
+        match self.find_due_source(|_| true) {
+            Some(source @ SampleSource::Supplied { .. }) => self.load_supplied(&source).await,
+            Some(source @ SampleSource::Prompts { .. }) => self.load_prompts(&source).await,
+            None => tokio::time::sleep(CHECK_INTERVAL).await,
+        }
+    }
+
+    fn reconcile(&mut self) {
         reconcile(&mut self.entries, self.samples, |uid, field| {
-            SampleSource::for_field(source::find_field(metadata, uid, field)?, text_encoder_id)
+            self.provider.find_source(uid, field)
         });
     }
 
@@ -90,13 +120,13 @@ impl Loader<'_> {
     }
 
     async fn load_supplied(&mut self, source: &SampleSource) {
-        let result = Box::pin(load(source, self.models, self.prompt_embeddings)).await;
+        let result = self.provider.load(source).await;
         self.record_result(source, result);
     }
 
     /// Embedding the prompts can take minutes on a busy node, so supplied samples continue to load meanwhile.
     async fn load_prompts(&mut self, source: &SampleSource) {
-        let loading = Box::pin(load(source, self.models, self.prompt_embeddings));
+        let loading = self.provider.load(source);
         let result = tokio::select! {
             result = loading => result,
             never = self.keep_loading_supplied() => match never {},
@@ -106,8 +136,7 @@ impl Loader<'_> {
 
     async fn keep_loading_supplied(&mut self) -> Infallible {
         loop {
-            let metadata = self.models.metadata();
-            self.reconcile(&metadata);
+            self.reconcile();
             let due_source = self.find_due_source(|source| matches!(source, SampleSource::Supplied { .. }));
             match due_source {
                 Some(source) => self.load_supplied(&source).await,
@@ -222,7 +251,8 @@ async fn load(
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::v1::{Model, VectorSpace};
+    use omma_proto::v1::{Model, VectorSpace, Weights};
+    use tokio::time::timeout;
 
     use super::*;
 
@@ -282,5 +312,50 @@ mod tests {
         let previous = metadata(vec![model("kept"), model("dropped")]);
         let current = metadata(vec![model("kept"), model("added")]);
         assert_eq!(dropped_model_spaces(&previous, &current), ["dropped"]);
+    }
+
+    const PROMPTS_FIELD: FieldId = 7;
+    const SUPPLIED_FIELD: FieldId = 8;
+
+    /// A provider that never finishes embedding the prompts.
+    struct BlockedPrompts;
+
+    impl SampleProvider for BlockedPrompts {
+        fn find_source(&self, _: u64, field: FieldId) -> Option<SampleSource> {
+            if field == PROMPTS_FIELD {
+                return Some(prompts_source("encoder"));
+            }
+            Some(SampleSource::Supplied {
+                weights: Weights::default(),
+                dimension: 2,
+            })
+        }
+
+        fn load<'a>(&'a self, source: &'a SampleSource) -> BoxFuture<'a, Result<QuerySample, LoadError>> {
+            if matches!(source, SampleSource::Prompts { .. }) {
+                return Box::pin(std::future::pending());
+            }
+            let sample = QuerySample::new(2, &[1.0, 0.0, 0.0, 1.0]).unwrap();
+            Box::pin(std::future::ready(Ok(sample)))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_supplied_sample_loads_while_the_prompts_are_embedded() {
+        let samples = QuerySamples::default();
+        let mut loader = Loader {
+            samples: &samples,
+            provider: &BlockedPrompts,
+            entries: HashMap::new(),
+        };
+
+        // Looking up a sample requests it.
+        assert!(samples.get(1, PROMPTS_FIELD).is_none());
+        let mut loading_prompts = Box::pin(loader.load_next());
+        assert!(timeout(4 * CHECK_INTERVAL, &mut loading_prompts).await.is_err());
+
+        assert!(samples.get(1, SUPPLIED_FIELD).is_none());
+        assert!(timeout(4 * CHECK_INTERVAL, &mut loading_prompts).await.is_err());
+        assert!(samples.get(1, SUPPLIED_FIELD).is_some());
     }
 }
