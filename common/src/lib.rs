@@ -6,7 +6,7 @@
 //! | Search | [`plan`], [`filter`], [`topk`] |
 //! | Cluster | [`slot`], [`session`], [`generation`], [`tenant`], [`models`] |
 //! | Requests | [`error`], [`limits`], [`deadline`], [`retry`], [`rpc_span`], [`ingest_batch`] |
-//! | Process | [`shutdown`], [`log_limit`], [`panics`], [`cache`] |
+//! | Process | [`shutdown`], [`log_limit`], [`panics`], [`cache`], [`cpu`] |
 //!
 //! The features `tls` and `fetch` enable the modules of the same name, and `trace` enables `telemetry`. The feature
 //! `server` adds `serve`, `metrics`, `rpc`, `admin` and `fair`.
@@ -31,6 +31,7 @@ pub mod attribute_types;
 pub mod backup;
 pub mod boxes;
 pub mod cache;
+pub mod cpu;
 pub mod deadline;
 pub mod duplicates;
 pub mod embeddings;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use omma_common::admin::Probes;
+use omma_common::cpu::core_count;
 use omma_common::limits::{MAX_MESSAGE_BYTES, MAX_SUBSCRIPTIONS};
 use omma_common::rpc::InProcessChannel;
 use omma_common::serve::ConnectionLimits;
@@ -14,7 +15,6 @@ use crate::group::RaftTimings;
 use crate::group::timings::DEFAULT_ELECTION_MILLIS;
 use crate::images::{ImagesConfig, RecordCache};
 use crate::memory::{MIN_MEMORY_MIB, MemoryMonitor, MemoryShares};
-use crate::runtime::core_count;
 use omma_encoder::{Device, EncoderConfig, ModelSource};
 use omma_index::{DEFAULT_FULL_SCAN_THRESHOLD, DEFAULT_IVF_THRESHOLD, DEFAULT_MAX_SEGMENT_SIZE, Quantization};
 

@@ -8,11 +8,11 @@ mod bulk_pacer;
 
 use std::sync::Arc;
 
+use omma_common::cpu::core_count;
 use omma_common::fair::{ClientSemaphores, FairQuota, FairSemaphore};
 use tokio::sync::Semaphore;
 
 use self::bulk_pacer::BulkPacer;
-use crate::runtime::core_count;
 
 /// The maximum number of queued reads. Further reads are rejected.
 const MAX_WAITING_READS: usize = 1024;

@@ -2,12 +2,8 @@
 
 use std::io;
 
+use omma_common::cpu::core_count;
 use tokio::runtime::{Builder, Runtime};
-
-/// Returns the number of available CPU cores, or 2 if the operating system does not report it.
-pub(crate) fn core_count() -> usize {
-    std::thread::available_parallelism().map_or(2, usize::from)
-}
 
 /// Builds a runtime with one worker for every two cores, but at least two.
 ///

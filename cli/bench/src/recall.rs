@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use omma_common::cpu::core_count;
 use omma_common::topk::TopK;
 use omma_index::dot;
 use parking_lot::Mutex;
@@ -34,7 +35,7 @@ pub(crate) struct RecallTracker {
 impl RecallTracker {
     /// Computes the ground truth over `allowed_rows`, which must be sorted. Blocks, and uses all cores.
     pub(crate) fn new(dataset: VectorSource, allowed_rows: Vec<usize>, queries: Vectors, k: usize) -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let cores = core_count();
         // Each worker thread scans one chunk of the rows, and returns that chunk's top `k` for every query.
         let top_k_by_worker: Vec<Vec<Vec<ScoredRow>>> = std::thread::scope(|scope| {
             let dataset = &dataset;

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use clap::Args;
 use futures::future::try_join_all;
 use image::{ImageFormat, Rgb, RgbImage};
+use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_encoder::{CropMode, Device, Encoder, EncoderConfig, Flow, GpuSelfTest, ModelSource, Precision};
@@ -213,7 +214,7 @@ async fn measure_throughput(encoder: &Encoder, image: Bytes) -> Result<f64, ApiE
 
     // Warm up: the first image starts a decoder process.
     encode().await?;
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let cores = core_count();
     let start = Instant::now();
     // Keep two images per core in flight, or three batches on a GPU.
     let gpu_concurrency = models[0].info().gpu.as_ref().map_or(0, |test| 3 * test.max_batch_size);

@@ -10,6 +10,7 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
+use omma_common::cpu::core_count;
 use omma_common::error::{ApiError, Reason};
 use omma_common::fair::{ClientSemaphores, FairQuota, FairSemaphore, QuotaGuard};
 use parking_lot::Mutex;
@@ -75,7 +76,7 @@ pub(crate) struct Limiters {
 
 impl Limiters {
     pub(crate) fn new(limits: &Limits) -> Arc<Self> {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from) as u32;
+        let cores = core_count() as u32;
         Arc::new(Self {
             requests: FairQuota::new(limits.max_requests),
             memory: FairQuota::new(limits.request_memory_mib << 20),

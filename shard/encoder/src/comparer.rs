@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::log_limit::{LogLimit, LogPermit};
@@ -87,11 +88,11 @@ impl Comparer {
     /// Fails if a thread cannot be started.
     pub fn start(is_background: bool) -> Result<Self, ApiError> {
         let comparer = Self {
-            queue: Arc::new(FairQueue::new(crate::core_count())),
+            queue: Arc::new(FairQueue::new(core_count())),
             batch_capacity: QueueCapacity::new(MAX_QUEUED_BATCHES, "waiting comparisons", None),
             byte_capacity: QueueCapacity::new(MAX_QUEUED_BYTES, "bytes of waiting comparisons", None),
         };
-        for index in 0..=crate::core_count() {
+        for index in 0..=core_count() {
             let queue = Arc::clone(&comparer.queue);
             let thread = std::thread::Builder::new().name(format!("omma-compare-{index}"));
             thread

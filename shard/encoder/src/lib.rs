@@ -45,6 +45,7 @@ use bytes::Bytes;
 use inference::runtime::{self, Runtime};
 use model::Model;
 use model::footprint::Footprint;
+use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::embeddings::Embeddings;
 use omma_common::error::ApiError;
@@ -413,10 +414,6 @@ impl Encoder {
     pub fn graph_loader(&self) -> GraphLoader {
         GraphLoader(self.0.runtime.clone())
     }
-}
-
-fn core_count() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 #[cfg(test)]

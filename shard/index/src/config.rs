@@ -1,6 +1,8 @@
 //! The settings of a vector index.
 
-use crate::{IndexError, throttle};
+use omma_common::cpu::core_count;
+
+use crate::IndexError;
 
 /// Default of [`IndexConfig::full_scan_threshold`].
 pub const DEFAULT_FULL_SCAN_THRESHOLD: usize = 2_000;
@@ -69,7 +71,7 @@ impl IndexConfig {
             full_scan_threshold: DEFAULT_FULL_SCAN_THRESHOLD,
             ivf_threshold: DEFAULT_IVF_THRESHOLD,
             max_segment_size: DEFAULT_MAX_SEGMENT_SIZE,
-            threads: throttle::core_count(),
+            threads: core_count(),
         }
     }
 

@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use omma_common::cpu::core_count;
 use rayon::prelude::*;
 use rayon::{ThreadPool, ThreadPoolBuilder};
 
@@ -99,12 +100,6 @@ pub(crate) fn par_map_chunks<T: Sync, R: Send>(items: &[T], threads: usize, work
     } else {
         vec![work(items)]
     }
-}
-
-/// The number of available cores. It is cached, because determining it reads several files.
-pub(crate) fn core_count() -> usize {
-    static CORES: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
-    *CORES
 }
 
 /// The number of threads that each task may use while it is throttled.

@@ -37,6 +37,7 @@ mod geometry;
 mod preprocess;
 mod recognize;
 
+use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::fair::{FairSemaphore, Permits};
@@ -86,7 +87,7 @@ struct Parallelism {
 
 impl Parallelism {
     fn for_this_machine() -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let cores = core_count();
         let workers = cores.min(MAX_WORKERS);
         Self {
             workers,

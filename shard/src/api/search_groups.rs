@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_proto::internal::v1::{
     GroupQuery, GroupRequestHeader, RequestedGroup, SearchGroupRequest, SearchGroupResponse, SearchGroupsRequest,
@@ -18,7 +19,7 @@ use parking_lot::Mutex;
 
 use super::read::{GroupRead, ResponseBudget, barrier_for_consistency};
 use super::shard_api::{BudgetedResult, ShardApi};
-use crate::runtime::{blocking, core_count};
+use crate::runtime::blocking;
 
 /// A group that has not passed its read barrier within this time is omitted, so that it does not delay the others.
 const BARRIER_TIMEOUT: Duration = Duration::from_millis(50);

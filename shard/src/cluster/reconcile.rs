@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt, stream};
+use omma_common::cpu::core_count;
 use omma_common::ids::{GroupId, NodeId};
 use omma_proto::internal::v1::{Group, Metadata, ObservedReplica};
 
@@ -17,7 +18,6 @@ use crate::group::Role;
 use crate::group::state_machine::StateError;
 use crate::metadata::is_placed_on;
 use crate::metrics::REPLICAS_REBUILT;
-use crate::runtime::core_count;
 
 /// The time after which failed steps are retried, even if the metadata has not changed.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);

@@ -18,6 +18,7 @@
 use std::time::Duration;
 
 use futures::StreamExt;
+use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
@@ -37,7 +38,7 @@ use crate::features::find_deriver;
 use crate::group::state_machine::StateError;
 use crate::images::{BackfillScan, DocId, Document, ScanResult, schema_of};
 use crate::node::Node;
-use crate::runtime::{blocking, core_count};
+use crate::runtime::blocking;
 
 /// The maximum number of images in one step.
 const MAX_IMAGES_PER_STEP: usize = 4096;

@@ -5,6 +5,7 @@
 
 use std::sync::LazyLock;
 
+use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 
@@ -16,7 +17,7 @@ use crate::error::deadline_exceeded;
 pub(crate) const NICENESS: i32 = 3;
 
 /// The cores for background jobs, shared by all decoding, inference and thumbnail comparison in this process.
-static CORES: LazyLock<Budget> = LazyLock::new(|| Budget::single_pool(crate::core_count() as u64));
+static CORES: LazyLock<Budget> = LazyLock::new(|| Budget::single_pool(core_count() as u64));
 
 /// Lowers the scheduling priority of the calling thread, and of the threads that it starts, to that of background jobs.
 pub fn lower_to_job_priority() {

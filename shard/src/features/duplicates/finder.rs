@@ -11,6 +11,7 @@ use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
+use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::duplicates::relation::{can_share_group, identical, is_copy};
 use omma_common::duplicates::state::HAS_MATCHES_ATTRIBUTE;
@@ -30,7 +31,6 @@ use crate::cluster::remote_collection::{RemoteCollection, Requester};
 use crate::group::state_machine::StateError;
 use crate::inference::decode_embeddings;
 use crate::node::Node;
-use crate::runtime::core_count;
 
 /// The number of hits to retrieve for a query image. One of them may be the query image itself.
 const SEARCH_LIMIT: usize = MAX_DUPLICATES_PER_IMAGE + 1;

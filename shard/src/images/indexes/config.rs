@@ -1,5 +1,6 @@
 //! The configuration of a replica's indexes and their maintenance.
 
+use omma_common::cpu::core_count;
 use omma_common::ids::FieldId;
 use omma_common::schema::stored::has_embeddings;
 use omma_index::{IndexConfig, IndexKind};
@@ -46,7 +47,7 @@ impl Default for ImagesConfig {
     fn default() -> Self {
         Self {
             default_quantization: None,
-            index_threads: crate::runtime::core_count() + 1,
+            index_threads: core_count() + 1,
             full_scan_threshold: omma_index::DEFAULT_FULL_SCAN_THRESHOLD,
             ivf_threshold: omma_index::DEFAULT_IVF_THRESHOLD,
             max_segment_size: omma_index::DEFAULT_MAX_SEGMENT_SIZE,

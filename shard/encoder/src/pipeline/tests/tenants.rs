@@ -2,6 +2,7 @@
 
 use futures::FutureExt;
 use futures::future::try_join_all;
+use omma_common::cpu::core_count;
 
 use super::*;
 
@@ -163,7 +164,7 @@ async fn only_jobs_wait_for_the_core_budget() {
             .encode(image(1), vec![], Flow::DEFAULT, soon(), standard_spec(0, true))
             .await
     };
-    let all_cores = job_share::acquire_cores(9, crate::core_count(), soon()).unwrap();
+    let all_cores = job_share::acquire_cores(9, core_count(), soon()).unwrap();
     let mut job = enqueue(decode(&jobs));
     try_join_all((0..20).map(|_| decode(&requests))).await.unwrap();
     assert!(job.as_mut().now_or_never().is_none());
