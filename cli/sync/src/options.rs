@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
+use clap::Parser;
 use glob::Pattern;
 use omma_cli_common::flags::{CollectionArg, parse_timeout};
 
@@ -15,7 +15,7 @@ use crate::sources::skipped::{SYSTEM_FOLDERS, parse_pattern};
 use crate::sources::videos::sampler::Sampling;
 
 /// The source, the target collection and the settings of a run.
-#[derive(Debug, Args)]
+#[derive(Debug, Parser)]
 #[command(after_long_help = long_help())]
 pub struct Options {
     /// A folder (including subfolders), image or video files, a bucket (s3://BUCKET/PREFIX), image URLs, or a camera
@@ -95,24 +95,8 @@ impl Options {
     pub fn watch_folder(folder: PathBuf, target: CollectionArg) -> Self {
         Self {
             paths: vec![folder],
-            urls: None,
             target,
-            prefix: None,
-            exclude: Vec::new(),
-            no_videos: false,
-            video_timeout: Duration::from_hours(2),
-            sampling: Sampling::default(),
-            camera: CameraOptions::default(),
-            attributes: None,
-            replace_attributes: false,
-            replace: false,
-            moved_from: None,
-            include_expired: false,
-            prune: None,
-            watch: Some(Duration::from_secs(2)),
-            check_all: false,
-            reencode: false,
-            keep_going: false,
+            ..Self::parse_from(["index", "FOLDER", "--watch"])
         }
     }
 }

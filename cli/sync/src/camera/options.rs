@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use clap::Args;
+use clap::Parser;
 use omma_cli_common::flags::parse_timeout;
 
 /// The settings for indexing a camera stream.
-#[derive(Debug, Clone, PartialEq, Eq, Args)]
+#[derive(Debug, Clone, PartialEq, Eq, Parser)]
 pub struct CameraOptions {
     /// The camera's name in IDs and in the attribute "video". Defaults to the host and path of its URL.
     #[arg(long = "camera", value_name = "NAME", help_heading = "Cameras")]
@@ -45,14 +45,6 @@ fn parse_ca_path(path: &str) -> Result<String, String> {
 
 impl Default for CameraOptions {
     fn default() -> Self {
-        Self {
-            name: None,
-            retention: Duration::from_hours(7 * 24),
-            no_expiry: false,
-            backlog: 16,
-            stall_timeout: Duration::from_secs(20),
-            camera_ca: None,
-            camera_insecure: false,
-        }
+        Self::parse_from(["index"])
     }
 }
