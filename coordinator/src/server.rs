@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::OptionFuture;
+use futures::future::{BoxFuture, OptionFuture};
 use omma_common::admin::{HealthSource, Probes};
 use omma_common::rpc::{RpcLayer, TracePolicy};
 use omma_common::serve::{ConnectionLimits, listen};
@@ -57,7 +57,23 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// # Errors
 /// Fails if no shard node is configured, if certificates or credentials cannot be loaded, or if traffic would cross the
 /// network unencrypted although the flags do not allow plaintext.
-pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutdown: Shutdown) -> Result<(), BoxError> {
+// The future is boxed so that it is compiled once, in this crate. An `async fn` is compiled in each calling crate.
+#[inline(never)]
+pub fn run(
+    grpc: TcpListener,
+    http: Option<TcpListener>,
+    args: Args,
+    shutdown: Shutdown,
+) -> BoxFuture<'static, Result<(), BoxError>> {
+    Box::pin(run_until_shutdown(grpc, http, args, shutdown))
+}
+
+async fn run_until_shutdown(
+    grpc: TcpListener,
+    http: Option<TcpListener>,
+    args: Args,
+    shutdown: Shutdown,
+) -> Result<(), BoxError> {
     let address = grpc.local_addr()?;
     let http_address = http.as_ref().map(TcpListener::local_addr).transpose()?;
     let security = public_port_security(args.public_tls.files().as_ref(), args.peer_tls.plaintext(), address)?;

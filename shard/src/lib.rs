@@ -57,6 +57,7 @@ use std::time::Duration;
 
 pub use config::{EncoderArgs, ShardArgs, ShardConfig};
 pub use error::NodeError;
+use futures::future::LocalBoxFuture;
 pub use memory::free_memory_bytes;
 pub use offload::encoder_node::{EncoderNodeArgs, run_encoder_node};
 use omma_common::admin::HealthSource;
@@ -74,7 +75,17 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// # Errors
 /// Fails if the data folder, the encoder or the TLS settings are unusable, or if a replica, a store or the gRPC server
 /// fails while the node runs.
-pub async fn run(listener: TcpListener, config: ShardConfig, shutdown: Shutdown) -> Result<(), NodeError> {
+// The future is boxed so that it is compiled once, in this crate. An `async fn` is compiled in each calling crate.
+#[inline(never)]
+pub fn run(
+    listener: TcpListener,
+    config: ShardConfig,
+    shutdown: Shutdown,
+) -> LocalBoxFuture<'static, Result<(), NodeError>> {
+    Box::pin(run_until_shutdown(listener, config, shutdown))
+}
+
+async fn run_until_shutdown(listener: TcpListener, config: ShardConfig, shutdown: Shutdown) -> Result<(), NodeError> {
     let address = listener.local_addr().map_err(|error| NodeError::Serve(error.into()))?;
     let tls_files = config.flags.peer_tls.files();
     let plaintext = config.flags.peer_tls.plaintext();

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use omma_common::admin::{HealthSource, Probes};
 use omma_common::deadline::Deadline;
 use omma_common::metrics::Scrape;
@@ -82,7 +83,17 @@ struct EncoderNode {
 ///
 /// # Errors
 /// Fails if the TLS settings, the data folder or the device are unusable.
-pub async fn run_encoder_node(args: EncoderNodeArgs, probes: Probes, shutdown: Shutdown) -> Result<(), NodeError> {
+// The future is boxed so that it is compiled once, in this crate. An `async fn` is compiled in each calling crate.
+#[inline(never)]
+pub fn run_encoder_node(
+    args: EncoderNodeArgs,
+    probes: Probes,
+    shutdown: Shutdown,
+) -> LocalBoxFuture<'static, Result<(), NodeError>> {
+    Box::pin(run_until_shutdown(args, probes, shutdown))
+}
+
+async fn run_until_shutdown(args: EncoderNodeArgs, probes: Probes, shutdown: Shutdown) -> Result<(), NodeError> {
     let dialer = peer_dialer(args.peer_tls.files().as_ref(), args.peer_tls.plaintext(), &args.peers)?;
     let (folder, _lock) = lock_data_folder(&args)?;
     omma_encoder::init_metrics();
