@@ -5,6 +5,7 @@
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use omma_client::proto::Image;
 use omma_decode::Renderer;
@@ -28,6 +29,8 @@ pub(super) struct ApprovedFile {
     /// The image's record in the collection, which is deleted after the move, provided that its etag still matches. The
     /// etag is cleared to prevent the deletion if another file still needs the record.
     pub(super) image: Image,
+    /// For a video, the positions of its stored frames. They are fetched just before the move.
+    pub(super) frame_positions: Option<Vec<Duration>>,
     file: FileSnapshot,
     kept: FileSnapshot,
     /// The files in the same folder that are named after the redundant file, such as the sidecar `a.xmp` of `a.jpg`.
@@ -152,6 +155,7 @@ impl PairChecker {
         Ok(Some(ApprovedFile {
             planned,
             image,
+            frame_positions: None,
             file,
             kept,
             checked_attachments,

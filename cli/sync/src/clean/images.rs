@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use omma_client::proto::Image;
 use omma_client::{ListOptions, Omma, ReadOptions};
@@ -15,7 +16,7 @@ use super::journal::Run;
 use super::user_data::UserSuppliedData;
 use super::{DuplicatePair, SkipReason, SkippedFile};
 use crate::error::SyncError;
-use crate::ids::{container_id, source_file_id};
+use crate::ids::{container_id, parse_frame_id, source_file_id};
 use crate::kind::may_have_pages;
 use crate::lookup::MAX_LOOKUP_IMAGES;
 use crate::send::rename_token;
@@ -151,6 +152,27 @@ async fn list_sibling_parts(omma: &Omma, collection: &str, id: &str) -> Result<V
     };
     omma.for_each_image(collection, &options, collect).await?;
     Ok(parts)
+}
+
+/// Returns the positions of all stored frames of the video that the image `id` comes from, in any order. Returns `None`
+/// if the image is not a video frame.
+pub(super) async fn fetch_frame_positions(
+    omma: &Omma,
+    collection: &str,
+    id: &str,
+) -> Result<Option<Vec<Duration>>, SyncError> {
+    let Some(position) = frame_position(id) else {
+        return Ok(None);
+    };
+    let siblings = list_sibling_parts(omma, collection, id).await?;
+    let mut positions = vec![position];
+    positions.extend(siblings.iter().filter_map(|frame| frame_position(&frame.id)));
+    Ok(Some(positions))
+}
+
+fn frame_position(id: &str) -> Option<Duration> {
+    let (_, second) = parse_frame_id(id)?;
+    Some(Duration::from_millis((second * 1000.0).round() as u64))
 }
 
 /// Deletes the images of the files that `run` has moved, including their other frames and pages.

@@ -6,7 +6,7 @@
 
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use omma_client::proto::{Collection, Image};
@@ -55,10 +55,13 @@ pub(super) struct Entry {
     image: String,
     /// The move of the image file, followed by the moves of its sidecars.
     pub(super) moves: Vec<Move>,
+    /// For a video, the positions of its stored frames. They depend on the flags with which it was indexed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) frame_positions: Option<Vec<Duration>>,
 }
 
 impl Entry {
-    pub(super) fn new(image: &Image, moves: Vec<Move>) -> Self {
+    pub(super) fn new(image: &Image, moves: Vec<Move>, frame_positions: Option<Vec<Duration>>) -> Self {
         let image = Image {
             id: image.id.clone(),
             attributes: image.attributes.clone(),
@@ -68,6 +71,7 @@ impl Entry {
         Self {
             image: BASE64_STANDARD.encode(image.encode_to_vec()),
             moves,
+            frame_positions,
         }
     }
 
@@ -234,7 +238,9 @@ mod tests {
             None,
             blake3::hash(b"image"),
         )];
-        journal.start_run(vec![Entry::new(&Image::default(), moves)]).unwrap()
+        journal
+            .start_run(vec![Entry::new(&Image::default(), moves, None)])
+            .unwrap()
     }
 
     #[test]

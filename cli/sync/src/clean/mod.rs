@@ -193,10 +193,13 @@ impl Plan {
     /// Moves the files, and deletes their images. `progress` counts files.
     ///
     /// # Errors
-    /// Fails without moving anything if the journal cannot be written. Also fails if the images cannot be deleted;
-    /// [`finish_interrupted_runs`] then deletes them later.
-    pub async fn execute(self, omma: &Omma, progress: ProgressBar) -> Result<Outcome, SyncError> {
+    /// Fails without moving anything if a video's frames cannot be listed, or if the journal cannot be written. Also
+    /// fails if the images cannot be deleted; [`finish_interrupted_runs`] then deletes them later.
+    pub async fn execute(mut self, omma: &Omma, progress: ProgressBar) -> Result<Outcome, SyncError> {
         let journal = Arc::new(Journal::open(&self.collection)?);
+        for file in &mut self.approved {
+            file.frame_positions = images::fetch_frame_positions(omma, &self.collection.name, &file.image.id).await?;
+        }
 
         let worker_journal = Arc::clone(&journal);
         let work = move || move_files(&worker_journal, self.destination.as_deref(), self.approved, &progress);
@@ -253,7 +256,7 @@ fn move_files(
             .and_then(|()| destination.plan_moves(&file).map_err(move_failed));
         match moves {
             Ok(moves) => {
-                entries.push(Entry::new(&file.image, moves));
+                entries.push(Entry::new(&file.image, moves, file.frame_positions.clone()));
                 files.push(file);
             }
             Err(reason) => outcome.skipped.push(SkippedFile {

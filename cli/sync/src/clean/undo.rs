@@ -7,6 +7,7 @@
 
 use std::collections::HashSet;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use indicatif::ProgressBar;
@@ -165,6 +166,7 @@ impl Restoration {
         for listed_file in list_files(&[file_move.source().to_owned()], &FileSelection::default()).all_files() {
             queue.push(SourceFile {
                 id: source_file_id.clone(),
+                frame_positions: entry.frame_positions.as_deref().map(Arc::from),
                 ..listed_file
             });
         }

@@ -9,6 +9,8 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::fs::Metadata;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
 use omma_cli_common::causes::root_cause;
 use walkdir::{DirEntry, WalkDir};
@@ -40,6 +42,8 @@ pub struct SourceFile {
     pub inode_id: Option<u64>,
     /// Whether the listed path is a symbolic link.
     pub is_link: bool,
+    /// For a video, the positions of the frames to index. With `None`, its frames are sampled.
+    pub frame_positions: Option<Arc<[Duration]>>,
 }
 
 /// Which files to list, and the prefix of their IDs.

@@ -5,6 +5,7 @@ mod random;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Result, ensure};
 use image::imageops::{FilterType, replace, resize};
@@ -291,5 +292,32 @@ async fn a_file_stays_if_its_image_has_supplied_values_that_the_kept_image_lacks
         ensure!(output.contains(reason), "{output}");
     }
     ensure!(path("more/embedded.jpg").exists() && path("more/described.jpg").exists());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn undo_restores_the_frames_of_a_video_with_custom_sampling() -> Result<()> {
+    let home = Home::start("clean-video").await?;
+    let folder = home.folder.join("videos");
+    std::fs::create_dir(&folder)?;
+    // The default sampling would keep only the first frame of this still scene.
+    let arguments = "-v error -f lavfi -i smptebars=s=128x128:d=1.4 -c:v mpeg4 a.mp4".split(' ');
+    let Ok(status) = Command::new("ffmpeg").args(arguments).current_dir(&folder).status() else {
+        omma_test_support::skip("ffmpeg");
+        return Ok(());
+    };
+    ensure!(status.success());
+    std::fs::copy(folder.join("a.mp4"), folder.join("b.mp4"))?;
+
+    let list_ids = || anyhow::Ok(super::commands::pluck(&home.json("list")?["images"], "/id"));
+    home.expect_success("index videos --min-change 0", "")?;
+    let indexed_ids = list_ids()?;
+    ensure!(indexed_ids.len() > 2, "{indexed_ids:?}");
+
+    home.expect_success("duplicates", "")?;
+    home.expect_success("duplicates clean --yes", "Moved 1 file")?;
+    assert_eq!(list_ids()?.len(), indexed_ids.len() / 2);
+    home.expect_success("duplicates clean --undo", "Brought back 1 file")?;
+    assert_eq!(list_ids()?, indexed_ids);
     Ok(())
 }

@@ -55,7 +55,12 @@ pub(crate) struct Decoder {
 
 impl Decoder {
     /// Starts `command`, which must already have its input.
-    pub(super) fn spawn(mut command: Command, ffmpeg: Ffmpeg, stall_timeout: Duration) -> Result<Self, String> {
+    pub(super) fn spawn(
+        mut command: Command,
+        ffmpeg: Ffmpeg,
+        sampler: Sampler,
+        stall_timeout: Duration,
+    ) -> Result<Self, String> {
         // Rounding up selects the frame that a player shows at each position. `showinfo` logs the positions.
         let filter = format!("fps={ANALYSIS_RATE}:round=up,{SCALE_FILTER},format=rgb24,showinfo=checksum=0");
         let sync_flag = if ffmpeg.is_before_5_1 { "-vsync" } else { "-fps_mode" };
@@ -83,7 +88,7 @@ impl Decoder {
             process,
             frames: BufReader::with_capacity(64 << 10, frames),
             log: FfmpegLog::spawn(log),
-            sampler: Sampler::new(ffmpeg.sampling),
+            sampler,
             stall_timeout,
             time_left: ffmpeg.video_timeout,
             decoded_until: Duration::ZERO,

@@ -9,6 +9,7 @@ use omma_decode::FileMetadata;
 
 use super::decoder::{DecodeError, Decoder, Frame};
 use super::probe::Probe;
+use super::sampler::Sampler;
 use super::subtitles::Subtitles;
 use super::{FRAME_TIMEOUT, Ffmpeg, file_command};
 use crate::attributes::Attributes;
@@ -37,7 +38,11 @@ impl VideoFile {
     /// Opens `file`, whose content is at the local `path`.
     pub(crate) async fn open(file: &SourceFile, path: &Path, ffmpeg: Ffmpeg) -> Result<Self, String> {
         let probe = Probe::read(ffmpeg, path).await?;
-        let mut decoder = Decoder::spawn(file_command("ffmpeg", "info", path), ffmpeg, FRAME_TIMEOUT)?;
+        let sampler = match &file.frame_positions {
+            Some(positions) => Sampler::from_positions(positions),
+            None => Sampler::new(ffmpeg.sampling),
+        };
+        let mut decoder = Decoder::spawn(file_command("ffmpeg", "info", path), ffmpeg, sampler, FRAME_TIMEOUT)?;
         let first_frame = decoder.next(None).await.map_err(|error| error.to_string())?;
         let subtitles = Subtitles::read(ffmpeg, path, &probe.subtitle_tracks(), &file.sidecars).await;
 

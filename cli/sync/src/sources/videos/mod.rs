@@ -21,7 +21,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use decoder::{DecodeError, Decoder};
-use sampler::Sampling;
+use sampler::{Sampler, Sampling};
 
 /// The formats that ffmpeg may read, none of which opens other files. ffmpeg detects formats by content, so a playlist
 /// disguised as a video could otherwise make it read arbitrary files or hang.
@@ -92,7 +92,7 @@ impl Ffmpeg {
         command.args(["-protocol_whitelist", "pipe,tcp,tls", "-fpsprobesize", "0"]);
         command.args(["-f", "concat", "-safe", "0", "-i", "pipe:0"]);
         command.stdin(reader);
-        Decoder::spawn(command, self, stall_timeout)
+        Decoder::spawn(command, self, Sampler::new(self.sampling), stall_timeout)
     }
 }
 

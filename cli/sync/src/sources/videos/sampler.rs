@@ -1,5 +1,6 @@
 //! Decides which frames to keep: those that differ from the last kept frame, up to a maximum rate.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use clap::Args;
@@ -51,6 +52,8 @@ pub(super) struct Sampler {
     /// GCRA's theoretical arrival time: when the next frame would be due if there were no bursts.
     next_due: Duration,
     last_kept: Option<(Duration, FrameSignature)>,
+    /// If set, frames at other positions are never kept.
+    allowed_positions: Option<HashSet<Duration>>,
 }
 
 impl Sampler {
@@ -60,6 +63,19 @@ impl Sampler {
             min_changed_fraction: sampling.min_change / 100.0,
             next_due: Duration::ZERO,
             last_kept: None,
+            allowed_positions: None,
+        }
+    }
+
+    /// Creates a sampler that keeps exactly the frames at `positions`.
+    pub(super) fn from_positions(positions: &[Duration]) -> Self {
+        let every_frame = Sampling {
+            frame_rate: ANALYSIS_RATE.into(),
+            min_change: 0.0,
+        };
+        Self {
+            allowed_positions: Some(positions.iter().copied().collect()),
+            ..Self::new(every_frame)
         }
     }
 
@@ -67,8 +83,16 @@ impl Sampler {
         self.last_kept.as_ref().map(|(position, _)| *position)
     }
 
-    /// Returns whether the rate limit allows a frame at `position`. The frames of a burst are spread over an interval.
+    /// Returns whether a frame at `position` may be kept. The frames of a burst are spread over an interval.
     pub(super) fn allows(&self, position: Duration) -> bool {
+        if self
+            .allowed_positions
+            .as_ref()
+            .is_some_and(|allowed| !allowed.contains(&position))
+        {
+            return false;
+        }
+
         let min_spacing = self.interval / (BURST_FRAMES + 1);
         position + self.interval * BURST_FRAMES >= self.next_due
             && self.last_position().is_none_or(|last| position >= last + min_spacing)
