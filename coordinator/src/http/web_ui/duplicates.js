@@ -239,7 +239,8 @@ class DuplicatesView {
       hidden: kind === 'similar_shot',
       ariaDisabled: total === hidden,
     });
-    Object.assign(this.bulkButtons.unhide, { textContent: 'Unhide all', ariaDisabled: !hidden });
+    // `hidden` can be 0 although images are hidden, because it excludes the representatives of groups.
+    Object.assign(this.bulkButtons.unhide, { textContent: 'Unhide all', ariaDisabled: !total });
   }
 
   async #onScanEnd() {
