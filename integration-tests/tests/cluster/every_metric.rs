@@ -285,19 +285,28 @@ async fn leader(cluster: &Cluster) -> Result<usize> {
         .await
 }
 
-/// Pauses a leader, kills it, and restarts it when the others no longer have the log entries that it missed.
-async fn lose_a_leader(cluster: &Cluster, client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Result<()> {
+/// Searches while the leader of shard group 1 is paused. A result is only partial if the search ends before the next
+/// election, and another node leads the other group, so this may have to be repeated.
+async fn search_with_paused_leader(cluster: &Cluster, client: &Client, vector: &[f32]) -> Result<()> {
     let victim = leader(cluster).await?;
-    let vector = unit_vector(rng, DIMENSION);
     cluster.pause(victim)?;
+    search(client, Consistency::Linearizable, vector).await;
+    search(client, Consistency::Any, vector).await;
+    cluster.resume(victim)?;
+    cluster.wait_converged(TIMEOUT).await.map(drop)
+}
+
+/// Pauses a leader. Then kills one, and restarts it when the others no longer have the log entries that it missed.
+async fn lose_a_leader(cluster: &Cluster, client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Result<()> {
+    let vector = unit_vector(rng, DIMENSION);
     let slow_node_metrics = ["omma_hedged_requests_total", "omma_partial_searches_total"];
     watcher
         .until_seen("a leader that hangs", &slow_node_metrics, async || {
-            search(client, Consistency::Linearizable, &vector).await;
-            search(client, Consistency::Any, &vector).await;
-            Ok(())
+            search_with_paused_leader(cluster, client, &vector).await
         })
         .await?;
+
+    let victim = leader(cluster).await?;
     cluster.kill(victim)?;
     upsert(client, "more", WRITES_BEYOND_LOG, 1, rng).await?;
 

@@ -274,15 +274,11 @@ async fn follower_with_full_disk_lags_and_catches_up() -> Result<()> {
     let client = cluster.client()?;
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
 
-    let status = cluster.status().await?;
-    let leader = status
-        .groups
-        .iter()
-        .find(|group| group.group_id == 1)
-        .map_or(0, |group| group.leader_node_id);
-    let follower = (0..3)
-        .find(|n| cluster.node_by_id(&status, leader).is_ok_and(|index| index != *n))
-        .unwrap_or_default();
+    // Leadership moves to a group's first replica, whichever node leads it now.
+    let status = cluster.wait_converged(TIMEOUT).await?;
+    let replicas = &status.groups.last().context("no shard group")?.replicas;
+    let preferred_leader = cluster.node_by_id(&status, replicas[0].node_id)?;
+    let follower = cluster.node_by_id(&status, replicas[1].node_id)?;
     cluster.kill(follower)?;
 
     let folder = cluster.data_folder(follower)?.to_owned();
@@ -291,6 +287,7 @@ async fn follower_with_full_disk_lags_and_catches_up() -> Result<()> {
     cluster.wait_converged(TIMEOUT).await?;
     let mut images = Images::new(seed("full_follower"));
     images.upsert(&client, 100).await?;
+    wait_for_leadership(&cluster, preferred_leader).await?;
     fill_disk(&disk, &folder, 2 << 20)?;
     for _ in 0..40 {
         images.upsert(&client, 20).await?;
