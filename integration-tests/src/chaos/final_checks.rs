@@ -17,6 +17,8 @@ use crate::vectors::{generator, unit_vector};
 
 /// The timeout of each request, including retries.
 const TIMEOUT: Duration = Duration::from_secs(20);
+/// Indexing has a low priority, and shares its thread with calibration, which can take a minute on a busy machine.
+const INDEXING_TIMEOUT: Duration = Duration::from_secs(180);
 /// The number of IDs per request.
 const BATCH_SIZE: usize = 500;
 /// Number of existing and of deleted images to search for at level ANY.
@@ -181,7 +183,9 @@ impl Recall {
     /// all vectors are indexed first, because unindexed vectors are scanned exactly and would inflate the result.
     pub async fn measure(&self, cluster: &Cluster, others: &BTreeMap<String, u64>) -> Result<f64> {
         cluster
-            .wait_until("indexed", TIMEOUT, async |_: &Cluster, status| all_indexed(&status))
+            .wait_until("indexed", INDEXING_TIMEOUT, async |_: &Cluster, status| {
+                all_indexed(&status)
+            })
             .await?;
         let mut vectors: Vec<(String, Vec<f32>)> = self
             .base

@@ -12,8 +12,9 @@ use omma_integration_tests::convergence::{digests, image_count};
 use omma_integration_tests::ingest::{Ingest, IngestOptions};
 use omma_integration_tests::note;
 use omma_integration_tests::process::Process;
-use omma_integration_tests::replicas::find_missing;
+use omma_integration_tests::replicas::{find_missing, node_status};
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
+use omma_proto::v1::GetClusterStatusResponse;
 use omma_shard::images::offline;
 use omma_shard::store::{Batch, Store};
 use rand::RngExt;
@@ -86,12 +87,14 @@ async fn ingest(cluster: &Cluster, client: &Client, seed: u64) -> Result<Ingest>
     Ok(ingest)
 }
 
-fn node_id_at(status: &omma_proto::v1::GetClusterStatusResponse, address: &str) -> Option<u64> {
-    let node = status
-        .nodes
-        .iter()
-        .find(|node| node.address == address && node.reachable)?;
-    Some(node.node_id)
+/// Returns the ID of a running node. A status reports a busy node as unreachable, so this may have to wait.
+async fn running_node_id(cluster: &Cluster, node: usize) -> Result<u64> {
+    let find_id = async |cluster: &Cluster, status: GetClusterStatusResponse| {
+        let entry = node_status(cluster, &status, node)?;
+        ensure!(entry.reachable, "{entry:?}");
+        Ok(entry.node_id)
+    };
+    cluster.wait_until("the node is reachable", TIMEOUT, find_id).await
 }
 
 /// Checks that a process has exited with code 1, and that its log contains `expected`.
@@ -151,8 +154,7 @@ async fn node_with_corrupt_storage_rejoins_and_is_rebuilt() -> Result<()> {
 
     // Node 1 has a damaged header in its Raft log, which could hide all later entries. Node 2 has damaged records.
     for node in [1, 2] {
-        let old_node_id =
-            node_id_at(&cluster.status().await?, cluster.shard_address(node)?).context("not in the status")?;
+        let old_node_id = running_node_id(&cluster, node).await?;
         cluster.kill(node)?;
         let data = cluster.data_folder(node)?;
         if node == 1 {
@@ -203,8 +205,7 @@ async fn node_with_corrupt_metadata_log_rejoins() -> Result<()> {
     let client = cluster.client()?;
     let ingest = ingest(&cluster, &client, seed).await?;
     for (node, kind) in [(1, raft_log::VOTE), (2, raft_log::ENTRY)] {
-        let old_node_id =
-            node_id_at(&cluster.status().await?, cluster.shard_address(node)?).context("not in the status")?;
+        let old_node_id = running_node_id(&cluster, node).await?;
         let process = cluster.shard_process(node)?;
         process.terminate(TIMEOUT)?;
         let data = cluster.data_folder(node)?;
@@ -266,7 +267,7 @@ async fn node_whose_files_are_truncated_exits_and_rejoins() -> Result<()> {
         client.store(LARGE_COLLECTION, images, TIMEOUT).await?;
     }
 
-    let old_node_id = node_id_at(&cluster.status().await?, cluster.shard_address(2)?).context("not in the status")?;
+    let old_node_id = running_node_id(&cluster, 2).await?;
     let process = cluster.shard_process(2)?;
     process.terminate(TIMEOUT)?;
     let files = record_files(cluster.data_folder(2)?)?;
@@ -325,7 +326,7 @@ async fn only_corrupt_replicas_are_rebuilt() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("damaged_replicas")).await?;
     let client = cluster.client()?;
     let ingest = ingest(&cluster, &client, seed).await?;
-    let id = node_id_at(&cluster.status().await?, cluster.shard_address(2)?).context("not in the status")?;
+    let id = running_node_id(&cluster, 2).await?;
     cluster.shard_process(2)?.terminate(TIMEOUT)?;
     let data = cluster.data_folder(2)?;
     let open = |name: &str| Store::open(&data.join(name), 16 << 20);
@@ -357,7 +358,7 @@ async fn only_corrupt_replicas_are_rebuilt() -> Result<()> {
     note!("converged {:.1?} after the restart", started_at.elapsed());
     ensure!(discard_count()? == 3, "they were discarded {} times", discard_count()?);
     ensure!(
-        node_id_at(&status, cluster.shard_address(2)?) == Some(id),
+        running_node_id(&cluster, 2).await? == id,
         "the node got a new ID, although only individual replicas were corrupt"
     );
     ensure!(
@@ -393,7 +394,7 @@ async fn sole_replica_is_never_discarded_and_its_index_is_rebuilt() -> Result<()
         ensure!(started_at.elapsed() < TIMEOUT, "no checkpoint was written");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    let original_digests = digests(&cluster.status().await?);
+    let original_digests = digests(&cluster.wait_converged(TIMEOUT).await?);
     cluster.kill(0)?;
 
     // The node may have begun another checkpoint, so the largest file need not belong to the complete one.
@@ -416,7 +417,7 @@ async fn sole_replica_is_never_discarded_and_its_index_is_rebuilt() -> Result<()
         ensure!(ids(&response) == [format!("i{i}")], "i{i} is not found: {response:?}");
     }
     ensure!(
-        digests(&cluster.status().await?) == original_digests,
+        digests(&cluster.wait_converged(TIMEOUT).await?) == original_digests,
         "the digests changed"
     );
     cluster.kill(0)?;
@@ -451,7 +452,7 @@ async fn sole_replica_is_never_discarded_and_its_index_is_rebuilt() -> Result<()
     cluster.restart(0)?;
     cluster.wait_ready(TIMEOUT).await?;
     ensure!(
-        digests(&cluster.status().await?) == original_digests,
+        digests(&cluster.wait_converged(TIMEOUT).await?) == original_digests,
         "a failed start must change nothing"
     );
     Ok(())

@@ -112,6 +112,8 @@ async fn every_node_gets_a_model_and_frees_its_disk_afterwards() -> Result<()> {
     let expected = encode(&cluster, 0, &model, false).await?;
 
     let new_node = cluster.add_node()?;
+    // A node that has not applied the model's registration yet would become ready without the model.
+    wait_for(&cluster, 1, &model, |status| status.loaded).await?;
     cluster.kill(1)?;
     for file in list_model_folder(&cluster, 1, "files")? {
         corrupt_file(&file)?;

@@ -19,7 +19,8 @@ async fn the_cpu_takes_over_from_the_gpu_of_a_shard_node() -> Result<()> {
         };
         let cluster = Cluster::start(options.shard_flags(&["--device", "auto"])).await?;
         Fixture::new(&cluster).await?;
-        assert_eq!(cluster.status().await?.nodes[0].models[0].device, "cpu", "{fault}");
+        let status = cluster.wait_converged(TIMEOUT).await?;
+        assert_eq!(status.nodes[0].models[0].device, "cpu", "{fault}");
         let log = cluster.shard_process(0)?.log()?;
         let gpu_lines: Vec<_> = log.lines().filter(|line| line.contains("GPU")).collect();
         assert!(

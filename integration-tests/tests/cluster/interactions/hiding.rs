@@ -66,7 +66,7 @@ async fn hiding_rewrites_no_image() -> Result<()> {
     }
     ensure!(min_bytes < 4_000, "hiding has written {min_bytes} bytes for each image");
 
-    let status = cluster.status().await?;
+    let status = cluster.wait_converged(super::TIMEOUT).await?;
     let replica = &status.groups.last().context("no group")?.replicas[0];
     let indexed = replica.graph_count + replica.unindexed_count;
     ensure!(

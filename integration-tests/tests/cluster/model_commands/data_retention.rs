@@ -5,6 +5,7 @@ use omma_client::proto::NewImage;
 use omma_client::{ReadOptions, with_embedding};
 
 use super::{Home, wait_for_log};
+use crate::observability::until;
 
 /// Returns an image's embedding in the user-supplied field.
 async fn supplied_embedding(home: &Home, id: &str) -> Result<Option<Vec<f32>>> {
@@ -102,7 +103,9 @@ async fn a_model_lost_on_all_nodes_can_be_uploaded_again() -> Result<()> {
     std::fs::remove_dir_all(home.folder.join("data/models"))?;
     home.server.start()?;
     wait_for_log(&home.server, "a model is not loaded").await?;
-    home.expect_failure("status", "upload it again with `omma model add`")?;
+    // The node can log this before the coordinator listens.
+    let has_advice = async || home.expect_failure("status", "upload it again with `omma model add`");
+    until("the status reports the lost model", has_advice).await?;
     home.expect_success("model add tiny/dinov2", "dinov2")?;
     let started_at = tokio::time::Instant::now();
     while !home.run("search pictures/1.jpg")?.0 {
