@@ -6,6 +6,7 @@ use anyhow::{Context, Result, ensure};
 use omma_integration_tests::folders::target_folder;
 use omma_test_support::skip;
 use tokio::process::Command;
+use tokio::sync::Mutex;
 
 use crate::browser::Browser;
 
@@ -19,6 +20,10 @@ const FIND_VIOLATIONS: &str = "axe.run({ resultTypes: ['violations'], preload: f
 
 /// Returns the source of axe-core, downloading it with npm on first use. Returns `None` if the download fails.
 async fn load_axe() -> Result<Option<String>> {
+    // Concurrent tests would overwrite each other's download, or read an incomplete file.
+    static DOWNLOAD_LOCK: Mutex<()> = Mutex::const_new(());
+    let _guard = DOWNLOAD_LOCK.lock().await;
+
     let folder = target_folder()?.join(format!("axe-core-{AXE_VERSION}"));
     let file: PathBuf = folder.join("package/axe.min.js");
     if !file.exists() {

@@ -20,6 +20,8 @@ use omma_proto::v1::{
 };
 use tokio::time::Instant;
 
+use crate::observability::until;
+
 const COLLECTION: &str = "placement";
 const DIMENSION: usize = 32;
 /// Keeps so few log entries that a new replica needs a snapshot.
@@ -164,6 +166,23 @@ fn drain_request(cluster: &Cluster, node: usize) -> Result<DrainNodeRequest> {
     })
 }
 
+/// Waits until a replica starts to move, and pauses all moves.
+async fn pause_during_moves(cluster: &Cluster, client: &Client) -> Result<()> {
+    // `ListMoves` and the cluster status wait for all nodes, which can take longer than a move.
+    until("a replica is moving", async || {
+        let metadata = node_metadata(cluster, 0).await?;
+        ensure!(metadata.groups.iter().any(|group| group.r#move.is_some()));
+        Ok(())
+    })
+    .await?;
+
+    let pause = async { client.cluster().pause_moves(PauseMovesRequest::default()).await };
+    let list = async { client.cluster().list_moves(ListMovesRequest::default()).await };
+    let (_, listing) = tokio::try_join!(pause, list)?;
+    ensure!(!listing.get_ref().moves.is_empty(), "the move is not listed");
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_joins_and_another_is_drained_and_removed() -> Result<()> {
     let (mut cluster, client, ingest) = start("join_and_drain", 3, &[]).await?;
@@ -183,19 +202,11 @@ async fn a_node_joins_and_another_is_drained_and_removed() -> Result<()> {
     // The metadata leader, which runs the moves, is killed in the middle of them. Pausing them first makes sure of
     // that.
     client.cluster().drain_node(drain_request(&cluster, 0)?).await?;
-    cluster
-        .wait_until("moving", REBALANCE_TIMEOUT, async |cluster: &Cluster, _| {
-            let mut client = cluster.client()?.cluster();
-            let moves = client.list_moves(ListMovesRequest::default()).await?.into_inner().moves;
-            ensure!(!moves.is_empty(), "no replica is moving");
-            client.pause_moves(PauseMovesRequest { ..Default::default() }).await?;
-            Ok(())
-        })
-        .await?;
+    pause_during_moves(&cluster, &client).await?;
     let status = cluster.status().await?;
     ensure!(status.moves_paused && node_status(&cluster, &status, 0)?.state() == NodeState::Draining);
 
-    let metadata_leader = cluster.node_by_id(&status, status.groups[0].leader_node_id)?;
+    let metadata_leader = cluster.wait_for_metadata_leader(WRITE_TIMEOUT).await?;
     cluster.kill(metadata_leader)?;
     ingest.wait_for(50, WRITE_TIMEOUT).await?;
     cluster.restart(metadata_leader)?;
@@ -205,6 +216,8 @@ async fn a_node_joins_and_another_is_drained_and_removed() -> Result<()> {
     );
 
     let resume = async |cluster: &Cluster, _| {
+        // Node 0 may still be restarting. An offline node counts as drained before it has deleted its replicas.
+        observe_node(cluster, 0).await?;
         Ok(cluster
             .client()?
             .cluster()
@@ -231,13 +244,14 @@ async fn a_node_joins_and_another_is_drained_and_removed() -> Result<()> {
         "a drained node holds {:?}",
         node_report.group_ids_on_disk
     );
-    ensure!(
-        node_report
-            .replicas
-            .iter()
-            .all(|r| r.group_id == 0 && !r.voter_ids.contains(&node_report.node_id)),
-        "{node_report:?}"
-    );
+    until("the drained node knows that it no longer votes", async || {
+        for replica in observe_node(&cluster, 0).await?.replicas {
+            let is_voter = replica.voter_ids.contains(&node_report.node_id);
+            ensure!(replica.group_id == 0 && !is_voter, "{replica:?}");
+        }
+        Ok(())
+    })
+    .await?;
 
     cluster.kill(0)?;
     client
@@ -281,7 +295,7 @@ async fn a_node_joins_and_another_is_drained_and_removed() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: rebuilds a node during writes"]
 async fn a_node_with_a_new_disk_is_rebuilt() -> Result<()> {
-    let (cluster, _, ingest) = start("wiped_node", 3, &[]).await?;
+    let (cluster, _, ingest) = start("new_disk", 3, &[]).await?;
     let before = node_status(&cluster, &cluster.status().await?, 1)?.node_id;
     cluster.kill(1)?;
     cluster.wipe(1)?;
@@ -312,7 +326,7 @@ async fn a_node_with_a_new_disk_is_rebuilt() -> Result<()> {
 async fn an_offline_node_is_replaced_and_can_rejoin() -> Result<()> {
     let (cluster, _, ingest) = start("stays_away", 4, &["--replace-after", "8"]).await?;
     let status = cluster.status().await?;
-    let offline_node = cluster.node_by_id(&status, status.groups[0].leader_node_id)?;
+    let offline_node = cluster.wait_for_metadata_leader(WRITE_TIMEOUT).await?;
     let initial_replicas = node_status(&cluster, &status, offline_node)?.replica_count;
     ensure!(initial_replicas > 0);
     cluster.kill(offline_node)?;

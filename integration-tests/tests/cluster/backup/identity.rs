@@ -36,7 +36,9 @@ pub(crate) async fn backup_with_concurrent_change(
     let backup_task = tokio::spawn(output(backup));
     let unblock = async |pipe: &Path| {
         let started_at = Instant::now();
-        while rustix::fs::open(pipe, OFlags::WRONLY | OFlags::NONBLOCK, Mode::empty()).is_err() {
+        // Without `CLOEXEC`, a server that another test is starting could inherit the pipe and keep it open.
+        let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        while rustix::fs::open(pipe, flags, Mode::empty()).is_err() {
             ensure!(
                 !backup_task.is_finished() && started_at.elapsed() < TIMEOUT,
                 "the backup does not read {pipe:?}"
