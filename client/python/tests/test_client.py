@@ -18,6 +18,7 @@ from omma import errors
 from omma._proto import api_pb2 as pb
 from omma._sync._connection import Connection
 from tests.drawing import draw, jpeg
+from tests.hints import expect_hint
 
 
 def pack_any(message: Message) -> Any:
@@ -134,10 +135,8 @@ def test_list_count_and_delete(photos: omma.Collection) -> None:
 def test_facet_and_order_warn_about_unknown_attributes(photos: omma.Collection) -> None:
     photos.upsert("a", draw(1), {"odd name": 1, "price": 5})
     assert photos.get("a").attributes == {"odd name": 1, "price": 5}
-    with pytest.warns(UserWarning, match="no image has an attribute 'prize'"):
-        assert photos.facet("prize") == []
-    with pytest.warns(UserWarning, match="no image has an attribute 'prize'"):
-        assert photos.page(order_by="-prize") == []
+    assert expect_hint("no image has an attribute 'prize'", lambda: photos.facet("prize")) == []
+    assert expect_hint("no image has an attribute 'prize'", lambda: photos.page(order_by="-prize")) == []
 
 
 def test_errors_include_advice(db: omma.Client, photos: omma.Collection) -> None:
@@ -258,9 +257,7 @@ def test_filters_warn_about_unknown_attributes(photos: omma.Collection) -> None:
     ]
 
     for call in calls:
-        with pytest.warns(UserWarning, match="^no image has an attribute 'colur'$") as caught:
-            call()
-        assert len(caught) == 1
+        expect_hint("no image has an attribute 'colur'", call)
     assert photos.count("color = 'blue'") == 0
 
 

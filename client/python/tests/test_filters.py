@@ -7,6 +7,7 @@ import pytest
 
 import omma
 from omma import errors
+from tests.hints import expect_hint
 
 # Attributes of the test images.
 IMAGES: list[dict[str, Any]] = [
@@ -67,5 +68,5 @@ def test_composed_filters_resist_injection(images: omma.Collection) -> None:
         ids(tenant & "a = 1) or (a > 0")
     with pytest.raises(TypeError, match="with &"):
         ids(tenant and "a = 1")
-    with pytest.warns(UserWarning, match="compares 'c' with a value of another type"):
-        assert ids({"c": "3"}) == ""
+    hint = "the filter compares 'c' with a value of another type, such as the string '8' with the number 8"
+    assert expect_hint(hint, lambda: ids({"c": "3"})) == ""

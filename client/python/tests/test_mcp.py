@@ -6,6 +6,7 @@ import json
 import re
 import shutil
 import sys
+import time
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +17,7 @@ from mcp.server.mcpserver.exceptions import ToolError
 import omma
 from omma.mcp._tools import Tools
 from tests.drawing import PHOTOS, ROOT
+from tests.hints import HINT_TIMEOUT_SECONDS
 
 PAGE = (ROOT / "docs/guides/mcp.md").read_text()
 
@@ -56,8 +58,10 @@ async def exercise_tools(client: Client, photos: omma.Collection) -> None:
     assert (await call("search_images", image_path="cup.jpg"))[1]["id"] == "2"
     assert [image["id"] for image in (await call("list_images", order_by="-price"))[1:]] == ["2", "1"]
 
+    deadline = time.monotonic() + HINT_TIMEOUT_SECONDS
     for _ in range(2):
-        assert (await call("list_images", filter="prize = 1"))[-1] == "Warning: no image has an attribute 'prize'"
+        while (await call("list_images", filter="prize = 1"))[-1] != "Warning: no image has an attribute 'prize'":
+            assert time.monotonic() < deadline, "the warning is missing"
     with pytest.raises(ToolError, match="IMAGE_NOT_FOUND"):
         await call("get_image", image_id="gone")
     with pytest.raises(ToolError, match="limit"):
