@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 
 use anyhow::{Context, Result, ensure};
 use omma_test_support::skip;
@@ -21,6 +22,16 @@ pub struct Disk {
 
 /// Returns whether file systems can be mounted. Calls [`skip`] if not.
 pub fn can_mount() -> bool {
+    // Concurrent attempts would remove each other's mount point.
+    static CAN_MOUNT: LazyLock<bool> = LazyLock::new(try_mount);
+
+    if !*CAN_MOUNT {
+        skip("mounts");
+    }
+    *CAN_MOUNT
+}
+
+fn try_mount() -> bool {
     let folder = std::env::temp_dir().join(format!("omma-mount-{}", std::process::id()));
     let mounted = std::fs::create_dir_all(&folder).is_ok()
         && run(Command::new("mount")
@@ -29,8 +40,6 @@ pub fn can_mount() -> bool {
         .is_ok();
     if mounted {
         let _ = run(Command::new("umount").arg(&folder));
-    } else {
-        skip("mounts");
     }
     let _ = std::fs::remove_dir(&folder);
     mounted
