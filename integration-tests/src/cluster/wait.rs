@@ -53,6 +53,15 @@ impl Cluster {
         .await
     }
 
+    /// Waits until the metadata group has a leader, and returns the index of that shard node.
+    pub async fn wait_for_metadata_leader(&self, timeout: Duration) -> Result<usize> {
+        self.wait("the metadata leader is known", timeout, async |cluster: &Self| {
+            let status = cluster.status().await?;
+            cluster.node_by_id(&status, status.groups[0].leader_node_id)
+        })
+        .await
+    }
+
     /// Calls `check` with the status until it passes.
     pub async fn wait_until<T>(
         &self,

@@ -429,6 +429,8 @@ async fn remove_nodes(cluster: &Cluster, client: &Client, nodes: [usize; 2]) -> 
 async fn groups_and_nodes_are_added_and_removed_under_load() -> Result<()> {
     let (mut cluster, clients, seed) = start("slots").await?;
     let baseline = Baseline::prepare(&cluster, seed).await?;
+    // The reader expects the baseline on followers too.
+    cluster.wait_converged(REBALANCE_TIMEOUT).await?;
     let load = Load::start(
         &clients,
         &LoadOptions {
@@ -471,8 +473,9 @@ async fn resharding_survives_crashes_of_the_metadata_leader() -> Result<()> {
     );
     cluster.add_node()?;
     cluster.add_node()?;
-    set_groups(&clients[0], 6).await?;
     for round in 0..3 {
+        // Each round starts its own moves, because those of the previous round may have finished.
+        set_groups(&clients[0], 6 + round).await?;
         cluster
             .wait_until("moving", REBALANCE_TIMEOUT, async |cluster: &Cluster, _| {
                 let moves = cluster
@@ -485,8 +488,7 @@ async fn resharding_survives_crashes_of_the_metadata_leader() -> Result<()> {
                 Ok(())
             })
             .await?;
-        let status = cluster.status().await?;
-        let metadata_leader = cluster.node_by_id(&status, status.groups[0].leader_node_id)?;
+        let metadata_leader = cluster.wait_for_metadata_leader(REBALANCE_TIMEOUT).await?;
         cluster.kill(metadata_leader)?;
         load.wait_for(20, REBALANCE_TIMEOUT)
             .await
@@ -499,7 +501,6 @@ async fn resharding_survives_crashes_of_the_metadata_leader() -> Result<()> {
                 .context("while moves are paused")?;
             resume(&clients[0]).await?;
         }
-        set_groups(&clients[0], 6 + round).await?;
     }
     shared(&cluster, 8).await?;
     set_groups(&clients[0], 3).await?;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::replicas::observe_node;
 use omma_proto::v1::{GetClusterStatusResponse, PauseMovesRequest, ReplicaRole};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -30,6 +31,22 @@ async fn wait_for_voters_in(cluster: &Cluster, expected: [&str; 3]) -> Result<()
     cluster.wait_until("the voters are spread", TIMEOUT, check).await
 }
 
+/// Waits until `node` knows that `new_voter` votes, and that the joint consensus is over. Until then, an election also
+/// needs a majority of the old voters.
+async fn wait_for_final_membership(cluster: &Cluster, node: usize, new_voter: usize) -> Result<()> {
+    let new_voter_id = observe_node(cluster, new_voter).await?.node_id;
+    let check = async |cluster: &Cluster, _| {
+        let report = observe_node(cluster, node).await?;
+        let replica = report.replicas.first().context("no metadata replica")?;
+        ensure!(
+            replica.voter_ids.contains(&new_voter_id) && !replica.joint,
+            "{replica:?}"
+        );
+        Ok(())
+    };
+    cluster.wait_until("the joint consensus is over", TIMEOUT, check).await
+}
+
 fn restart_in_zone(cluster: &Cluster, node: usize, zone: &str) -> Result<()> {
     cluster.kill(node)?;
     cluster.shard_process(node)?.start_with(&["--zone", zone])
@@ -50,6 +67,9 @@ async fn the_metadata_survive_the_loss_of_a_zone_after_a_node_joins_in_a_third_z
     let joined = cluster.add_node()?;
     restart_in_zone(&cluster, joined, "c")?;
     wait_for_voters_in(&cluster, ["a", "b", "c"]).await?;
+    for survivor in [2, joined] {
+        wait_for_final_membership(&cluster, survivor, joined).await?;
+    }
 
     cluster.kill(0)?;
     cluster.kill(1)?;
