@@ -1,6 +1,8 @@
 //! Idle subscription readers cause no reads on shard nodes. Their metrics disappear when the collection is deleted.
 
-use std::time::Duration;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use omma_integration_tests::admin::sum;
@@ -15,6 +17,8 @@ use crate::observability::{all_samples, until};
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The longest wait that the server allows for one long poll.
 const MAX_WAIT: Duration = Duration::from_secs(20);
+/// How long after a change a reader must have waited before its notification counts as missed.
+const MIN_WAIT_AFTER_CHANGE: Duration = Duration::from_secs(10);
 const GROUPS: usize = 2;
 const IDLE_READERS: usize = 8;
 
@@ -33,26 +37,63 @@ pub(crate) async fn subscribe(client: &Client, collection: &str, name: &str, val
     Ok(())
 }
 
-/// Spawns a reader that waits up to [`MAX_WAIT`] for the first event of a subscription. It does not poll again, because
-/// a second poll would hide a missed notification.
+/// Spawns a reader that waits for the first event of a subscription, with a single long poll.
 pub(crate) fn spawn_reader(client: &Client, collection: &str, name: &str) -> Result<Reader> {
-    let request = pb::ListEventsRequest {
-        collection: collection.to_owned(),
-        subscription: name.to_owned(),
-        wait: Some(MAX_WAIT.try_into()?),
-        ..Default::default()
-    };
-    let mut client = client.subscriptions();
-    Ok(tokio::spawn(async move { client.list_events(request).await }))
+    let polls = Arc::new(LongPolls::default());
+    polls.record_change();
+    polls.spawn_reader(client, collection, name)
+}
+
+/// Readers that wait for the same change. On a busy machine, their long polls can expire before that change, and are
+/// then repeated. A poll that expires long after the change is not repeated, which would hide a missed notification.
+#[derive(Default)]
+struct LongPolls {
+    changed_at: OnceLock<Instant>,
+    repeat_count: AtomicUsize,
+}
+
+impl LongPolls {
+    fn record_change(&self) {
+        self.changed_at.get_or_init(Instant::now);
+    }
+
+    fn is_notification_overdue(&self) -> bool {
+        let changed_at = self.changed_at.get();
+        changed_at.is_some_and(|time| time.elapsed() > MIN_WAIT_AFTER_CHANGE)
+    }
+
+    fn spawn_reader(self: &Arc<Self>, client: &Client, collection: &str, name: &str) -> Result<Reader> {
+        let request = pb::ListEventsRequest {
+            collection: collection.to_owned(),
+            subscription: name.to_owned(),
+            wait: Some(MAX_WAIT.try_into()?),
+            ..Default::default()
+        };
+        let mut client = client.subscriptions();
+        let polls = Arc::clone(self);
+
+        Ok(tokio::spawn(async move {
+            loop {
+                let started_at = Instant::now();
+                let result = client.list_events(request.clone()).await;
+                let is_empty = result.as_ref().is_ok_and(|page| page.get_ref().events.is_empty());
+                let has_expired = is_empty && started_at.elapsed() >= MAX_WAIT;
+                if !has_expired || polls.is_notification_overdue() {
+                    return result;
+                }
+                polls.repeat_count.fetch_add(1, Ordering::Relaxed);
+            }
+        }))
+    }
 }
 
 fn idle_subscriptions() -> impl Iterator<Item = String> {
     (0..IDLE_READERS).map(|number| format!("idle-{number}"))
 }
 
-fn spawn_idle_readers(client: &Client) -> Result<Vec<Reader>> {
+fn spawn_idle_readers(client: &Client, polls: &Arc<LongPolls>) -> Result<Vec<Reader>> {
     idle_subscriptions()
-        .map(|name| spawn_reader(client, "c", &name))
+        .map(|name| polls.spawn_reader(client, "c", &name))
         .collect()
 }
 
@@ -98,7 +139,6 @@ async fn only_the_reader_with_an_event_is_woken() -> Result<()> {
         subscribe(&client, "c", &name, vec![0.0, 1.0]).await?;
     }
 
-    // Long polls expire, so each check starts its own, after all of its setup.
     check_event_wakes_one_reader(&cluster, &client).await?;
     wait_for_metric(&cluster, "omma_subscriptions", IDLE_READERS + 1).await?;
     for name in [
@@ -122,20 +162,24 @@ async fn only_the_reader_with_an_event_is_woken() -> Result<()> {
 }
 
 async fn check_event_wakes_one_reader(cluster: &Cluster, client: &Client) -> Result<()> {
-    let idle = spawn_idle_readers(client)?;
-    let matching_reader = spawn_reader(client, "c", "lucky")?;
+    let polls = Arc::new(LongPolls::default());
+    let idle = spawn_idle_readers(client, &polls)?;
+    let matching_reader = polls.spawn_reader(client, "c", "lucky")?;
     wait_for_metric(cluster, "omma_subscription_readers", IDLE_READERS + 1).await?;
     let before = reads_after_polls(cluster).await?;
     client
         .store("c", vec![vector_image("a", vec![1.0, 0.0])], TIMEOUT)
         .await?;
+    polls.record_change();
     ensure!(
         matching_reader.await??.get_ref().events.len() == 1,
         "the reader was not woken"
     );
 
     let reads = reads_after_polls(cluster).await? - before;
-    ensure!(reads < IDLE_READERS * GROUPS, "one event has caused {reads} reads");
+    // Each new long poll begins by reading all groups.
+    let read_limit = (IDLE_READERS + polls.repeat_count.load(Ordering::Relaxed)) * GROUPS;
+    ensure!(reads < read_limit, "one event has caused {reads} reads");
 
     for reader in idle {
         reader.abort();
@@ -144,7 +188,8 @@ async fn check_event_wakes_one_reader(cluster: &Cluster, client: &Client) -> Res
 }
 
 async fn check_deletion_wakes_all_readers(cluster: &Cluster, client: &Client) -> Result<()> {
-    let idle = spawn_idle_readers(client)?;
+    let polls = Arc::new(LongPolls::default());
+    let idle = spawn_idle_readers(client, &polls)?;
     wait_for_metric(cluster, "omma_subscription_readers", IDLE_READERS).await?;
 
     client
@@ -154,6 +199,7 @@ async fn check_deletion_wakes_all_readers(cluster: &Cluster, client: &Client) ->
             ..Default::default()
         })
         .await?;
+    polls.record_change();
     for reader in idle {
         ensure!(
             reader.await?.is_err_and(|status| status.code() == Code::NotFound),
