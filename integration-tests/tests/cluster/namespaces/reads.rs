@@ -5,6 +5,11 @@ use omma_proto::v1::GetCollectionRequest;
 use serde_json::{Value, json};
 
 use super::{DIMENSION, FOREIGN_ID, Marketplace, OWN_IMAGE_COUNT};
+use crate::observability::until;
+
+const VOLATILE_FIELDS: &[&str] = &["timings", "steps", "create_time", "next_page_token", "session_token"];
+/// The coordinator leaves these hints out if the machine is too busy.
+const HINT_FIELDS: &[&str] = &["unknown_attributes", "mistyped_attributes"];
 
 pub(super) async fn check(marketplace: &Marketplace) -> Result<()> {
     for query in queries() {
@@ -66,6 +71,14 @@ fn other_requests() -> Vec<(&'static str, Value)> {
 /// Checks that the seller's response from `shared` equals the operator's response from `alone`. `{}` in `request_line`
 /// stands for the collection.
 pub(super) async fn compare(marketplace: &Marketplace, request_line: &str, body: &Value) -> Result<()> {
+    until("equal hints", async || {
+        compare_once(marketplace, request_line, body).await
+    })
+    .await
+}
+
+/// Panics if the responses differ in more than their hints, so that no retry can hide a leak.
+async fn compare_once(marketplace: &Marketplace, request_line: &str, body: &Value) -> Result<()> {
     let Marketplace { operator, seller, .. } = marketplace;
     let mut responses = [
         operator.send(&request_line.replace("{}", "alone"), body).await?,
@@ -73,10 +86,15 @@ pub(super) async fn compare(marketplace: &Marketplace, request_line: &str, body:
         seller.send(&request_line.replace("{}", "shared"), body).await?,
     ];
     for (_, response) in &mut responses {
-        remove_volatile_fields(response);
+        remove_fields(response, VOLATILE_FIELDS);
     }
 
     let [expected, unrestricted, actual] = responses;
+    assert_eq!(
+        without_hints(&actual.1),
+        without_hints(&expected.1),
+        "{request_line} {body}"
+    );
     ensure!(
         actual == expected,
         "{request_line} {body}:\n{}\nbut expected\n{}",
@@ -91,13 +109,24 @@ pub(super) async fn compare(marketplace: &Marketplace, request_line: &str, body:
     Ok(())
 }
 
-fn remove_volatile_fields(value: &mut Value) {
-    const VOLATILE_FIELDS: [&str; 5] = ["timings", "steps", "create_time", "next_page_token", "session_token"];
+fn without_hints(response: &Value) -> Value {
+    let mut response = response.clone();
+    remove_fields(&mut response, HINT_FIELDS);
+    response
+}
+
+fn remove_fields(value: &mut Value, names: &[&str]) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(remove_volatile_fields),
+        Value::Array(items) => {
+            for item in items {
+                remove_fields(item, names);
+            }
+        }
         Value::Object(fields) => {
-            fields.retain(|name, _| !VOLATILE_FIELDS.contains(&name.as_str()));
-            fields.values_mut().for_each(remove_volatile_fields);
+            fields.retain(|name, _| !names.contains(&name.as_str()));
+            for field in fields.values_mut() {
+                remove_fields(field, names);
+            }
         }
         _ => {}
     }
