@@ -61,6 +61,11 @@ async fn search(client: &Client, target: Target, fields: &[&str]) -> Result<Sear
         .into_inner())
 }
 
+async fn raft_terms(cluster: &Cluster) -> Result<Vec<u64>> {
+    let status = cluster.status().await?;
+    Ok(status.groups.iter().map(|group| group.term).collect())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn no_request_fails_during_a_model_migration() -> Result<()> {
     // With a single group, the leader must send images to the other nodes for encoding.
@@ -80,10 +85,17 @@ async fn no_request_fails_during_a_model_migration() -> Result<()> {
 
     let change = async {
         for (previous, new) in [("clip", "dinov2"), ("dinov2", "siglip")] {
+            let terms_before = raft_terms(&cluster).await?;
             let job = admin
                 .wait_for_job(admin.add_model(COLLECTION, new, false).await?, TIMEOUT)
                 .await?;
-            ensure!(job.state() == JobState::Done && job.done_count >= 600, "{job:?}");
+            ensure!(job.state() == JobState::Done, "{job:?}");
+            // A deposed leader does not count a batch that its successor commits.
+            let had_election = raft_terms(&cluster).await? != terms_before;
+            ensure!(job.done_count >= 600 || had_election, "{job:?}");
+            for image in admin.all_images(COLLECTION).await? {
+                ensure!(image.embeddings.contains_key(new), "{} lacks {new}", image.id);
+            }
             admin.drop_field(COLLECTION, previous).await?;
         }
         is_done.store(true, Ordering::Relaxed);

@@ -101,9 +101,13 @@ fn check_metric_values(samples: &[Sample], images: f64) -> Result<()> {
     let not_found_count = get("omma_rpc_errors_total", &[search, ("reason", "COLLECTION_NOT_FOUND")])?;
     ensure!(not_found_count == 1.0, "{not_found_count} failed searches");
     ensure!(get("omma_rpc_in_flight", &[search])? == 0.0, "a search never ended");
+    // One image was stored and one was a query. If a node is slow to encode the query, another node encodes it too.
+    let encode = ("rpc", "omma.internal.v1.ShardService/EncodeImage");
+    let max_encoded_count = 1.0 + get("omma_rpc_requests_total", &[encode])?;
+    let encoded_count = get("omma_encoder_images_total", &[("outcome", "ok")])?;
     ensure!(
-        get("omma_encoder_images_total", &[("outcome", "ok")])? == 2.0,
-        "encoded images are not counted"
+        (2.0..=max_encoded_count).contains(&encoded_count),
+        "{encoded_count} encoded images are counted"
     );
     ensure!(
         get("omma_log_fsync_seconds_count", &[])? > 0.0,
