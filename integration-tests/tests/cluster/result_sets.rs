@@ -45,12 +45,13 @@ async fn boosts_facets_and_sorting_agree_with_brute_force() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_batch_keeps_the_time_origin_reports_misspellings_and_is_bounded() -> Result<()> {
+    // Waiting for the cluster can take minutes, during which the boost would decay.
+    let cluster = Cluster::shared().await?;
     let now = timestamp(std::time::SystemTime::now().into());
     let images = ["a", "b"].map(|id| NewImage {
         attributes: [("added".to_owned(), now.clone())].into(),
         ..image_from_embedding(id, vec![1.0; DIMENSION])
     });
-    let cluster = Cluster::shared().await?;
     let omma = create_collection(&cluster, images.into()).await?;
     let query = Query {
         boosts: serde_json::from_value(json!([

@@ -14,6 +14,8 @@ use omma_proto::v1::query::Target;
 use tokio::time::{Instant, sleep};
 use tonic::Code;
 
+use crate::observability::until;
+
 const TIMEOUT: Duration = Duration::from_secs(60);
 const DIMENSION: usize = 8;
 
@@ -101,7 +103,6 @@ async fn one_process_serves_stops_and_serves_again() -> Result<()> {
         .collect();
     client.store("vectors", images, TIMEOUT).await?;
     check_searches(&client, &image_file, &vector(3)).await?;
-    ensure!(connections(public_port)? > 0, "the table of connections cannot be read");
 
     // The flags of both servers take effect.
     let large = Target::Image(jpeg(&draw(1, 400, 300), 90)?);
@@ -113,11 +114,16 @@ async fn one_process_serves_stops_and_serves_again() -> Result<()> {
         ensure!(outcome == Err(Code::InvalidArgument), "{collection}: {outcome:?}");
     }
 
-    // The startup check used a connection, which is closed by now.
-    ensure!(
-        connections(shard_port)? == 0,
-        "the coordinator is connected to the shard node of its own process"
-    );
+    // The shard node briefly connects to itself to register its address. A coordinator's connection would stay open.
+    until("only the client is connected", async || {
+        ensure!(connections(public_port)? > 0, "the table of connections cannot be read");
+        ensure!(
+            connections(shard_port)? == 0,
+            "the coordinator is connected to the shard node of its own process"
+        );
+        Ok(())
+    })
+    .await?;
 
     process.terminate(Duration::from_secs(20))?;
     process.start()?;

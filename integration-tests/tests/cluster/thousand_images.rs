@@ -1,6 +1,6 @@
 //! Tests the web UI with a thousand images of different aspect ratios.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use omma_client::Omma;
 use omma_client::proto::{BackupImage, BackupValue};
 use omma_common::embeddings::Embeddings;
@@ -90,11 +90,13 @@ pub(crate) async fn check(browser: &mut Browser, port: u16, omma: &Omma) -> Resu
         elapsed_ms.as_f64().unwrap_or_default().round()
     );
 
-    let requests = browser.evaluate(REQUESTS_SCRIPT).await?;
     const EXPECTED: &str = "/v1/collections/thousand/images,\
                             /v1/collections/thousand/count,/v1/collections,\
                             /v1/collections/thousand,/v1/collections/thousand/get,/v1/collections/thousand/get";
-    ensure!(requests == EXPECTED, "unexpected initial requests: {requests}");
+    // The browser lists a request only once it has finished, and the second batch of thumbnails may still be loading.
+    let outcome = browser.wait(&format!("{REQUESTS_SCRIPT} === '{EXPECTED}'")).await;
+    let requests = browser.evaluate(REQUESTS_SCRIPT).await?;
+    outcome.with_context(|| format!("unexpected initial requests: {requests}"))?;
     browser
         .open(&format!("http://127.0.0.1:{port}/?collection=thousand&like=0"))
         .await?;

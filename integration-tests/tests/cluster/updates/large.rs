@@ -26,7 +26,7 @@ fn with_write_timeout<T>(message: T) -> tonic::Request<T> {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has_one_response() -> Result<()> {
     // The small images keep the mean size low.
-    let (cluster, omma) = start(ClusterOptions::single("large_updates"), 2000).await?;
+    let (cluster, _) = start(ClusterOptions::single("large_updates"), 2000).await?;
     let client = cluster.client()?;
     let ids: Vec<_> = (0..IMAGE_COUNT).map(|n| format!("large-{n}")).collect();
     let image = |id: &String| NewImage {
@@ -41,7 +41,8 @@ async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has
     }
 
     let log_index = async || {
-        let groups = omma.status().await?.groups;
+        // The status has no log index for a node that is too busy to respond.
+        let groups = cluster.wait_converged(WRITE_TIMEOUT).await?.groups;
         anyhow::Ok(
             groups
                 .iter()
