@@ -85,10 +85,7 @@ fn commands_explain_how_to_start_a_missing_server() {
     let folder = tempfile::tempdir().unwrap();
     write_images(folder.path());
     let image = folder.path().join("a.jpg").display().to_string();
-    let unused_address = std::net::TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap();
+    let unused_address = "127.0.0.1:1";
     let folder = folder.path().display().to_string();
     for arguments in [
         &["search", &image][..],
@@ -100,7 +97,7 @@ fn commands_explain_how_to_start_a_missing_server() {
         let error = text(&output.stderr);
         assert_eq!(output.status.code(), Some(3), "{arguments:?}: {error}");
         assert!(
-            error.contains("omma serve") && error.contains(&unused_address.to_string()),
+            error.contains("omma serve") && error.contains(unused_address),
             "{error}"
         );
     }

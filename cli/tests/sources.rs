@@ -14,7 +14,7 @@ mod support;
 mod web;
 
 use std::collections::BTreeSet;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, SystemTime};
@@ -239,10 +239,13 @@ async fn a_folder_is_watched() {
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     wait_until("the first image", || count() == 1).await;
 
-    // Simulate a file that is written slowly.
-    let path = fixture.disk.path().join("album/b.jpg");
-    for part in 0..20 {
-        std::fs::write(&path, vec![b'b'; part * 100]).unwrap();
+    // Simulate a file that is written slowly. It is never empty, because the watcher would report an empty file as a
+    // failure if this thread were delayed.
+    let mut file = std::fs::File::create(fixture.disk.path().join("b.jpg")).unwrap();
+    file.write_all(b"bbbb").unwrap();
+    fixture.rename("b.jpg", "album/b.jpg");
+    for _ in 0..20 {
+        file.write_all(&[b'b'; 100]).unwrap();
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     wait_until("the second image", || count() == 2).await;
@@ -278,12 +281,12 @@ async fn interrupt(image_count: usize, signal_name: &str) {
         fixture.write(&format!("{n:05}.jpg"), format!("{n:05}{}", "x".repeat(n % 1000)));
     }
 
+    fixture.server.state.lock().faults.stall_after = Some(image_count / 9);
     let mut child = fixture.omma(&["index", "album"]).stdout(Stdio::null()).spawn().unwrap();
-    while fixture.server.state.lock().store.count() < image_count as u64 / 9 {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
+    wait_until("a stall", || fixture.server.state.lock().has_stalled).await;
     signal(&child, signal_name);
     child.wait().unwrap();
+    fixture.server.state.lock().faults.stall_after = None;
     let sent = fixture.ids();
     assert!(sent.len() < image_count, "the run finished before it was killed");
 

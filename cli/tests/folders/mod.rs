@@ -442,7 +442,11 @@ async fn only_changes_are_looked_up() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watch_reports_files_that_are_still_being_written() {
     let fixture = Fixture::new().await;
-    std::fs::write(fixture.disk.path().join("album/a.jpg"), "aaaa").unwrap();
+    fixture.write("a.jpg", "aaaa");
+    // With a time in the future, the file counts as new however long the command takes to start.
+    let file = std::fs::File::open(fixture.disk.path().join("album/a.jpg")).unwrap();
+    file.set_modified(SystemTime::now() + Duration::from_hours(1)).unwrap();
+
     let mut command = fixture.omma(&["index", "album", "--watch=100ms"]);
     let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);

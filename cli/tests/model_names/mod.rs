@@ -1,22 +1,17 @@
 //! Tests that `omma model get` and `--model` accept the same names.
 
-use std::net::TcpListener;
 use std::path::Path;
 
 use crate::{omma, text};
 
 /// Runs a command in `home` with an unreachable model hub. Returns its exit code and output.
 fn run_offline(home: &Path, command_line: &str) -> (Option<i32>, String) {
-    let hub = format!(
-        "http://{}",
-        TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
-    );
     let mut command = omma("", &command_line.split(' ').collect::<Vec<_>>());
     command
         .current_dir(home)
         .env("OMMA_CACHE", home)
         .env("HF_HUB_CACHE", home.join("none"))
-        .env("HF_ENDPOINT", hub);
+        .env("HF_ENDPOINT", "http://127.0.0.1:1");
     // Any file will do: the model is read before the library is loaded.
     let output = command
         .env("OMMA_ONNXRUNTIME", env!("CARGO_BIN_EXE_omma"))
