@@ -8,13 +8,14 @@ from concurrent.futures import ThreadPoolExecutor
 from . import plot
 from .cluster import BENCH, WORK, Cluster, run
 from .engines import FILTER_PERCENTAGES, LIBRARIES, K, Measurement, QuerySet
-from .scalability import BULK_LOAD_FLAGS, restart_seconds, single_pass_flags, store
+from .scalability import BULK_LOAD_FLAGS, disk_bytes, restart_seconds, single_pass_flags, store
 from .table import print_header, print_row
 from .vectors import read_vectors, write_fvecs
 
 TARGET_RECALL = 0.97
 # Once an engine reaches this recall, its more expensive settings are skipped.
 SUFFICIENT_RECALL = 0.995
+MIN_PLOTTED_RECALL = 0.8
 DEFAULT_SETTING = "accuracy 1"
 EMPTY_REQUEST = "empty request"
 # The default name of the collection and vector space in `omma-bench`, which reuses an existing collection.
@@ -87,11 +88,12 @@ class Omma:
             self.recalls[key] = self.measure_recall(setting, queries)
         return Measurement(self.recalls[key], self.measure_cpu_ms(setting, queries, "--duration", "2s"))
 
-    def measure_after_restart(self, queries):
-        """Kills and restarts the server, and measures the default setting without a warm-up."""
-        restart_seconds(self.cluster, [*self.data_flags(queries.file), "--count", 1])
-        cpu_ms = self.measure_cpu_ms(DEFAULT_SETTING, queries, "--duration", "2s", "--warm-up", "0s")
-        return Measurement(self.measure_recall(DEFAULT_SETTING, queries), cpu_ms)
+    def print_restart(self, queries):
+        """Kills and restarts the server. Prints its downtime, and the recall and cost of its first queries."""
+        seconds = restart_seconds(self.cluster, [*self.data_flags(queries.file), "--count", 1])
+        report = self.search(DEFAULT_SETTING, queries, *single_pass_flags(len(queries.vectors)))
+        recall = self.measure_recall(DEFAULT_SETTING, queries)
+        print_row(queries.name, f"{seconds:.1f}", recall, f"{report['server_cpu_ms_per_item']:.2f}")
 
 
 def measure_latency_during_load(omma, queries, stored_count):
@@ -146,7 +148,7 @@ def cpu_at_target_recall(curve):
 
 
 def compare(engines, queries, rounds):
-    """Prints the results for one query set, and plots them."""
+    """Prints the results for one query set, and returns each engine's unfiltered measurements by engine name."""
     # Alternate between the engines, so that changes in the machine's speed affect all of them.
     samples = {}
     for _ in range(rounds):
@@ -169,8 +171,17 @@ def compare(engines, queries, rounds):
         cpu_ms = cpu_at_target_recall(curve)
         print_row(engine_name, "not reached" if cpu_ms is None else f"{cpu_ms:.2f}")
 
-    plot_file = WORK / f"recall-{queries.name}.svg"
-    plot.write_recall_curves(plot_file, queries.name, curves)
+    return curves
+
+
+def write_plot(title, curves):
+    """Plots the high-recall part of each named curve, or its last point if it has no such part."""
+    visible = {}
+    for name, curve in curves.items():
+        visible[name] = [point for point in curve if point.recall >= MIN_PLOTTED_RECALL] or curve[-1:]
+
+    plot_file = WORK / "benchmarks.svg"
+    plot.write_recall_curves(plot_file, title, visible)
     print(f"\nPlot: {plot_file}", flush=True)
 
 
@@ -213,20 +224,23 @@ def compare_engines(args):
         print(f"Omma's indexes: {int(collection['memory_bytes']) / count:.0f} bytes of memory per vector")
         print(f"Omma's reported recall: {collection.get('recalls')}", flush=True)
 
-        libraries = [LIBRARIES[name](base, args.quantization) for name in args.only]
+        libraries = [LIBRARIES[name](base, args) for name in args.only]
         engines = [omma, *libraries]
         print_header("engine", "CPU s to load and index")
         for engine in engines:
             print_row(engine.name, f"{engine.build_seconds:.0f}")
 
+        curves = {}
         for queries in query_sets:
-            compare(engines, queries, args.rounds)
+            for engine_name, curve in compare(engines, queries, args.rounds).items():
+                curves[f"{engine_name}: {queries.name}"] = curve
+        write_plot(f"{count:,} × {dimension}", curves)
+        print(f"Omma's memory: {cluster.resident_bytes() / 1e6:,.0f} MB, disk: {disk_bytes(cluster) / 1e6:,.0f} MB")
 
         print("\n## Omma's default setting, right after a restart")
-        print_header("queries", f"recall@{K}", "CPU ms per query")
+        print_header("queries", "seconds until it responds", f"recall@{K}", "CPU ms per query")
         for queries in query_sets:
-            measurement = omma.measure_after_restart(queries)
-            print_row(queries.name, measurement.recall, f"{measurement.cpu_ms:.2f}")
+            omma.print_restart(queries)
 
         # With a smaller data set, the writes would end before the searches, and the latency would look too good.
         if count >= 1_000_000:

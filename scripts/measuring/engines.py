@@ -68,9 +68,10 @@ class QuerySet:
 class Library:
     """An in-process engine. `searches` maps each setting to a function that returns the hit rows for a query."""
 
-    def __init__(self, base, quantization):
+    def __init__(self, base, args):
         self.base = base
-        self.quantization = quantization
+        self.quantization = args.quantization
+        self.has_payload_index = not args.no_payload_index
         self.buckets = row_buckets(len(base))
 
         started_at = process_cpu_seconds()
@@ -134,7 +135,8 @@ class Qdrant(Library):
             rows = range(first, min(first + 5_000, len(self.base)))
             points = [q.Point(i, self.base[i].tolist(), {"bucket": int(self.buckets[i])}) for i in rows]
             shard.update(q.UpdateOperation.upsert_points(points))
-        shard.update(q.UpdateOperation.create_field_index("bucket", q.PayloadSchemaType.Integer))
+        if self.has_payload_index:
+            shard.update(q.UpdateOperation.create_field_index("bucket", q.PayloadSchemaType.Integer))
         shard.optimize()
 
         def search(ef, where=None):
@@ -152,8 +154,10 @@ class Qdrant(Library):
         def bucket_filter(percent):
             return q.Filter(must=[q.FieldCondition("bucket", range=q.RangeFloat(lt=percent))])
 
-        filtered = {name: search(128, bucket_filter(percent)) for name, percent in FILTER_PERCENTAGES.items()}
-        return {f"ef {ef}": search(ef) for ef in EF_VALUES} | filtered
+        searches = {f"ef {ef}": search(ef) for ef in EF_VALUES}
+        if self.has_payload_index:
+            searches |= {name: search(128, bucket_filter(percent)) for name, percent in FILTER_PERCENTAGES.items()}
+        return searches
 
 
 class Faiss(Library):

@@ -10,7 +10,7 @@ BOTTOM = 34
 TOP = 30
 TEXT_COLOR = "#444"
 LINE_COLOR = "#b36f00"
-CURVE_COLORS = [LINE_COLOR, "#0072b2", "#009e73", "#cc79a7", "#555"]
+CURVE_COLORS = [LINE_COLOR, "#0072b2", "#009e73", "#cc79a7", "#555", "#d7191c", "#56b4e9", "#7b3294", "#8c8c00", "#000"]
 # A white outline keeps labels readable where they overlap the line.
 OUTLINE = 'stroke="white" stroke-width="4" paint-order="stroke"'
 
@@ -93,7 +93,7 @@ def write_recall_curves(path, title, curves):
     """Plots recall versus CPU time. `curves` maps the name of each engine to its measurements."""
     right = 480
     bottom = 280
-    legend_width = 170
+    legend_width = 210
     measurements = [measurement for curve in curves.values() for measurement in curve]
     cpu_scale, _ = logarithmic([measurement.cpu_ms for measurement in measurements])
     # The recall axis starts at a multiple of 0.1.
@@ -121,7 +121,7 @@ def write_recall_curves(path, title, curves):
         elements.append(text_element(LEFT - 5, to_y(recall) + 4, f"{recall:.2f}", "end"))
 
     for index, (name, curve) in enumerate(curves.items()):
-        color = CURVE_COLORS[index]
+        color = CURVE_COLORS[index % len(CURVE_COLORS)]
         points = [(to_x(measurement.cpu_ms), to_y(measurement.recall)) for measurement in curve]
         line = " ".join(f"{x:.1f},{y:.1f}" for x, y in points)
         elements.append(f'<polyline points="{line}" fill="none" stroke="{color}" stroke-width="2"/>')

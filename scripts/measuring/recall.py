@@ -95,8 +95,6 @@ def measure_distribution(name, sample_original, sample_replacement, count, shard
             store(cluster, [*data, "--query-vectors", query_file], *ingest_flags)
             for label, file in query_files.items():
                 metrics = search(cluster, [*data, "--query-vectors", file])
-                # Sampled live queries are checked in the background, and may change the reported recall.
-                cluster.wait_idle()
                 collection = cluster.omma("collection", "show", "-c", "bench")
                 bytes_per_vector = int(collection["memory_bytes"]) / size
                 reported_recall = next(iter(collection.get("recalls", {}).values()), "")

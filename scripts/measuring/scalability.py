@@ -1,13 +1,17 @@
-"""Benchmarks Omma with millions of vectors, churn, many shard groups or collections, and single writes."""
+"""Benchmarks Omma with millions of vectors, churn, many shard groups, text, and single writes."""
 
 import collections
 import contextlib
+import itertools
 import json
 import os
+import random
 import statistics
+import string
 import subprocess
 import threading
 import time
+import urllib.request
 from typing import NamedTuple
 
 from . import plot
@@ -19,6 +23,7 @@ RECALL_QUERIES = 500
 TIMED_QUERIES = 2_000
 BULK_LOAD_FLAGS = ["--batch", 256, "--timeout", "10m"]
 SIZES = (100_000, 300_000, 1_000_000, 2_000_000, 3_000_000, 5_000_000, 10_000_000)
+VOCABULARY_SIZE = 10_000
 OTHER_SEARCHES = {
     "accuracy 0.7": ["--accuracy", 0.7],
     "filter of 30 %": ["--selectivity", 0.3],
@@ -205,21 +210,36 @@ def measure_shard_groups(count, dimension, _memory, shard_flags):
             )
 
 
-def measure_tiny_collections(_count, dimension, _memory, shard_flags):
-    """Measures the memory and disk overhead of a collection with one image."""
-    print_header("collections", "memory, KB each", "disk, KB each")
+def random_texts(count, word_count):
+    """Returns `count` texts of made-up words, whose frequencies follow Zipf's law."""
+    rng = random.Random(1)
+    words = ["".join(rng.choices(string.ascii_lowercase, k=6)) for _ in range(VOCABULARY_SIZE)]
+    weights = list(itertools.accumulate(1 / rank for rank in range(1, VOCABULARY_SIZE + 1)))
+    return [" ".join(rng.choices(words, cum_weights=weights, k=word_count)) for _ in range(count)]
+
+
+def memory_with_titles(cluster, collection, titles):
+    """Creates a collection with an image for each title. Returns the memory of its indexes, in bytes per image."""
+    cluster.omma("collection", "create", "-c", collection, "--vector-space", "unused", "--dimension", 2)
+    url = f"http://{cluster.http_address}/v1/collections/{collection}/images"
+    images = [{"id": str(n), "embedding": [1, n / len(titles)], "attributes": {"title": t}} for n, t in enumerate(titles)]
+    batch_size = 256
+    for start in range(0, len(images), batch_size):
+        urllib.request.urlopen(url, json.dumps({"images": images[start : start + batch_size]}).encode()).close()
+
+    cluster.wait_idle()
+    info = cluster.omma("collection", "get", "-c", collection)
+    return int(info["memory_bytes"]) / int(info["image_count"])
+
+
+def measure_text_memory(count, _dimension, _memory, shard_flags):
+    """Measures how much index memory a short and a long text add to an image."""
+    print_header("words", "bytes per image")
     with Cluster(shard_flags=shard_flags) as cluster:
-
-        def create_collections(numbers):
-            for number in numbers:
-                cluster.bench("ingest", "-c", f"tiny-{number}", "--count", 1, "--dimension", dimension, "--clusters", 1)
-            cluster.wait_idle()
-            return cluster.resident_bytes(), disk_bytes(cluster)
-
-        # Exclude the first 100 collections, which also start threads and fill caches.
-        before = create_collections(range(100))
-        after = create_collections(range(100, 900))
-        print_row(800, *(f"{(new - old) / 800 / 1e3:.0f}" for old, new in zip(before, after)))
+        baseline = memory_with_titles(cluster, "no-words", [""] * count)
+        for word_count in (6, 100):
+            memory = memory_with_titles(cluster, f"words-{word_count}", random_texts(count, word_count))
+            print_row(word_count, f"{memory - baseline:.0f}")
 
 
 def sync_seconds(path):
@@ -249,31 +269,11 @@ def measure_single_writes(count, dimension, _memory, shard_flags):
         print(f"\nfdatasync latency: {statistics.mean(syncs) * 1e3:.2f} ms")
 
 
-def measure_ingest(count, dimension, _memory, shard_flags):
-    """Loads three new nodes through an ingest stream, and with batches of 256. The CPU time includes indexing."""
-    # A stream keeps up to four batches in flight.
-    methods = {"batches of 256": ["--batch", 256, "--clients", 4], "ingest stream": ["--clients", 1]}
-    data = ["--count", count, "--dimension", dimension, "--settle", f"{INDEXING_TIMEOUT}s"]
-    round_count = 3
-    cpu_ms = collections.defaultdict(list)
-    print_header("method", "CPU ms per vector", "vectors per second")
-    for _ in range(round_count):
-        for method, flags in methods.items():
-            with Cluster(nodes=3, shard_flags=shard_flags) as cluster:
-                report = cluster.bench("ingest", *data, *flags)
-            cpu_ms[method].append(report["server_cpu_ms_per_item"])
-            print_row(method, f"{cpu_ms[method][-1]:.3f}", f"{report['images_per_second']:,.0f}")
-
-    ratio = statistics.median(cpu_ms["ingest stream"]) / statistics.median(cpu_ms["batches of 256"])
-    print(f"\nThe stream takes {ratio:.2f} times the CPU time of batches.")
-
-
 BENCHMARKS = {
     "growth": measure_growth,
     "churn": measure_churn,
     "full": measure_memory_limit,
     "groups": measure_shard_groups,
-    "tiny": measure_tiny_collections,
-    "ingest": measure_ingest,
+    "text": measure_text_memory,
     "writes": measure_single_writes,
 }
