@@ -2,7 +2,7 @@
 
 from pages import DOCS
 
-PLOTS = [DOCS / f"internals/{name}.svg" for name in ("quality", "reliability")]
+PLOTS = [DOCS / "internals/quality.svg"]
 WIDTH = 880
 NAME_WIDTH = 200
 TOP_MARGIN = 46

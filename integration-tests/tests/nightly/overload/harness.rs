@@ -134,7 +134,7 @@ async fn check_images_exist(client: &Client, ids: &[String]) -> Result<()> {
 }
 
 /// Compares the well-behaved client's latencies before and during an attack. Its query image is `width` pixels wide.
-/// Prints a row of the table in `docs/internals/security-testing.md`.
+/// Prints an attack's measurements as a row of a Markdown table.
 pub(super) async fn measure_attack(
     name: &str,
     cluster: &Cluster,
