@@ -20,7 +20,7 @@ import omma
 import torch
 import transformers
 from publishers import load_srgb
-from query_objects import iou
+from regions import iou
 
 LABELS = "person,car,bus,bicycle,traffic light,dog,cat,bird,horse,chair,table,bed,bottle,cup,bowl,laptop,bag,clock"
 MIN_SCORE = 0.1

@@ -1,7 +1,6 @@
-"""Produces the tables in docs/guides/region-search.md, using a running server.
+"""Measures the search quality for docs/guides/region-search.md, using a running server.
 
-Usage: regions.py HOST:PORT DATA_FOLDER SCENES_FOLDER [TABLE ...], with client/python on PYTHONPATH. The tables are
-strips, objects, products and whole-images. The default is all of them.
+Usage: regions.py HOST:PORT DATA_FOLDER SCENES_FOLDER, with client/python on PYTHONPATH.
 
 SCENES_FOLDER is searched recursively for photos. If it has YOLO labels (NAME.txt, with lines "class x y width height"),
 they define the objects. Otherwise, random boxes are used.
@@ -18,8 +17,9 @@ import numpy as np
 import omma
 from PIL import Image
 
-from quality import ingest_all, precision_and_average_precision
+from quality import ingest_all
 
+SEED = 48
 OBJECT_COUNT = 300
 # The minimum and maximum fraction of a scene that an object covers.
 OBJECT_AREA = (0.02, 0.15)
@@ -79,20 +79,6 @@ def measure_modes(images: omma.Collection, queries: list[tuple[bytes, dict]]) ->
         )
 
 
-def measure_strips(db: omma.Client, photos: list[pathlib.Path], rng: random.Random) -> None:
-    """Stores horizontal and vertical strips of four photos, and searches for the photos at their ends."""
-    sample = rng.sample(photos, 200)
-    files = {}
-    queries = []
-    for n in range(50):
-        quarters = [Image.open(path).convert("RGB").resize((300, 300)) for path in sample[4 * n : 4 * n + 4]]
-        files[str(n)] = jpeg(Image.fromarray(np.concatenate([np.asarray(quarter) for quarter in quarters], axis=n % 2)))
-        queries += [(jpeg(quarters[end]), str(n)) for end in (0, 3)]
-
-    images = create_collection(db, "strips", files, regions=False)
-    print(f"  first: {sum(images.search(image, k=1)[0].id == strip for image, strip in queries)} of {len(queries)}")
-
-
 def measure_objects(db: omma.Client, folder: pathlib.Path, scenes: list[pathlib.Path], rng: random.Random) -> None:
     """Searches for objects that are cropped from the stored scenes."""
     labels = {path.stem: path for path in folder.rglob("*.txt") if "segmentation" not in str(path)}
@@ -114,11 +100,6 @@ def measure_objects(db: omma.Client, folder: pathlib.Path, scenes: list[pathlib.
 
     images = create_collection(db, "objects", {scene.name: scene for scene in scenes}, regions=True)
     measure_modes(images, queries)
-    elapsed = {True: 0.0, False: 0.0}
-    for scene in scenes[::4]:
-        for without_regions in elapsed:
-            elapsed[without_regions] += images.search(scene, without_regions=without_regions).seconds
-    print(f"  a whole scene as the query takes {elapsed[False] / elapsed[True]:.2f} times as long with regions")
 
 
 def measure_products(
@@ -152,42 +133,8 @@ def measure_products(
         measure_modes(images, queries)
 
 
-def measure_whole_images(db: omma.Client, data: pathlib.Path, rows: list[dict]) -> None:
-    """Repeats the measurements of quality.py on a third of the queries, alternating with and without regions."""
-    copies = list(csv.DictReader((data / "neardup/groundtruth.csv").open()))
-    for dataset in ("clothing", "grocery"):
-        classes = {row["path"]: row["class"] for row in rows if row["dataset"] == dataset}
-        images = create_collection(db, dataset, {path: data / path for path in classes}, regions=True)
-        metrics = {without_regions: {} for without_regions in (True, False)}
-
-        def search(name: str, without_regions: bool, *target, **options) -> list[str]:
-            started = time.perf_counter()
-            hit_ids = [hit.id for hit in images.search(*target, without_regions=without_regions, **options)]  # noqa: B023
-            metrics[without_regions].setdefault(name, []).append(1000 * (time.perf_counter() - started))  # noqa: B023
-            return hit_ids
-
-        for n, path in enumerate(list(classes)[::3]):
-            relevant = {other for other in classes if classes[other] == classes[path] and other != path}
-            for without_regions, mode_metrics in metrics.items():
-                ranking = search("ms for all", without_regions, image_id=path, k=len(classes))
-                for name, value in zip(("precision@5", "mAP"), precision_and_average_precision(ranking, relevant)):
-                    mode_metrics.setdefault(name, []).append(value)
-                search("ms by id", without_regions, image_id=path)
-                if n % 2 == 0:
-                    hit_ids = [hit for hit in search("ms by image", without_regions, data / path, k=6) if hit != path]
-                    mode_metrics.setdefault("precision@5 by image", []).append(
-                        np.mean([hit in relevant for hit in hit_ids[:5]])
-                    )
-        for copy in (copy for copy in copies[::3] if copy["original"] in classes):
-            for without_regions, mode_metrics in metrics.items():
-                hit_ids = search("ms by copy", without_regions, data / "neardup" / copy["query"])
-                mode_metrics.setdefault("original first", []).append(hit_ids[0] == copy["original"])
-        for name in metrics[True]:
-            print(f"  {name:24} without {np.mean(metrics[True][name]):8.3f}  with {np.mean(metrics[False][name]):8.3f}")
-
-
 def main() -> None:
-    """Prints the requested tables."""
+    """Prints the results for cropped objects and for pasted products."""
     address = sys.argv[1]
     data = pathlib.Path(sys.argv[2])
     folder = pathlib.Path(sys.argv[3])
@@ -196,14 +143,8 @@ def main() -> None:
     scenes = sorted({path.name: path for path in folder.rglob("*") if path.suffix in (".jpg", ".webp")}.values())
 
     with omma.connect(address) as db:
-        tables = {
-            "strips": lambda rng: measure_strips(db, [data / row["path"] for row in rows], rng),
-            "objects": lambda rng: measure_objects(db, folder, scenes, rng),
-            "products": lambda rng: measure_products(db, data, rows, scenes, rng),
-            "whole-images": lambda _: measure_whole_images(db, data, rows),
-        }
-        for name in sys.argv[4:] or tables:
-            tables[name](random.Random(48))
+        measure_objects(db, folder, scenes, random.Random(SEED))
+        measure_products(db, data, rows, scenes, random.Random(SEED))
 
 
 if __name__ == "__main__":
