@@ -251,9 +251,15 @@ pub(super) fn decode_append_request(
             .collect::<Result<Vec<_>, _>>()?,
     };
 
+    // openraft computes the index that follows the last entry, which must not overflow.
+    let prev_index = request.prev_log_id.map_or(0, |id| id.index);
+    if prev_index >= u64::MAX - request.entries.len() as u64 {
+        return Err(MalformedMessage(format!("the log index {prev_index} is too large")));
+    }
+
     // openraft assumes that the entries directly follow `prev_log_id`. A gap would leave a hole in the log.
     let first_index = request.prev_log_id.next_index();
-    for (expected_index, entry) in (first_index..).zip(&request.entries) {
+    for (entry, expected_index) in request.entries.iter().zip(first_index..) {
         let index = entry.log_id.index;
         if index != expected_index {
             return Err(MalformedMessage(format!(

@@ -124,6 +124,21 @@ proptest! {
     }
 
     #[test]
+    fn append_request_must_end_before_the_largest_index(request in any_append_request()) {
+        for (last_index, is_valid) in [(u64::MAX - 1, true), (u64::MAX, false)] {
+            let mut message = encode_append_request(1, 8, &request);
+            let mut index = last_index;
+            for entry in message.entries.iter_mut().rev() {
+                entry.log_id.as_mut().unwrap().index = index;
+                index -= 1;
+            }
+            message.prev_log_id.get_or_insert_default().index = index;
+
+            prop_assert_eq!(decode_append_request(message).is_ok(), is_valid);
+        }
+    }
+
+    #[test]
     fn append_responses_round_trip(matching in option::of(any_log_id()), conflict in any_log_id(), vote in any_vote()) {
         let results: [AppendResult<TypeConfig>; 3] = [
             Ok(matching),
