@@ -166,7 +166,7 @@ fn render_palette(object: &DefaultDicomObject, indices: Vec<i64>) -> Option<Vec<
     let color = |index: i64| {
         tables
             .each_ref()
-            .map(|(first_index, table)| *look_up(table, index - first_index))
+            .map(|(first_index, table)| *look_up(table, *first_index, index))
     };
     Some(indices.into_iter().flat_map(color).collect())
 }
@@ -186,7 +186,7 @@ fn render_gray(object: &DefaultDicomObject, frame: &DecodedPixelData<'_>, sample
 
 fn render_color(object: &DefaultDicomObject, frame: &DecodedPixelData<'_>, samples: &[i64]) -> Option<Vec<u8>> {
     let pixel_count = samples.len() / 3;
-    let shift = frame.bits_stored().saturating_sub(8);
+    let shift = frame.bits_stored().min(frame.bits_allocated()).saturating_sub(8);
     let is_planar = frame.planar_configuration() != PlanarConfiguration::Standard;
     // The library does not convert RLE-compressed frames to RGB, so their color space is read from the file's tag.
     let is_rle_ycbcr =
@@ -274,7 +274,7 @@ fn gray_transform<'a>(
     if let Some(table) = table.filter(|table| !table.data.is_empty()) {
         let first_index = i64::from(table.min_pixel_value);
         let white = 2f64.powi(table.bits_stored.into()) - 1.0;
-        return Box::new(move |sample| f64::from(*look_up(&table.data, rescaled(sample) as i64 - first_index)) / white);
+        return Box::new(move |sample| f64::from(*look_up(&table.data, first_index, rescaled(sample) as i64)) / white);
     }
 
     // Map the range of the rescaled samples to 0..=1. If the rescale slope is negative, the smallest sample has the
@@ -323,9 +323,10 @@ fn read_palette(object: &DefaultDicomObject, channel: u16) -> Option<(i64, Vec<u
     (!table.is_empty()).then_some((first_index, table))
 }
 
-/// Looks up `index`, clamped to the bounds of the non-empty `table`.
-fn look_up<T>(table: &[T], index: i64) -> &T {
-    &table[index.clamp(0, table.len() as i64 - 1) as usize]
+/// Looks up `index` in the non-empty `table`, which starts at `first_index`. The index is clamped to the table.
+fn look_up<T>(table: &[T], first_index: i64, index: i64) -> &T {
+    let position = index.saturating_sub(first_index);
+    &table[position.clamp(0, table.len() as i64 - 1) as usize]
 }
 
 #[cfg(test)]
@@ -429,6 +430,34 @@ mod tests {
                 (expected_metadata, Some(2))
             );
         }
+    }
+
+    #[test]
+    fn extreme_indexes_are_clamped_to_the_table() {
+        let table = [10, 20, 30];
+        assert_eq!(*look_up(&table, 5, 6), 20);
+        assert_eq!(*look_up(&table, 5, i64::MIN), 10);
+        assert_eq!(*look_up(&table, i64::MIN, 0), 30);
+    }
+
+    #[test]
+    fn a_color_sample_has_at_most_the_allocated_bits() {
+        let mut file = file("RGB ");
+        // Replace the samples per pixel, the number of columns, and the stored bits.
+        for (number, old_value, new_value) in [(2, 1, 3), (0x11, 4, 1), (0x101, 12, 100)] {
+            let old_element = element(0x28, number, "US", &[old_value, 0]);
+            let end = memchr::memmem::find(&file, &old_element).unwrap() + old_element.len();
+            file[end - 2] = new_value;
+        }
+
+        let request = DecodeRequest {
+            max_pixels: 4,
+            min_short_side: 1,
+            page: 1,
+            reserve_memory: &mut |_| Ok(()),
+        };
+        // The high bytes of the samples 0, -2000 and 1025.
+        assert_eq!(request.run(&file).unwrap().pixels.into_raw(), [0, 248, 4]);
     }
 
     #[test]
