@@ -3,7 +3,7 @@
 //! the target's corpus, which the tests replay.
 //!
 //! Each function is named after its input. For example, `stored` decodes a value from the image store, `segments` reads
-//! the files of the write-ahead log, and `graph` loads a vector index.
+//! the files of the write-ahead log, and `vector_index` loads a vector index.
 
 pub use crate::group::fuzzing::raft;
 pub use crate::images::fuzzing::{snapshot, stored};
