@@ -150,6 +150,13 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Makes `node` the only entry in `--peers` for the nodes that are added from now on.
+    pub fn set_only_peer(&mut self, node: usize) -> Result<()> {
+        let address = self.shard_address(node)?.to_owned();
+        self.paths.peers = address;
+        Ok(())
+    }
+
     /// Starts one more node, which joins the cluster; returns its index.
     pub fn add_node(&mut self) -> Result<usize> {
         let node = self.shards.len();

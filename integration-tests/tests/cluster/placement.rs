@@ -184,6 +184,19 @@ async fn pause_during_moves(cluster: &Cluster, client: &Client) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_joins_through_a_follower_of_the_metadata_group() -> Result<()> {
+    let mut cluster = Cluster::start(ClusterOptions::named("join_through_follower")).await?;
+    let leader = cluster.wait_for_metadata_leader(WRITE_TIMEOUT).await?;
+    let follower = (leader + 1) % cluster.nodes();
+
+    cluster.set_only_peer(follower)?;
+    let new_node = cluster.add_node()?;
+
+    wait_until_balanced(&cluster, &[0, 1, 2, new_node]).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_node_joins_and_another_is_drained_and_removed() -> Result<()> {
     let (mut cluster, client, ingest) = start("join_and_drain", 3, &[]).await?;
     let rejection = client

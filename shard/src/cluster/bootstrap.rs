@@ -12,13 +12,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
-use omma_common::error::{Reason, reason_of};
+use omma_common::error::{Reason, error_metadata, reason_of};
 use omma_common::generation::append_generation;
 use omma_common::ids::NodeId;
 use omma_common::models::name_in_cluster;
 use omma_common::retry::Backoff;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as internal, DiscoverRequest, DiscoverResponse, FormCluster, Group, JoinRequest};
+use tonic::Status;
 
 use super::fence::fence_to_join;
 use super::{Cluster, peers};
@@ -199,8 +200,8 @@ async fn request_join(cluster: &Cluster) -> Result<(), String> {
     let known_addresses = metadata.nodes.iter().map(|node| node.address.clone());
     let mut errors = BTreeSet::new();
     for address in cluster.config.peers.iter().cloned().chain(known_addresses) {
-        match peers::join(&cluster.dialer, &address, request.clone()).await {
-            Ok(_) => return Ok(()),
+        match join_through(cluster, &address, &request).await {
+            Ok(()) => return Ok(()),
             // All other peers would return the same error.
             Err(status)
                 if matches!(
@@ -221,6 +222,20 @@ async fn request_join(cluster: &Cluster) -> Result<(), String> {
         "no metadata leader has accepted this node; if most nodes are permanently lost, run `omma cluster recover` ({})",
         errors.join("; ")
     ))
+}
+
+/// Sends a join request to the node at `address`, and follows at most one redirect to the metadata leader. The leader
+/// may have joined the cluster later, so it need not be one of the configured peers.
+async fn join_through(cluster: &Cluster, address: &str, request: &JoinRequest) -> Result<(), Status> {
+    let Err(status) = peers::join(&cluster.dialer, address, request.clone()).await else {
+        return Ok(());
+    };
+    let Some(leader_address) = error_metadata(&status, "leader_address") else {
+        return Err(status);
+    };
+
+    peers::join(&cluster.dialer, &leader_address, request.clone()).await?;
+    Ok(())
 }
 
 /// Registers this node's address with the cluster: at startup, whenever the cluster map has a different address, and
