@@ -25,7 +25,7 @@ pub(super) fn advice_for_reason(reason: Reason) -> Option<&'static str> {
         Reason::NoEncoder => "send embeddings, or add a model that can encode this",
         Reason::ImageTooLarge | Reason::MessageTooLarge => "reduce its size, or split it into smaller requests",
         Reason::NotLeader | Reason::UnknownGroup | Reason::GroupUnavailable | Reason::NodeUnreachable => {
-            "the cluster may be electing a leader; try again shortly"
+            "the cluster may be electing a leader; try again, and run `omma status` if this persists"
         }
         Reason::PartialResult => "try again, or allow partial results",
         Reason::ClusterForming => "the cluster has just started; try again shortly",

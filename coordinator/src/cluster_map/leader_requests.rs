@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::ids::{GroupId, NodeId};
+use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_common::retry::Backoff;
 
 use super::leaders::{Leader, Leaders, next_node};
@@ -107,7 +107,11 @@ impl RetryState {
         } else {
             (Reason::GroupUnavailable, "could not be served")
         };
-        let message = format!("the request to shard group {group} {outcome}: {cause}");
+        let message = if group == METADATA_GROUP {
+            format!("the request to the metadata group {outcome}: {cause}")
+        } else {
+            format!("the request to shard group {group} {outcome}: {cause}")
+        };
         let error = ApiError::new(reason, message).with_metadata("group_id", group);
         // If resharding has moved the images to another group, tell the caller to retry with a newer cluster map.
         if slots_moved {

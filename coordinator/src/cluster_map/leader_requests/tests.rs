@@ -25,6 +25,14 @@ fn hint(node_id: NodeId) -> NodeRequestError {
     )
 }
 
+#[test]
+fn errors_distinguish_the_metadata_group_from_shard_groups() {
+    for (group, name) in [(METADATA_GROUP, "the metadata group"), (2, "shard group 2")] {
+        let message = RetryState::default().into_error(group, RequestKind::Read).message;
+        assert!(message.contains(name), "{message}");
+    }
+}
+
 #[tokio::test]
 async fn only_one_leader_hint_is_followed_per_round() {
     let cluster = cluster();
