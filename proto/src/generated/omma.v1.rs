@@ -1059,7 +1059,9 @@ pub struct Query {
     pub objects: ::core::option::Option<::prost::alloc::boxed::Box<ObjectQuery>>,
     /// Merges neighboring video frames with similar scores into one hit: see Hit.moment. Other images are not affected.
     /// k, group_by, the total, facets and order_by then apply to moments, each of which has the attributes of its best
-    /// frame. Moments are formed from the best max_total images, and a page beyond them fails with INVALID_ARGUMENT.
+    /// frame. Moments are formed from the best max_total images. If that limit is reached and one video has more than 50
+    /// of them, a second retrieval adds up to max_total images, with at most 50 frames of each video. A page beyond these
+    /// moments fails with INVALID_ARGUMENT.
     #[prost(bool, tag = "29")]
     pub moments: bool,
     /// Set either this or targets. Both may be absent if keywords is set.
@@ -13198,7 +13200,7 @@ pub struct DuplicateKindCount {
     pub kind: i32,
     #[prost(uint64, tag = "2")]
     pub image_count: u64,
-    /// How many of them are hidden.
+    /// How many of them are hidden. A representative has no kind, so it is not counted even if it is hidden.
     #[prost(uint64, tag = "3")]
     pub hidden_count: u64,
 }
