@@ -191,7 +191,8 @@ pub(super) fn required_attributes(filter: &Filter) -> Vec<(&str, Option<&Attribu
 fn describe_missing_attribute(collection: &str, attribute: &str, sample: &[Image]) -> String {
     if attribute == LOCATION_ATTRIBUTE {
         return format!(
-            "No image has a location. Run `omma collection update -c {collection} --keep-gps` to store locations."
+            "No image has a location. Run `omma collection update -c {collection} --keep-gps` to store locations, \
+             and then `omma index FOLDER -c {collection} --reencode` to add them to existing images."
         );
     }
 
@@ -242,6 +243,13 @@ mod tests {
             names,
             [("price", Some("a number")), ("color", Some("a string")), ("size", None)]
         );
+    }
+
+    #[test]
+    fn the_location_hint_covers_existing_images() {
+        let hint = describe_missing_attribute("trips", LOCATION_ATTRIBUTE, &[]);
+        assert!(hint.contains("`omma collection update -c trips --keep-gps`"), "{hint}");
+        assert!(hint.contains("`omma index FOLDER -c trips --reencode`"), "{hint}");
     }
 
     #[test]
