@@ -44,7 +44,8 @@ export function createExportDialog(getCollection) {
     const { ids } = selection;
     const fileName = `${getCollection()}-ids.txt`;
     setText(title, `Export ${pluralize(ids.length, 'image ID')}`);
-    setText(hint, ids.length > MAX_INLINE_IDS ? 'Download the IDs, then run this in Python:' : 'Run this in Python:');
+    const action = ids.length > MAX_INLINE_IDS ? 'Download the IDs, then run' : 'Run';
+    setText(hint, `${action} this in Python, where “collection” is your collection object:`);
     code.value = pythonCode(ids, fileName);
     download.onclick = () => saveFile(new Blob([`${ids.join('\n')}\n`], { type: 'text/plain' }), fileName);
     dialog.showModal();
