@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::reads::count::count_images;
 use crate::router::GroupReader;
 use crate::validate::filter::{leaf_conditions, required_attributes};
-use crate::validate::mistyped::retyped_condition;
+use crate::validate::mistyped::{range_type_check, retyped_condition};
 
 /// The maximum number of attributes that are checked for one request.
 const MAX_CHECKED_ATTRIBUTES: usize = 16;
@@ -30,13 +30,18 @@ pub(crate) struct AttributeHints {
 
 /// Returns likely reasons why no image matches `filters`. This is best effort, and ignores errors.
 pub(crate) async fn find_hints(reader: GroupReader<'_>, filters: &[&Filter]) -> AttributeHints {
-    let lookups = futures::future::join(find_unknown(reader, filters), find_mistyped(reader, filters));
-    let (unknown, mistyped) = Box::pin(lookups).await;
+    let lookups = futures::future::join3(
+        find_unknown(reader, filters),
+        find_mistyped_equalities(reader, filters),
+        find_mistyped_ranges(reader, filters),
+    );
+    let (unknown, in_equalities, in_ranges) = Box::pin(lookups).await;
+    let mistyped = in_equalities.union(&in_ranges).cloned().collect();
     AttributeHints { unknown, mistyped }
 }
 
-/// Returns the attributes whose conditions would match some image if their values had a different type.
-async fn find_mistyped(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
+/// Returns the attributes whose equality tests would match some image if their values had a different type.
+async fn find_mistyped_equalities(reader: GroupReader<'_>, filters: &[&Filter]) -> BTreeSet<String> {
     let conditions = filters
         .iter()
         .flat_map(|filter| leaf_conditions(filter))
@@ -55,13 +60,38 @@ async fn find_mistyped(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<Stri
         .map(|filter| image_count(reader, Some(filter)))
         .collect();
     let counts = join_all(count_requests).await;
-    let mistyped_names: BTreeSet<String> = names
+    names
         .into_iter()
         .zip(counts)
         .filter(|(_, count)| count.is_some_and(|count| count > 0))
         .map(|(name, _)| name)
+        .collect()
+}
+
+/// Returns the attributes of range conditions that some images have, but never with the type of the bounds. A common
+/// cause is dates that are stored as strings.
+async fn find_mistyped_ranges(reader: GroupReader<'_>, filters: &[&Filter]) -> BTreeSet<String> {
+    let checks: Vec<_> = filters
+        .iter()
+        .flat_map(|filter| leaf_conditions(filter))
+        .filter(|(_, is_negated)| !is_negated)
+        .filter_map(|(leaf, _)| range_type_check(leaf))
+        .take(MAX_CHECKED_ATTRIBUTES)
         .collect();
-    mistyped_names.into_iter().collect()
+    let reader = GroupReader {
+        context: &hint_context(reader.context),
+        ..reader
+    };
+
+    let mut mistyped = BTreeSet::new();
+    for (name, comparable) in checks {
+        // Counting in this order keeps the first write of an attribute from causing a false hint.
+        let present_count = image_count(reader, Some(exists(&name))).await.unwrap_or(0);
+        if present_count > 0 && image_count(reader, Some(comparable)).await == Some(0) {
+            mistyped.insert(name);
+        }
+    }
+    mistyped
 }
 
 /// Returns a context whose deadline allows at most [`HINT_TIMEOUT`], and at most half of the request's remaining time.

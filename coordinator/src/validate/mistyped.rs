@@ -98,6 +98,27 @@ pub(crate) fn negated_type_checks(filter: &Filter) -> Vec<(String, Filter)> {
     checks
 }
 
+/// Returns the attribute of a range condition, and a filter for the images whose value can be compared with its bounds.
+/// Returns `None` for other kinds of conditions.
+pub(crate) fn range_type_check(condition: &Condition) -> Option<(String, Filter)> {
+    let Condition::Range(range) = condition else {
+        return None;
+    };
+    let lower = range
+        .lower
+        .as_ref()
+        .map(|(Lower::GreaterThan(value) | Lower::AtLeast(value))| value);
+    let upper = range
+        .upper
+        .as_ref()
+        .map(|(Upper::LessThan(value) | Upper::AtMost(value))| value);
+
+    // Both bounds have the same type.
+    let bound = lower.or(upper)?;
+    let comparable = ValueType::from_value(bound).filter(&range.attribute);
+    Some((range.attribute.clone(), comparable))
+}
+
 /// Returns the attribute of an equality test, and the same test with strings converted to numbers or booleans, and vice
 /// versa. For example, `year = "2019"` becomes `year in [2019]`. Returns `None` for other kinds of conditions, or if no
 /// value can be converted.

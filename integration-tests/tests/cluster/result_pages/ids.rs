@@ -79,10 +79,14 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
 
     // A hint is left out if the machine is too busy.
     let hinted = async {
-        while count(filter::parse("product = '8'")?).await?.mistyped_attributes != ["product"] {}
+        for mistyped in ["product = '8'", "product > 2025-01-01", "product < 2025-01-01"] {
+            while count(filter::parse(mistyped)?).await?.mistyped_attributes != ["product"] {}
+        }
         anyhow::Ok(())
     };
     tokio::time::timeout(TIMEOUT, hinted).await??;
+    let out_of_range = count(filter::parse("product > 1000 or absent > 1")?).await?;
+    ensure!(out_of_range.mistyped_attributes.is_empty(), "{out_of_range:?}");
 
     let subscription_request = |name: &str, filter| CreateSubscriptionRequest {
         collection: COLLECTION.into(),
