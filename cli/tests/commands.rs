@@ -55,6 +55,16 @@ fn write_images(folder: &Path) {
     }
 }
 
+/// The package named `omma` in the public index is another project, so the error must not suggest installing it.
+#[test]
+fn import_without_the_python_package_points_to_the_manual() {
+    let mut command = omma("http://127.0.0.1:1", &["import", "table.parquet"]);
+    let output = command.env("PATH", "/nonexistent").output().unwrap();
+    let message = text(&output.stderr);
+    assert!(message.contains("\"Installation\" in the manual"), "{message}");
+    assert!(!message.contains("pip install"), "{message}");
+}
+
 #[test]
 fn help_names_commands_and_exit_codes() {
     let output = omma("", &["--help"]).output().unwrap();

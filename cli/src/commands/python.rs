@@ -30,8 +30,8 @@ pub(crate) struct PythonArgs {
 pub(crate) fn run(global: &GlobalArgs, name: &str, args: &PythonArgs) -> Result<(), CliError> {
     let interpreter = find_interpreter().ok_or_else(|| {
         CliError::Failed(format!(
-            "`omma {name}` needs the Python package: run `pip install 'omma[parquet]'`, or activate the virtual \
-             environment that has it"
+            "`omma {name}` needs the Python package: activate the virtual environment that has it, or see \
+             \"Installation\" in the manual"
         ))
     })?;
 
