@@ -13,6 +13,7 @@ const PLACEHOLDER_FITS: &str = "(() => {
     input.value = '';
     return fits;
 })()";
+const IS_FILTER_LABELED: &str = "document.querySelector('#filter-form label').offsetWidth > 0";
 const IS_IMAGE_FOCUSED: &str = "document.activeElement.matches('.tile-button')";
 const MAX_TAB_PRESSES: usize = 4;
 
@@ -33,6 +34,8 @@ pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     // After a search, the search box also holds the button for a search by image.
     browser.evaluate(DROP_FILE).await?;
     browser.wait("document.querySelector('.query-image') !== null").await?;
+    browser.resize(1024, 900).await?;
+    browser.wait(IS_FILTER_LABELED).await?;
     for width in [1200, 1280] {
         browser.resize(width, 900).await?;
         browser.wait(PLACEHOLDER_FITS).await?;
