@@ -133,11 +133,12 @@ pub(crate) fn original_digest(image: &Image) -> Option<blake3::Hash> {
 /// no file has the indexed content.
 ///
 /// # Errors
-/// Fails if this machine has not indexed any folder into the collection.
+/// Fails if this machine has not finished indexing any folder into the collection, or if none of them still exists.
 pub fn find_paths(collection: &Collection, images: &[Image]) -> Result<Vec<Option<PathBuf>>, SyncError> {
     let no_folders_error = |_| {
         SyncError::Usage(format!(
-            "this machine has not indexed any folder into {}, so the paths of its files are unknown",
+            "the paths of the files in {} are unknown: this machine has not finished indexing a folder into it, or the \
+             folder has moved",
             collection.name
         ))
     };
