@@ -11,8 +11,10 @@ use std::time::Duration;
 use omma_client::ClientError;
 use omma_client::proto::WriteEffect;
 use omma_common::error::Reason;
+use tonic::Code;
 
 use crate::error::is_unavailable;
+use crate::ids::source_file_id;
 use crate::sources::container::ContainerKind;
 use crate::sources::failure::{Failure, UnsupportedFile};
 use crate::sources::file_stat::FileStat;
@@ -179,10 +181,16 @@ impl PassResults {
                 self.reencode_ids.remove(&id);
                 self.pending_retries.push((id, error));
             }
-            Err(error) => self.failures.push(Failure {
-                id,
-                reason: error.to_string(),
-            }),
+            Err(error) => {
+                // An image that is too slow, or that gets its decoder killed, must not be retried forever.
+                if error.code() == Code::Unavailable && error.reason() != Some(Reason::WorkerKilled) {
+                    self.transient_failure_ids.push(source_file_id(&id).to_owned());
+                }
+                self.failures.push(Failure {
+                    id,
+                    reason: error.to_string(),
+                });
+            }
         }
         Ok(())
     }
@@ -252,5 +260,22 @@ mod tests {
             (results.replaced.example.as_str(), results.updated.example.as_str()),
             ("d", "e")
         );
+    }
+
+    #[test]
+    fn files_that_failed_in_an_outage_can_be_retried() {
+        let mut results = PassResults::default();
+        for (id, reason) in [
+            ("clip.mp4#t=1.0", Reason::ClusterForming),
+            ("a.jpg", Reason::GroupUnavailable),
+            ("broken.jpg", Reason::InvalidImage),
+            ("slow.jpg", Reason::Overloaded),
+            ("huge.jpg", Reason::WorkerKilled),
+        ] {
+            let error = ClientError::from(ApiError::new(reason, "x").to_status());
+            results.record_result(id.into(), Err(error)).unwrap();
+        }
+        assert_eq!(results.transient_failure_ids, ["clip.mp4", "a.jpg"]);
+        assert_eq!(results.failures.len(), 5);
     }
 }

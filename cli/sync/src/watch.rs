@@ -44,7 +44,7 @@ pub(crate) struct FolderHistory {
     listed_sidecars: HashMap<String, u64>,
     /// The IDs of containers whose sidecars have changed since they were last processed.
     stale_sidecar_ids: HashSet<String>,
-    /// The IDs of files that could not be opened, or changed while they were read.
+    /// The IDs of files that could not be opened, changed while they were read, or were sent during an outage.
     transient_failure_ids: HashSet<String>,
     /// The IDs of files that are absent from the previous listing, but do not count as deleted yet.
     recently_removed: Vec<String>,
