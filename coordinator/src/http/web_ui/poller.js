@@ -1,4 +1,5 @@
 // Polls the server about the current collection, while the browser tab is visible.
+import { auth } from './api.js';
 
 const POLL_INTERVAL_MS = 1500;
 const IDLE_POLL_INTERVAL_MS = 10000;
@@ -42,6 +43,12 @@ export class CollectionPoller {
   async #poll() {
     const { collection } = this;
     if (!collection || document.hidden) return;
+    // The server would deny the request. Keep the timer running, because the key may change.
+    if (auth.namespace) {
+      this.#schedulePoll(IDLE_POLL_INTERVAL_MS);
+      return;
+    }
+
     const options = { noKeyPrompt: true, signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) };
     const response = await this.handlers.request(collection, options).catch(() => null);
     if (collection !== this.collection) return;
