@@ -147,11 +147,21 @@ fn fall_back_to_keywords(
     let is_text_only = targets.iter().all(|target| positive_text(target).is_some());
     match keywords {
         Some(keywords) if is_text_only && TEXT_UNSUPPORTED_REASONS.contains(&error.reason) => Ok(Plan {
-            encoding_error: Some(error),
+            encoding_error: Some(suggest_keywords(error)),
             ..keywords.into_plan()
         }),
         _ => Err(error),
     }
+}
+
+/// Adds advice to the error for a text query on a field without a model.
+fn suggest_keywords(mut error: ApiError) -> ApiError {
+    if error.reason == Reason::VectorSpaceMismatch {
+        error
+            .message
+            .push_str("; to match only words, use `keywords` instead of `text`");
+    }
+    error
 }
 
 /// Encodes the query for each of `fields`. Returns at least one encoding, unless `targets` is empty.
@@ -191,4 +201,16 @@ async fn encode<'a>(
         });
     }
     encodings.into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keywords_are_suggested_for_a_field_without_a_model() {
+        let message = |reason| suggest_keywords(ApiError::new(reason, "failed")).message;
+        assert!(message(Reason::VectorSpaceMismatch).contains("use `keywords`"));
+        assert_eq!(message(Reason::InvalidArgument), "failed");
+    }
 }
