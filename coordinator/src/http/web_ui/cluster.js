@@ -248,6 +248,8 @@ function renderDetails(status, names, { moves = [], slot_moves: slotMoves = [] }
         'leader',
         statusDot('', ''),
         'follower',
+        statusDot('pending', ''),
+        'learner, candidate or former leader',
         statusDot('offline', ''),
         'offline',
       ),
