@@ -49,6 +49,7 @@ impl Source {
             .filter(|path| is_url(path))
             .map(|p| p.display().to_string())
             .collect();
+        let is_parquet = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "parquet");
         match paths {
             // Resolve links now, because their target may change while the folder is watched.
             [folder] if folder.is_dir() => folder
@@ -58,6 +59,9 @@ impl Source {
             [url] if is_bucket(url) => StoreLocation::parse(url).map(Self::Bucket).map_err(SyncError::Usage),
             _ if !urls.is_empty() && urls.len() == paths.len() => Ok(Self::Urls(deduplicate(urls), None)),
             paths => match paths.iter().find(|path| !path.is_file()) {
+                None if !paths.is_empty() && paths.iter().all(is_parquet) => Err(SyncError::Usage(
+                    "Parquet files cannot be indexed: use `omma import`".into(),
+                )),
                 None => Ok(Self::Files(paths.to_vec())),
                 Some(folder) if folder.is_dir() || is_bucket(folder) || is_url(folder) => {
                     let reason = "index one folder or bucket at a time, or only files, or only URLs";
@@ -299,6 +303,17 @@ mod tests {
         assert!(parse_source(&[a.clone(), root.clone()]).is_err_and(|e| e.to_string().contains("one folder")));
         assert!(parse_source(&[a, "https://a/b.jpg".into()]).is_err_and(|e| e.to_string().contains("only URLs")));
         assert!(parse_source(&[root.join("none")]).is_err_and(|e| e.to_string().contains("no such file")));
+    }
+
+    #[test]
+    fn parquet_files_are_referred_to_the_import_command() {
+        let folder = tempfile::tempdir().unwrap();
+        let paths = ["a.parquet", "b.jpg"].map(|name| folder.path().join(name));
+        for path in &paths {
+            std::fs::write(path, "x").unwrap();
+        }
+        assert!(parse_source(&paths[..1]).is_err_and(|e| e.to_string().contains("`omma import`")));
+        assert!(parse_source(&paths).is_ok(), "a shell pattern may also match a table");
     }
 
     #[test]
