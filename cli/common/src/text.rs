@@ -6,6 +6,8 @@ use indicatif::HumanCount;
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 
+const DAY_SECONDS: u64 = 24 * 60 * 60;
+
 /// Formats a count with its noun: "1 image", "2 images".
 pub fn format_count(n: u64, singular: &str, plural: &str) -> String {
     format!("{} {}", format_thousands(n), if n == 1 { singular } else { plural })
@@ -36,6 +38,16 @@ pub fn format_duration(duration: Duration) -> String {
         ms if ms < 120_000.0 => format!("{:.1} s", ms / 1e3),
         _ => format!("{} min {} s", duration.as_secs() / 60, duration.as_secs() % 60),
     }
+}
+
+/// Formats a retention period: "90 days", "1h 30m".
+pub fn format_retention(retention: Duration) -> String {
+    let seconds = retention.as_secs();
+    // humantime would show 90 days as two months of 30.44 days, and a remainder.
+    if seconds > 0 && seconds.is_multiple_of(DAY_SECONDS) {
+        return format_count(seconds / DAY_SECONDS, "day", "days");
+    }
+    humantime::format_duration(retention).to_string()
 }
 
 /// Converts a protobuf duration. A missing or negative duration becomes zero.
@@ -110,5 +122,13 @@ mod tests {
         let texts = [420, 31_000, 310_000, 1_240_000, 200_000_000].map(|us| format_duration(Duration::from_micros(us)));
         assert_eq!(texts, ["0.42 ms", "31.0 ms", "310 ms", "1.2 s", "3 min 20 s"]);
         assert_eq!(hex(&[0, 171]), "00ab");
+    }
+
+    #[test]
+    fn retention_periods_are_shown_in_days_if_possible() {
+        let texts = [0, 5400, DAY_SECONDS, 90 * DAY_SECONDS]
+            .map(Duration::from_secs)
+            .map(format_retention);
+        assert_eq!(texts, ["0s", "1h 30m", "1 day", "90 days"]);
     }
 }

@@ -23,7 +23,7 @@ use super::search::{float_in_range, parse_box};
 use crate::args::{CollectionArg, RequiredCollectionArg};
 use crate::exit::CliError;
 use crate::table::{Column, Table};
-use crate::text::duration_from_proto;
+use crate::text::{duration_from_proto, format_retention};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SubscriptionCommand {
@@ -181,7 +181,7 @@ fn subscription_table(subscriptions: &[Subscription]) -> String {
             ("", id) => format!("the image {id}"),
             (text, _) => format!("{text:?}"),
         };
-        let retention = humantime::format_duration(duration_from_proto(subscription.retention.as_ref())).to_string();
+        let retention = format_retention(duration_from_proto(subscription.retention.as_ref()));
         // A filter that was given as text, as with --where, serializes to that text.
         let filter = json!(subscription.filter).as_str().unwrap_or_default().to_owned();
         let min_score = if subscription.field.is_empty() {

@@ -13,13 +13,12 @@ use super::incomplete::{self, IncompleteField};
 use crate::exit::CliError;
 use crate::json;
 use crate::table::{Column, Table};
-use crate::text::{duration_from_proto, format_count, format_size, format_thousands};
+use crate::text::{duration_from_proto, format_count, format_retention, format_size, format_thousands};
 
 /// The time limit for counting the images of a list of collections. Listing must also work on an unhealthy cluster.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The number of collections that are counted concurrently.
 const COUNT_CONCURRENCY: usize = 20;
-const DAY_SECONDS: u64 = 24 * 60 * 60;
 
 /// Whether a table of fields starts with a column for the collection's name.
 #[derive(Clone, Copy)]
@@ -77,12 +76,7 @@ fn describe_tombstone_retention(collection: &Collection) -> String {
     let Some(retention) = &collection.tombstone_retention else {
         return String::new();
     };
-    let retention = duration_from_proto(Some(retention));
-    // humantime would show 90 days as two months of 30.44 days, and a remainder.
-    let text = match retention.as_secs() {
-        seconds if seconds.is_multiple_of(DAY_SECONDS) => format_count(seconds / DAY_SECONDS, "day", "days"),
-        _ => humantime::format_duration(retention).to_string(),
-    };
+    let text = format_retention(duration_from_proto(Some(retention)));
     format!("\nThe external versions of deleted images are kept for {text}.")
 }
 

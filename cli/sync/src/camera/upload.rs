@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::time::{Duration, UNIX_EPOCH};
 
+use omma_cli_common::text::format_retention;
 use omma_client::attributes::{boolean, integer, string, timestamp};
 use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::{Collection, ImageOrder, NewImage};
@@ -55,7 +56,7 @@ impl<'a> FrameUploader<'a> {
             None
         } else {
             let attribute = ensure_expiry_attribute(&omma, &collection).await?;
-            let retention = humantime::format_duration(options.camera.retention);
+            let retention = format_retention(options.camera.retention);
             observer.note(&format!("frames expire after {retention}; --retention changes that"));
             Some(Expiry {
                 attribute,
