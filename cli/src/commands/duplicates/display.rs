@@ -4,6 +4,7 @@
 //! review. The kept copy is the duplicate that is preferred over the image.
 
 use omma_client::proto::{BoundingBox, DuplicateImage, DuplicateKind, KeepReason, Relation, ReviewReason};
+use omma_common::ids::video_of;
 use serde::Serialize;
 
 use crate::json;
@@ -48,7 +49,11 @@ pub(crate) fn explain_verdict(image: &DuplicateImage) -> String {
             let labels: Vec<&str> = image
                 .extras
                 .iter()
-                .map(|name| if name == "taken" { "date" } else { name.as_str() })
+                .map(|name| match name.as_str() {
+                    "taken" => "date",
+                    "pages" if video_of(&image.id).is_some() => "other frames",
+                    other => other,
+                })
                 .collect();
             return format!("the kept copy lacks its {}", labels.join(", ").replace('_', " "));
         }
@@ -112,5 +117,18 @@ mod tests {
             ..DuplicateImage::default()
         };
         assert_eq!(explain_verdict(&image), "the kept copy lacks its date, taken by");
+    }
+
+    #[test]
+    fn the_pages_of_a_video_are_shown_as_frames() {
+        for (id, label) in [("clip.mp4#t=1.0", "other frames"), ("scan.pdf", "pages")] {
+            let image = DuplicateImage {
+                id: id.to_owned(),
+                review_reason: ReviewReason::ExtraData as i32,
+                extras: vec!["pages".to_owned()],
+                ..DuplicateImage::default()
+            };
+            assert_eq!(explain_verdict(&image), format!("the kept copy lacks its {label}"));
+        }
     }
 }

@@ -6,6 +6,7 @@
 //   For example, `relation.is_whole` marks an uncropped image from which the representative was cropped.
 import { buildKeepDecision, findKeptCopy, getRelation, isDecided, isHidden } from './duplicate_group.js';
 import { corners, loadPreview, svg, svgImage, transformBetween } from './duplicate_image.js';
+import { parseFrameId } from './moments.js';
 import { $, el, formatNumber, formatValue, nonNull } from './ui.js';
 
 /** @typedef {HTMLLIElement & { image: Rest.Duplicate, ready?: Promise<void> }} Card */
@@ -68,11 +69,14 @@ export function formatBytes(bytes) {
  * Explains why a duplicate needs review. Returns undefined if its listed differences already explain it.
  * @param {Rest.Duplicate} image
  */
-function describeReviewReason({ review_reason: reason, extras, relation }) {
+function describeReviewReason({ id, review_reason: reason, extras, relation }) {
   // `extras` lists what this image has and the kept copy lacks.
   if (extras?.length === 1 && extras[0] === 'pixels') return 'Its higher resolution may hold more detail.';
   if (reason === 'extra_data') {
-    const labels = extras.map((name) => (name === 'taken' ? 'date' : name.replaceAll('_', ' ')));
+    const labels = extras.map((name) => {
+      if (name === 'pages' && parseFrameId(id)) return 'other frames';
+      return name === 'taken' ? 'date' : name.replaceAll('_', ' ');
+    });
     return `The kept copy lacks its ${labels.join(', ')}.`;
   }
   if (reason === 'edited' && relation?.kind === 'same_image' && !relation.differences?.length) {
