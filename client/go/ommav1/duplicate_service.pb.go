@@ -719,7 +719,7 @@ type DuplicateKindCount struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Kind       DuplicateKind          `protobuf:"varint,1,opt,name=kind,proto3,enum=omma.v1.DuplicateKind" json:"kind,omitempty"`
 	ImageCount uint64                 `protobuf:"varint,2,opt,name=image_count,json=imageCount,proto3" json:"image_count,omitempty"`
-	// How many of them are hidden.
+	// How many of them are hidden. A representative has no kind, so it is not counted even if it is hidden.
 	HiddenCount   uint64 `protobuf:"varint,3,opt,name=hidden_count,json=hiddenCount,proto3" json:"hidden_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

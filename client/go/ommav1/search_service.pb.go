@@ -160,7 +160,9 @@ type Query struct {
 	Objects *ObjectQuery `protobuf:"bytes,28,opt,name=objects,proto3" json:"objects,omitempty"`
 	// Merges neighboring video frames with similar scores into one hit: see Hit.moment. Other images are not affected.
 	// k, group_by, the total, facets and order_by then apply to moments, each of which has the attributes of its best
-	// frame. Moments are formed from the best max_total images, and a page beyond them fails with INVALID_ARGUMENT.
+	// frame. Moments are formed from the best max_total images. If that limit is reached and one video has more than 50
+	// of them, a second retrieval adds up to max_total images, with at most 50 frames of each video. A page beyond these
+	// moments fails with INVALID_ARGUMENT.
 	Moments       bool `protobuf:"varint,29,opt,name=moments,proto3" json:"moments,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -2254,7 +2254,7 @@ export interface components {
         DuplicateKindCount: {
             /**
              * Format: uint64
-             * @description How many of them are hidden.
+             * @description How many of them are hidden. A representative has no kind, so it is not counted even if it is hidden.
              */
             hidden_count: number;
             /** Format: uint64 */
