@@ -70,7 +70,7 @@ _ADVICE = {
     "PARTIAL_RESULT": "try again, or pass allow_partial=True",
     "CLUSTER_FORMING": "the cluster has just started; try again shortly",
     "SHUTTING_DOWN": "try again when the server is back",
-    "UNAUTHENTICATED": "set an API key: connect(api_key=…) or OMMA_API_KEY",
+    "UNAUTHENTICATED": "pass a valid API key or token with connect(api_key=…) or OMMA_API_KEY",
     "PERMISSION_DENIED": "use an API key with the required permission",
     "OVERLOADED": "slow down and try again",
     "INDEX_BEHIND": "slow down and try again",

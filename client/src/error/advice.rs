@@ -30,7 +30,7 @@ pub(super) fn advice_for_reason(reason: Reason) -> Option<&'static str> {
         Reason::PartialResult => "try again, or allow partial results",
         Reason::ClusterForming => "the cluster has just started; try again shortly",
         Reason::ShuttingDown => "use another coordinator, or try again after it has restarted",
-        Reason::Unauthenticated => "set an API key: --api-key, OMMA_API_KEY, or Builder::api_key",
+        Reason::Unauthenticated => "pass a valid API key or token with --api-key, OMMA_API_KEY or Builder::api_key",
         Reason::PermissionDenied => "use credentials that have this permission",
         Reason::Overloaded | Reason::IndexBehind => "slow down and try again",
         Reason::DiskFull => "free up disk space on the nodes, add nodes, or purge deleted collections",
