@@ -5,7 +5,6 @@ mod alerts;
 mod broken;
 mod disk_space;
 mod elections;
-mod gpu_feed;
 mod index_rate;
 mod job_share;
 mod leader_kills;

@@ -2,6 +2,7 @@
 
 mod detector;
 mod faults;
+mod throughput;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -155,7 +156,7 @@ async fn a_fast_encoder_node_gets_work_and_may_vanish_at_any_moment() -> Result<
     let fixture = Fixture::new(&cluster).await?;
     let encoder = cluster.start_encoder(0, SIMULATED_GPU)?;
     let work = async {
-        // The encoder's share of the work depends on machine load, so only the nightly test `gpu_feed` measures it.
+        // The encoder's share of the work depends on machine load, so only the nightly `throughput` tests measure it.
         wait_for_work(&cluster, 300).await?;
         let wait_until_active = async || wait_for_work(&cluster, 50).await.map(drop);
         encoder_faults::run(&cluster, &encoder, seed("encoder_node"), 3, wait_until_active).await?;

@@ -1,4 +1,6 @@
 //! Measures the utilization of a simulated GPU, and how much inference is offloaded to an encoder node.
+//!
+//! Unlike the benchmarks in `tests/nightly`, these need a development build, because a release cannot simulate a GPU.
 
 use std::time::{Duration, Instant};
 
@@ -52,6 +54,7 @@ async fn measure_utilization(cluster: &Cluster, name: &str, work: impl Future<Ou
     work.await?;
     let after = counters().await?;
     let seconds = start.elapsed().as_secs_f64();
+    ensure!(after.device != "cpu", "the node does not use the simulated GPU");
 
     let batches = (after.batches - before.batches) as f64;
     let images = (after.images_encoded - before.images_encoded) as f64;
@@ -68,11 +71,11 @@ async fn measure_utilization(cluster: &Cluster, name: &str, work: impl Future<Ou
 
 #[tokio::test]
 #[ignore = "nightly: benchmark of encoder throughput"]
-async fn ingest_and_backfill_saturate_the_gpu() -> Result<()> {
+async fn nightly_ingest_and_backfill_saturate_the_gpu() -> Result<()> {
     let environment = vec![("OMMA_SIMULATED_GPU".to_owned(), BATCH_TIME.as_millis().to_string())];
     let options = ClusterOptions {
         environment,
-        ..ClusterOptions::single("gpu_feed")
+        ..ClusterOptions::single("gpu_utilization")
     };
     let cluster = Cluster::start(options.shard_flags(&["--device", "auto"])).await?;
     let ingest_utilization = measure_utilization(&cluster, "ingest", ingest(&cluster, "images", 4000)).await?;
@@ -97,7 +100,7 @@ async fn ingest_and_backfill_saturate_the_gpu() -> Result<()> {
 
 #[tokio::test]
 #[ignore = "nightly: benchmark of encoder throughput"]
-async fn nodes_offload_only_after_an_encoder_node_joins() -> Result<()> {
+async fn nightly_nodes_offload_only_after_an_encoder_node_joins() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("offloading")).await?;
     let measure_offloading = async |collection: &str, count: usize| {
         let counters = async || {
