@@ -43,11 +43,8 @@ async fn restart_with_100_000_vectors() -> Result<()> {
     let start = Instant::now();
     ingest(&client, seed, count).await?;
     note!("{count} vectors acknowledged in {:.1?}", start.elapsed());
-    let replica = wait_checkpointed(&cluster).await?;
-    note!(
-        "in the graph and checkpointed {:.1?} after the first write: {replica:?}",
-        start.elapsed()
-    );
+    wait_checkpointed(&cluster).await?;
+    note!("indexed and checkpointed {:.1?} after the first write", start.elapsed());
 
     cluster.kill(0)?;
     note!("{}", restart_cost(cluster.data_folder(0)?, &[])?);
@@ -72,19 +69,7 @@ async fn restart_with_100_000_vectors() -> Result<()> {
     note!("first response {:.2?} after the start of the process", start.elapsed());
 
     let missing = find_missing(&client, seed, (0..count).step_by(count.div_ceil(1000))).await?;
-    note!(
-        "{} of 1000 were not found at once: the graph had lost them",
-        missing.len()
-    );
-    let start = Instant::now();
-    while !find_missing(&client, seed, missing.iter().copied()).await?.is_empty() {
-        ensure!(
-            start.elapsed() < RESTART_TIMEOUT,
-            "still not found after {RESTART_TIMEOUT:?}: some of {missing:?}"
-        );
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
-    note!("the graph audit restored them after {:.1?}", start.elapsed());
+    ensure!(missing.is_empty(), "not found after the restart: {missing:?}");
 
     cluster.kill(0)?;
     note!(
@@ -125,8 +110,8 @@ async fn ingest(client: &Client, seed: u64, count: usize) -> Result<()> {
         .await
 }
 
-/// Waits until all images are in the graph, and no new checkpoint is written for 10 s.
-async fn wait_checkpointed(cluster: &Cluster) -> Result<ReplicaStatus> {
+/// Waits until all images are indexed, and no new checkpoint is written for 10 s.
+async fn wait_checkpointed(cluster: &Cluster) -> Result<()> {
     let start = Instant::now();
     let mut last: Option<(ReplicaStatus, Instant)> = None;
     loop {
@@ -141,7 +126,7 @@ async fn wait_checkpointed(cluster: &Cluster) -> Result<ReplicaStatus> {
             match &last {
                 Some((before, since)) if before.checkpoint_index == replica.checkpoint_index => {
                     if since.elapsed() > Duration::from_secs(10) {
-                        return Ok(replica);
+                        return Ok(());
                     }
                 }
                 _ => last = Some((replica.clone(), Instant::now())),
