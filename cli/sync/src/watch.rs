@@ -15,6 +15,8 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::{Duration, Instant, SystemTime};
 
+use omma_client::ClientError;
+use omma_common::error::Reason;
 use omma_common::shutdown::Shutdown;
 use tokio::time::sleep;
 
@@ -227,7 +229,7 @@ pub(crate) async fn watch(
         let (results, prune_result) = match outcome.await {
             Ok(Some(pass_outcome)) => pass_outcome,
             Ok(None) => continue,
-            Err(SyncError::Client(error)) if is_unavailable(&error) => {
+            Err(SyncError::Client(error)) if is_transient(&error) => {
                 report_once(job, &mut last_problem, format!("{error}; trying again"));
                 continue;
             }
@@ -244,7 +246,7 @@ pub(crate) async fn watch(
 
         match prune_result {
             Err(SyncError::Failed(rejection)) => report_once(job, &mut last_problem, rejection),
-            Err(SyncError::Client(error)) if is_unavailable(&error) => {
+            Err(SyncError::Client(error)) if is_transient(&error) => {
                 history.must_check_missing_files = true;
                 report_once(job, &mut last_problem, format!("{error}; trying again"));
             }
@@ -260,6 +262,11 @@ pub(crate) async fn watch(
         failure_count,
     })?;
     job.final_result(failure_count)
+}
+
+/// Returns whether watching should continue after `error`, because a later pass may succeed.
+fn is_transient(error: &ClientError) -> bool {
+    is_unavailable(error) || error.reason() == Some(Reason::Overloaded)
 }
 
 /// Indexes the changes since the previous listings, and returns `None` if there are none. The inner result is the

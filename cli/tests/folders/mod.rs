@@ -1,6 +1,7 @@
 //! Tests that images and attributes stay correct when a folder changes between runs of `omma index`.
 
 use omma_client::image_from_content;
+use omma_common::error::Reason;
 
 use super::*;
 
@@ -459,4 +460,26 @@ async fn watch_reports_files_that_are_still_being_written() {
         stdout.contains("1 file that may still be written") && !stdout.contains("There are no images"),
         "{stdout}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn watch_continues_after_an_outage_or_overload() {
+    for reason in [Reason::GroupUnavailable, Reason::Overloaded] {
+        let fixture = Fixture::new().await;
+        let mut command = fixture.omma(&["index", "album", "--watch=100ms", "--timeout=5s"]);
+        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut stdout = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
+        let mut stderr = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
+        tokio::task::block_in_place(|| stdout.find(|line| line.starts_with("Watching"))).unwrap();
+
+        fixture.server.state.lock().faults.get_collection_error = Some(reason);
+        let warning = tokio::task::block_in_place(|| stderr.find(|line| line.contains("trying again")));
+        assert!(warning.is_some(), "the command has exited after {reason:?}");
+
+        fixture.server.state.lock().faults.get_collection_error = None;
+        fixture.write("a.jpg", "aaaa");
+        tokio::task::block_in_place(|| stdout.find(|line| line.contains("1 new"))).unwrap();
+        signal(&child, "-INT");
+        assert!(child.wait().unwrap().success());
+    }
 }

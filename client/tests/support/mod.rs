@@ -15,6 +15,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use omma_common::error::Reason;
 use omma_proto::v1::cluster_service_server::ClusterServiceServer;
 use omma_proto::v1::collection_service_server::CollectionServiceServer;
 use omma_proto::v1::image_service_server::ImageServiceServer;
@@ -36,6 +37,8 @@ pub struct Faults {
     pub overloaded: u32,
     /// Reject this many requests with `GROUP_UNAVAILABLE`.
     pub unavailable_calls: u32,
+    /// Reject every `GetCollection` request with this reason.
+    pub get_collection_error: Option<Reason>,
     /// In this many `UpsertImages` responses, report `OUTCOME_UNKNOWN` for the last image, although it was stored.
     pub unknown_outcomes: u32,
     /// Reject every image with `DISK_FULL`.

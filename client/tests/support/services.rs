@@ -107,6 +107,9 @@ impl CollectionService for Shared {
         &self,
         request: Request<GetCollectionRequest>,
     ) -> Result<Response<GetCollectionResponse>, Status> {
+        if let Some(reason) = self.lock().faults.get_collection_error {
+            return Err(ApiError::new(reason, "an injected fault").into());
+        }
         let collection = self.lock().store.get(&request.get_ref().collection)?;
         Ok(Response::new(GetCollectionResponse {
             collection: Some(collection),
