@@ -1,6 +1,5 @@
 //! Compares the index with a linear scan, for random records, changes and filters.
 
-mod measure;
 mod memory;
 mod updates;
 
