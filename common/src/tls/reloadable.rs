@@ -28,7 +28,8 @@ impl<T> std::fmt::Debug for Reloadable<T> {
 
 impl<T: Send + Sync + 'static> Reloadable<T> {
     /// Loads the value now, and reloads it within two seconds after any of `files` changes. If a reload fails, the
-    /// previous value stays in use, and the failure is logged and exported as a metric.
+    /// previous value stays in use, and the failure is logged and exported as a metric. The reload is then retried
+    /// every two seconds, because a remedy such as `chmod` does not count as a change.
     ///
     /// # Errors
     /// Returns the error of the initial load.
@@ -43,13 +44,14 @@ impl<T: Send + Sync + 'static> Reloadable<T> {
         let weak_value = Arc::downgrade(&value);
 
         let name = kind.description();
-        let mut failed_since = None;
+        let mut failed_since: Option<SystemTime> = None;
         let poll_for_changes = move || {
             loop {
                 std::thread::sleep(POLL_INTERVAL);
                 let Some(value) = weak_value.upgrade() else { return };
                 let current_versions = file_versions(&files);
-                if current_versions == last_seen_versions {
+                let has_changed = current_versions != last_seen_versions;
+                if !has_changed && failed_since.is_none() {
                     continue;
                 }
                 last_seen_versions = current_versions;
@@ -60,10 +62,12 @@ impl<T: Send + Sync + 'static> Reloadable<T> {
                         tracing::info!(?files, "{name} reloaded");
                         failed_since = None;
                     }
-                    Err(error) => {
+                    Err(error) if has_changed => {
                         tracing::error!(?files, %error, "{name} changed and cannot be used: keeping the previous version");
                         failed_since.get_or_insert_with(SystemTime::now);
                     }
+                    // This failure has already been logged.
+                    Err(_) => {}
                 }
                 kind.set_failed_since(failed_since);
             }
@@ -108,6 +112,8 @@ fn file_versions(files: &[PathBuf]) -> Vec<Option<FileVersion>> {
 
 #[cfg(all(test, feature = "server"))]
 mod tests {
+    use std::sync::atomic::{AtomicU32, Ordering};
+
     use super::*;
 
     /// Polls `condition` for up to five seconds, and returns whether it became true.
@@ -166,6 +172,23 @@ mod tests {
         let weak_value = Arc::downgrade(&value.0);
         drop(value);
         assert!(eventually(|| weak_value.strong_count() == 0));
+        std::fs::remove_dir_all(folder).unwrap();
+    }
+
+    #[test]
+    fn a_failed_reload_is_retried_without_another_change() {
+        let folder = std::env::temp_dir().join(format!("omma-retried-{}", std::process::id()));
+        std::fs::create_dir_all(&folder).unwrap();
+        let file = folder.join("n");
+        let attempt_count = AtomicU32::new(0);
+        let load = move || match attempt_count.fetch_add(1, Ordering::Relaxed) {
+            1..5 => Err(std::io::Error::from(std::io::ErrorKind::PermissionDenied)),
+            attempt => Ok(attempt),
+        };
+        let value = Reloadable::watch_files(ReloadedFiles::JwtKeySet, vec![file.clone()], load).unwrap();
+
+        std::fs::write(&file, "").unwrap();
+        assert!(eventually(|| *value.get() >= 5));
         std::fs::remove_dir_all(folder).unwrap();
     }
 }
