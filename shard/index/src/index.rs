@@ -53,6 +53,8 @@ pub struct LiveIndex {
     /// The lock is held only to clone or replace the `Arc`, so searches never wait for other work.
     segments: RwLock<Arc<Segments>>,
     calibration: RwLock<Option<Calibration>>,
+    /// While writes keep arriving, the index does not recalibrate for ordinary drift before this time.
+    calibration_pause_end: Mutex<Instant>,
     /// Held by inserts and removals, and while segments are replaced, so that a replacement misses no write.
     write_lock: Mutex<InsertRate>,
     /// Held while a replacement for the growing segment is built.
@@ -91,6 +93,7 @@ impl LiveIndex {
             config,
             segments: RwLock::new(Arc::new(segments)),
             calibration: RwLock::new(calibration),
+            calibration_pause_end: Mutex::new(Instant::now()),
             write_lock: Mutex::default(),
             growing_replacement_lock: Mutex::default(),
             rebuild_lock: Mutex::default(),

@@ -32,6 +32,9 @@ const OBSOLETE_DRIFT: f32 = 2.0;
 const MAX_DRIFT_DURING_BULK_LOAD: f32 = 4.0;
 /// The maximum drift during a bulk load that mostly overwrites vectors. Replacing all of them is a drift of only 1.
 const MAX_DRIFT_DURING_BULK_OVERWRITE: f32 = 0.9;
+/// While writes keep arriving, each calibration is followed by a pause of this many times its duration, which limits
+/// calibrations to 5% of the time. A small index can otherwise drift faster than it calibrates, and never stop.
+const PAUSE_RATIO: u32 = 19;
 
 /// The result of a calibration, and the state of the index that it applies to.
 #[derive(Debug, Clone, PartialEq)]
@@ -127,6 +130,7 @@ impl LiveIndex {
             return false;
         }
 
+        let is_paused = context.is_receiving_writes && Instant::now() < *self.calibration_pause_end.lock();
         self.calibration.read().as_ref().is_none_or(|calibration| {
             let has_grown = segments.live_count() as f32 > (1.0 + MAX_DRIFT) * calibration.live_count as f32;
             let max_drift = if !context.is_bulk_loading {
@@ -136,9 +140,11 @@ impl LiveIndex {
             } else {
                 MAX_DRIFT_DURING_BULK_OVERWRITE
             };
+            let drift = calibration.drift(&segments);
+            let has_drifted = drift > max_drift && (!is_paused || drift >= OBSOLETE_DRIFT);
             calibration.target_recall != target_recall
                 || context.replaces_sample(calibration.sample_digest)
-                || calibration.drift(&segments) > max_drift
+                || has_drifted
         })
     }
 
@@ -193,6 +199,7 @@ impl LiveIndex {
             watermark,
             live_count,
         });
+        *self.calibration_pause_end.lock() = Instant::now() + started.elapsed() * PAUSE_RATIO;
         Some(())
     }
 }

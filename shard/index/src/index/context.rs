@@ -16,6 +16,8 @@ pub struct MaintenanceContext<'a, E> {
     pub query_sample: Option<&'a QuerySample>,
     /// Postpones work that further inserts would soon make obsolete. See [`crate::LiveIndex::is_bulk_loading`].
     pub is_bulk_loading: bool,
+    /// Whether writes keep arriving, at any rate. Limits the share of time that recalibrations may take.
+    pub is_receiving_writes: bool,
     /// Makes the index switch from HNSW to IVF, which needs far less memory, at a quarter of the usual size.
     pub is_memory_low: bool,
     /// Limits merges to this many vectors. A caller without the memory for a merge lowers it to get a smaller one.
@@ -29,6 +31,7 @@ impl<'a, E> MaintenanceContext<'a, E> {
             read_vectors,
             query_sample: None,
             is_bulk_loading: false,
+            is_receiving_writes: false,
             is_memory_low: false,
             max_merge_size: usize::MAX,
         }

@@ -144,6 +144,15 @@ struct MaintenanceState {
 }
 
 impl MaintenanceState {
+    /// How long the group has applied no Raft entry.
+    fn idle_time(&self, data: &ReplicaData) -> Duration {
+        if self.last_applied.index == data.applied_index() {
+            self.last_applied.time.elapsed()
+        } else {
+            Duration::ZERO
+        }
+    }
+
     /// Whether long-running work on `vector_index` should continue.
     ///
     /// The work stops if the replica has stopped, a snapshot has replaced `data`, or the collection or field was
@@ -280,8 +289,12 @@ fn optimize_index(
         return Ok(false);
     }
 
-    let may_use_reserve = state.last_applied.index == data.applied_index()
-        && state.last_applied.time.elapsed() >= IDLE_TIME_BEFORE_USING_RESERVE;
+    let idle_time = state.idle_time(data);
+    let context = &MaintenanceContext {
+        is_receiving_writes: idle_time < IDLE_TIME,
+        ..*context
+    };
+    let may_use_reserve = idle_time >= IDLE_TIME_BEFORE_USING_RESERVE;
     let context = &limit_merge_size(index, context, |bytes| {
         if may_use_reserve {
             // The extra quarter covers freed memory that the allocator retains, and searches during the merge.
