@@ -6,7 +6,7 @@ use clap::Args;
 use omma_client::ReadOptions;
 use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::{Consistency, Image};
-use omma_common::file_attributes::{Attributes, FILE_DIGEST, FILE_PROOF};
+use omma_common::file_attributes::{Attributes, FILE_DIGEST, FRAME_MAC};
 use serde_json::json;
 
 use super::Context;
@@ -47,7 +47,7 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
         .batch_get_images(&args.collection_arg.collection, args.ids.clone(), &options)
         .await?;
     if let Some(file) = &args.thumbnail
-        && let Some(image) = images.first()
+        && let Some(image) = find_first_requested(&args.ids, &images)
     {
         if image.thumbnail.is_empty() {
             return Err(CliError::Failed(format!("the image {:?} has no thumbnail", image.id)));
@@ -85,6 +85,12 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
     }
 }
 
+/// Returns the image with the first of `ids`, or `None` if it does not exist. `images` omits the missing IDs.
+fn find_first_requested<'a>(ids: &[String], images: &'a [Image]) -> Option<&'a Image> {
+    let first_id = ids.first()?;
+    images.iter().find(|image| image.id == *first_id)
+}
+
 /// Formats a summary line, followed by the image's values under the names that filters use.
 fn describe_image(image: &Image) -> String {
     let [_taken, dimensions, size] = file_cells(&image.file_attributes);
@@ -101,8 +107,9 @@ fn describe_image(image: &Image) -> String {
     }
 
     let mut file_attributes = image.file_attributes.clone();
+    // Omit the hashes that only serve to verify original files. They mean nothing to a user.
     file_attributes.remove(FILE_DIGEST);
-    file_attributes.remove(FILE_PROOF);
+    file_attributes.remove(FRAME_MAC);
     format!(
         "{}\n{}{}{}{}",
         summary.join(", "),
@@ -153,6 +160,20 @@ mod tests {
     use omma_client::attributes::{integer, string};
 
     use super::*;
+
+    #[test]
+    fn a_later_image_does_not_replace_a_missing_first_image() {
+        let images = [Image {
+            id: "b".to_owned(),
+            ..Image::default()
+        }];
+        let first_found_id = |ids: [&str; 2]| {
+            let ids = ids.map(str::to_owned);
+            find_first_requested(&ids, &images).map(|image| image.id.clone())
+        };
+        assert_eq!(first_found_id(["missing", "b"]), None);
+        assert_eq!(first_found_id(["b", "missing"]).as_deref(), Some("b"));
+    }
 
     #[test]
     fn digests_and_empty_sections_are_omitted() {
