@@ -35,8 +35,8 @@ func (c *Collection) Undelete(ctx context.Context, options UndeleteOptions) (*om
 	return response.GetCollection(), err
 }
 
-// Purge permanently removes the data of the deleted collection with this name. The uid may be 0 unless there are
-// several.
+// Purge permanently removes the data of the deleted collection with this name. If several deleted collections have
+// this name, uid selects one. Otherwise, uid may be 0.
 func (c *Collection) Purge(ctx context.Context, uid uint64) error {
 	_, err := c.collections.PurgeCollection(ctx, &ommav1.PurgeCollectionRequest{Collection: c.name, Uid: uid})
 	return err

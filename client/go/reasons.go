@@ -58,7 +58,7 @@ const (
 	ErrSubscriptionExists Reason = "SUBSCRIPTION_EXISTS"
 	// The job does not exist, or ended long ago.
 	ErrJobNotFound Reason = "JOB_NOT_FOUND"
-	// The job is done or cancelled.
+	// The job is done or canceled.
 	ErrJobEnded Reason = "JOB_ENDED"
 	// The field cannot embed the image or text, an embedding is from another model, or a node has the wrong model.
 	ErrVectorSpaceMismatch Reason = "VECTOR_SPACE_MISMATCH"

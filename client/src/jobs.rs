@@ -75,7 +75,7 @@ impl Omma {
     /// Pauses a job.
     ///
     /// # Errors
-    /// Fails with `JobNotFound` if the job does not exist, and with `JobEnded` if it is done or cancelled.
+    /// Fails with `JobNotFound` if the job does not exist, and with `JobEnded` if it is done or canceled.
     pub async fn pause_job(&self, job_id: u64) -> Result<Job, ClientError> {
         let request = PauseJobRequest {
             job_id,

@@ -110,7 +110,7 @@ reasons! {
     SubscriptionExists = "SUBSCRIPTION_EXISTS", AlreadyExists, None;
     /// The job does not exist, or ended long ago.
     JobNotFound = "JOB_NOT_FOUND", NotFound, None;
-    /// The job is done or cancelled.
+    /// The job is done or canceled.
     JobEnded = "JOB_ENDED", FailedPrecondition, None;
     /// The field cannot embed the image or text, an embedding is from another model, or a node has the wrong model.
     VectorSpaceMismatch = "VECTOR_SPACE_MISMATCH", FailedPrecondition, None;

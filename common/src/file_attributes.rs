@@ -53,10 +53,13 @@ pub const SIDECAR_DIGESTS: &str = "evidence.sidecar_notes";
 /// from the file system and from sidecars. The command can read them again, so the server need not preserve them when
 /// the image is renamed or embedded again. The marker is not stored.
 pub const FROM_INDEXER: &str = "evidence.from_indexer";
+/// Present if the image has an orientation tag that must be applied to display it upright.
+pub const HAS_ORIENTATION_TAG: &str = "evidence.upright";
 /// The BLAKE3 digest of the original file in hex, if the uploaded content is a downscaled copy or a part of it.
 pub const FILE_DIGEST: &str = "file_digest";
-/// Proves that whoever stored a video frame had the video file. `omma serve` requires it before it plays the file.
-pub const FILE_PROOF: &str = "file_proof";
+/// A message authentication code (MAC) of a video frame, with a key that is derived from the video file. It proves that
+/// whoever stored the frame had that file. `omma serve` requires it before it plays the file.
+pub const FRAME_MAC: &str = "file_proof";
 /// The file was not there when its folder was last indexed.
 pub const MISSING_FLAG: &str = "missing";
 /// The file is a symbolic link.
@@ -102,11 +105,10 @@ const ATTRIBUTE_TYPES: &[(&str, Type)] = &[
     ("evidence.spectrum", Type::String),
     // The mean color.
     ("evidence.tint", Type::Integer),
-    // Present if an orientation tag rotates the image.
-    ("evidence.upright", Type::Integer),
+    (HAS_ORIENTATION_TAG, Type::Integer),
     ("exposure", Type::String),
     (FILE_DIGEST, Type::String),
-    (FILE_PROOF, Type::String),
+    (FRAME_MAC, Type::String),
     ("folder", Type::String),
     ("format", Type::String),
     // The file has a GPS location, even if the collection does not store it.

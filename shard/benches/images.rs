@@ -14,7 +14,7 @@ use omma_common::vector::to_bytes;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{UpsertRecord, UpsertRecords};
 use omma_shard::group::state_machine::{CommittedEntry, StateMachine};
-use omma_shard::images::{ImageState, ImagesConfig, command};
+use omma_shard::images::{ImageState, IndexingConfig, command};
 use omma_shard::search::{SearchOptions, execute};
 use omma_shard::store::Store;
 
@@ -30,7 +30,7 @@ const CACHE_BYTES: usize = 256 << 20;
 
 fn open(folder: &std::path::Path) -> ImageState {
     let store = Store::open(folder, CACHE_BYTES).expect("a store");
-    ImageState::open(store, 1, &ImagesConfig::default()).expect("a state")
+    ImageState::open(store, 1, &IndexingConfig::default()).expect("a state")
 }
 
 /// Encodes a command that inserts `vectors` under consecutive IDs, starting at `first`.

@@ -17,7 +17,7 @@ use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, EqualsCondition, Filter, ImageOrder};
 use omma_shard::group::state_machine::{CommittedEntry, StateError, StateMachine};
-use omma_shard::images::{ImageState, ImagesConfig, ListOptions, command};
+use omma_shard::images::{ImageState, IndexingConfig, ListOptions, command};
 use omma_shard::store::Store;
 
 #[path = "../benches/schema/mod.rs"]
@@ -165,7 +165,11 @@ fn main() -> Result<(), BoxError> {
     let mut arguments = std::env::args().skip(1);
     let folder = arguments.next().ok_or("usage: list_pages FOLDER [IMAGES]")?;
     let images = arguments.next().map_or(Ok(1_000_000), |images| images.parse::<u64>())?;
-    let state = ImageState::open(Store::open(Path::new(&folder), 256 << 20)?, 1, &ImagesConfig::default())?;
+    let state = ImageState::open(
+        Store::open(Path::new(&folder), 256 << 20)?,
+        1,
+        &IndexingConfig::default(),
+    )?;
 
     let started_at = Instant::now();
     fill(&state, images)?;

@@ -9,7 +9,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use omma_shard::images::{ImageState, ImagesConfig, offline};
+use omma_shard::images::{ImageState, IndexingConfig, offline};
 use omma_shard::store::Store;
 
 const CACHE_BYTES: usize = 512 << 20;
@@ -40,7 +40,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
 
     let started_at = Instant::now();
-    let state = ImageState::open(store, group, &ImagesConfig::default())?;
+    let state = ImageState::open(store, group, &IndexingConfig::default())?;
     println!(
         "opening the state until it can be searched: {:.2?}",
         started_at.elapsed()

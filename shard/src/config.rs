@@ -13,7 +13,7 @@ use omma_common::tls::args::PeerTlsArgs;
 use crate::disk_space::DiskSpace;
 use crate::group::RaftTimings;
 use crate::group::timings::DEFAULT_ELECTION_MILLIS;
-use crate::images::{ImagesConfig, RecordCache};
+use crate::images::{IndexingConfig, RecordCache};
 use crate::memory::{MIN_MEMORY_MIB, MemoryMonitor, MemoryShares};
 use omma_encoder::{Device, EncoderConfig, ModelSource};
 use omma_index::{DEFAULT_FULL_SCAN_THRESHOLD, DEFAULT_IVF_THRESHOLD, DEFAULT_MAX_SEGMENT_SIZE, Quantization};
@@ -242,7 +242,7 @@ pub struct ShardConfig {
     /// Timing of elections, heartbeats and snapshots.
     pub raft: RaftTimings,
     /// Settings of the images and their vector indexes.
-    pub images: ImagesConfig,
+    pub images: IndexingConfig,
     /// Monitors the free space on the data folder's disk.
     pub disk_space: DiskSpace,
     /// The size of the store's cache, in bytes. The cache of embeddings for searches has the same size.
@@ -287,7 +287,7 @@ impl ShardArgs {
                 max_log_bytes: self.keep_logs_mib << 20,
                 ..RaftTimings::with_election_timeout(Duration::from_millis(self.election_timeout))
             },
-            images: ImagesConfig {
+            images: IndexingConfig {
                 default_quantization: self.quantization,
                 index_threads: core_count() + 1,
                 full_scan_threshold: self.exact_search_below,

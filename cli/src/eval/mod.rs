@@ -69,9 +69,9 @@ pub(crate) struct EvalArgs {
     /// Compare with searches of this accuracy.
     #[arg(long, value_name = "FACTOR", value_parser = float_in_range(0.1, 100.0))]
     against_accuracy: Option<f32>,
-    /// HTML file to write the worst queries and their hits to.
-    #[arg(long, value_name = "FILE", default_value = "omma-eval.html")]
-    sheet: PathBuf,
+    /// HTML file to write a contact sheet of the worst queries and their hits to.
+    #[arg(long = "sheet", value_name = "FILE", default_value = "omma-eval.html")]
+    contact_sheet: PathBuf,
     /// Number of queries to include in the HTML file, or 0 to write no file.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u16).range(..=200))]
     worst: u16,
@@ -90,7 +90,7 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
     let variants = build_variants(context, &args).await?;
     let mut variant_results = Vec::new();
     for (index, variant) in variants.iter().enumerate() {
-        // The HTML report only shows the worst queries of the first variant.
+        // The contact sheet only shows the worst queries of the first variant.
         let worst_query_count = if index == 0 { usize::from(args.worst) } else { 0 };
         let variant_result = variant.measure(&labels, k, max_queries, worst_query_count).await?;
         if variant_result.image_count == 0 {
@@ -113,9 +113,9 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
         variant_results.push(variant_result);
     }
 
-    let sheet = match args.worst {
+    let sheet_path = match args.worst {
         0 => None,
-        _ => Some(worst::write_contact_sheet(&variants[0], &variant_results[0], &labels, &args.sheet).await?),
+        _ => Some(worst::write_contact_sheet(&variants[0], &variant_results[0], &labels, &args.contact_sheet).await?),
     };
     context.output.print_result(
         || {
@@ -124,16 +124,17 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
                 .zip(&variant_results)
                 .map(|(variant, variant_result)| render_json(variant, variant_result))
                 .collect();
-            json!({ "k": k, "runs": runs, "contact_sheet": sheet.as_ref().map(|path| path.display().to_string()) })
+            let sheet_path = sheet_path.as_ref().map(|path| path.display().to_string());
+            json!({ "k": k, "runs": runs, "contact_sheet": sheet_path })
         },
         || {
-            let sheet = sheet
+            let sheet_note = sheet_path
                 .as_ref()
                 .map(|path| format!("\nThe worst queries: {}\n", path.display()));
             format!(
                 "{}{}",
                 render_table(&variants, &variant_results, k),
-                sheet.unwrap_or_default()
+                sheet_note.unwrap_or_default()
             )
         },
     )
@@ -166,7 +167,7 @@ async fn build_variants(context: &Context, args: &EvalArgs) -> Result<Vec<Varian
         }
     };
 
-    // The first combination is the default field. If there is no other, the baseline already describes it.
+    // The first combination is the default model. If it is the only one, use `baseline` unchanged.
     let mut variants = if combinations.len() > 1 {
         combinations.into_iter().map(to_variant).collect()
     } else {
@@ -180,7 +181,7 @@ async fn build_variants(context: &Context, args: &EvalArgs) -> Result<Vec<Varian
     Ok(variants)
 }
 
-/// Creates a variant that searches the default field. `endpoint` overrides the global `--endpoint`.
+/// Creates a variant that searches with the default model. `endpoint` overrides the global `--endpoint`.
 async fn connect_variant(
     context: &Context,
     collection: &str,

@@ -5,9 +5,10 @@
 //!
 //! If only a downscaled copy or one page of a file was uploaded, the server has never seen the original, and the writer
 //! could have claimed any digest for it. In that case the copy is rendered again from the file, and must match the
-//! stored content. A video would take too long to decode again, so its frames carry a proof instead: see `proof`.
+//! stored content. A video would take too long to decode again, so each of its frames carries a message authentication
+//! code instead, which only someone who has the video can compute: see `frame_mac`.
 
-mod proof;
+mod frame_mac;
 mod verified_file;
 mod video;
 
@@ -20,7 +21,7 @@ use omma_common::duplicates::FileAttributesView;
 use omma_common::file_attributes::FILE_DIGEST;
 use omma_decode::Renderer;
 
-pub(crate) use self::proof::ProofKey;
+pub(crate) use self::frame_mac::FrameMacKey;
 pub use self::verified_file::VerifiedFile;
 pub use self::video::{VerifiedVideo, VideoVerifier};
 use crate::clean::folders::{IndexedFolders, is_safe_relative_path};

@@ -114,7 +114,7 @@ class Report:
         if self.duplicates_incomplete:
             counts += f", {self.duplicates_incomplete:,} not fully checked for copies"
 
-        counts += "".join(f", {count:,} lost their {name}" for name, count in self.dropped_fields.items())
+        counts += "".join(f", {count:,} had the field {name} removed" for name, count in self.dropped_fields.items())
         if self.warnings:
             counts += f", {len(self.warnings):,} not read in full (see .warnings)"
         if self.skipped:

@@ -221,7 +221,7 @@ class PreconditionError(OmmaError):
       also cannot be dropped until another field is ready to replace it.
     - `QUOTA_EXCEEDED`: the tenant or the cluster has reached a limit, which the message names.
     - `UNUSABLE_MODEL`: a node cannot run the model, or has too little memory for it.
-    - `JOB_ENDED`: the job is done or cancelled.
+    - `JOB_ENDED`: the job is done or canceled.
     - `JOB_FAILED`: the job that was waited for has made no progress for too long. `Jobs.resume` starts it again.
     """
 

@@ -59,7 +59,7 @@ def test_writes_report_dropped_fields(photos: omma.Collection) -> None:
     photos.upsert("a", draw(1))
     ids, matrix = photos.embeddings()
     assert [failure.reason for failure in photos.ingest(matrix, ids=ids).failed] == ["IMAGE_HAS_CONTENT"]
-    assert "1 lost their omma.thumbnail" in repr(photos.ingest(matrix, ids=ids, drop_content=True))
+    assert "1 had the field omma.thumbnail removed" in repr(photos.ingest(matrix, ids=ids, drop_content=True))
 
     photos.add_field("mine", 2)
     photos.upsert("b", draw(2), embeddings={"mine": [1, 0]})

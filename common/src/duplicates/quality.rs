@@ -13,7 +13,7 @@ use omma_proto::v1::KeepReason;
 
 use self::detail::Detail;
 use super::FileAttributesView;
-use crate::file_attributes::{Attributes, MISSING_FLAG};
+use crate::file_attributes::{Attributes, HAS_ORIENTATION_TAG, MISSING_FLAG};
 use crate::ids::video_of;
 
 /// The JPEG quality that is assumed for lossy formats that do not record one.
@@ -63,14 +63,13 @@ impl FileQuality {
         let recorded_quality = file.integer("quality").and_then(|quality| u8::try_from(quality).ok());
 
         // The "evidence.*" attributes are internal measurements that serve to tell an original from its copies.
-        // "evidence.upright" is present if the image needs its orientation tag to be displayed upright.
         Self {
             is_intact: !file.flag(MISSING_FLAG) && !file.has_detected_property("damage"),
             is_whole_file: file.integer("page").is_none() && !is_video_frame,
             pixel_count: side("width").saturating_mul(side("height")),
             has_camera_data: file.has_recorded_date() || file.string("camera").is_some(),
             is_unedited: !file.was_saved_by_editor(),
-            has_orientation: file.integer("evidence.upright").is_some(),
+            has_orientation: file.integer(HAS_ORIENTATION_TAG).is_some(),
             jpeg_quality: recorded_quality.unwrap_or(ASSUMED_QUALITY),
             pixel_hash: file.integer("evidence.pixels"),
             detail: Detail::from_file(file),

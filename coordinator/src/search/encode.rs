@@ -1,8 +1,9 @@
 //! Encodes the targets of a query (images, text, embeddings or image IDs) into one embedding for a field. Any shard
 //! node can encode images and text.
 //!
-//! A projection field stores a learned linear transform of the embeddings in its input field, which is called its base.
-//! Any other vector field is its own base. Regions are parts of a stored image that have their own embeddings.
+//! A *projection* field stores the embeddings of another field, its *base*, multiplied by a learned matrix. For other
+//! vector fields, `base_field()` is the field itself. *Regions* are parts of a stored image that have their own
+//! embeddings.
 //!
 //! A text encoder may leave two kinds of words out of the embedding. It turns color words into a filter on the images'
 //! colors, and it reports words outside its vocabulary as unknown.
@@ -236,9 +237,10 @@ impl<'a> QueryEncoder<'a> {
             }
             Target::ImageId(id) if crop.is_some() => self.encode_thumbnail(path, id, *crop).await,
             Target::ImageId(id) => {
-                // A projection has no region embeddings. Finding this image inside other images therefore takes
-                // geometric verification, which needs the thumbnail.
-                let needs_thumbnail = self.with_regions && base.id != self.field.id && base.regions_field().is_some();
+                // Only the base field has region embeddings. A search of its projection therefore relies on geometric
+                // verification to find this image inside other images, and verification needs the thumbnail.
+                let is_projection = base.id != self.field.id;
+                let needs_thumbnail = self.with_regions && is_projection && base.regions_field().is_some();
                 let field_ids = if needs_thumbnail {
                     vec![THUMBNAIL, base.id]
                 } else {

@@ -1,8 +1,8 @@
 //! Builds the vector retrievers of a query, and the fusion of their scores.
 //!
 //! The fused score is a weighted sum with one term, called a signal, for each vector field. Different models have
-//! different score ranges, so each score is divided by the span of its model's scale: the match threshold minus the
-//! typical score of unrelated images.
+//! different score ranges, so each model has a *scale* of two scores: the typical score of an unrelated image, and the
+//! lowest score that counts as a match. The model's scores are divided by the difference of the two, called the *span*.
 
 use bytes::Bytes;
 use omma_common::plan::{self, fusion};
@@ -27,7 +27,7 @@ pub(super) fn semantic_plan(encodings: &[EncodedQuery], with_regions: bool) -> P
     unknown_words.retain(|word| details().all(|details| details.unknown_words.contains(word)));
     let timings = slowest_timings(details());
     // The text encoder may turn color words, such as "red", into a filter. Images that match this filter rank higher.
-    let color_condition = details().find_map(|details| details.color_condition.clone());
+    let color_filter = details().find_map(|details| details.color_condition.clone());
 
     let embeddings: Vec<_> = encodings
         .iter()
@@ -35,7 +35,7 @@ pub(super) fn semantic_plan(encodings: &[EncodedQuery], with_regions: bool) -> P
         .collect();
     // A query that consists only of colors has no embedding, so the color filter is its only retriever.
     if embeddings.is_empty()
-        && let Some(colors) = &color_condition
+        && let Some(colors) = &color_filter
     {
         let query = plan::single_retriever_query(plan::filter_retriever(colors.clone()), Plan::UNSET_LIMIT);
         let scale = encodings.iter().find_map(|encoding| encoding.scale);
@@ -70,9 +70,11 @@ pub(super) fn semantic_plan(encodings: &[EncodedQuery], with_regions: bool) -> P
             inputs,
         });
     }
-    if let Some(color_condition) = color_condition {
-        fusion.color_condition = Some(query.retrievers.len() as u32);
-        query.retrievers.push(plan::filter_retriever(color_condition));
+    if let Some(color_filter) = color_filter {
+        let color_retriever_index = query.retrievers.len() as u32;
+        query.retrievers.push(plan::filter_retriever(color_filter));
+        // `Fusion` refers to the color condition by the index of its retriever.
+        fusion.color_condition = Some(color_retriever_index);
     }
 
     Plan {

@@ -26,7 +26,9 @@ pub fn derive(config: &mut Config, files: &FileDescriptorSet) {
         .flat_map(|file| &file.message_type)
         .map(|m| (m.name(), m))
         .collect();
-    let request_messages = reachable_messages(&messages, |name| name.ends_with("Request") || QUERY_PARTS.contains(&name));
+    let request_messages = reachable_messages(&messages, |name| {
+        name.ends_with("Request") || QUERY_PARTS.contains(&name)
+    });
     let response_messages = reachable_messages(&messages, |name| name.ends_with("Response"));
     for name in request_messages.union(&response_messages) {
         let path = format!(".omma.v1.{name}");
@@ -99,6 +101,7 @@ fn field_attributes(message: &str, field: &FieldDescriptorProto, is_in_request: 
         (Type::Uint64, _) if name.ends_with("_id") && name != "job_id" => Some(with_adapter("Decimal")),
         (_, "Timestamp") => Some(with_adapter("Time")),
         (_, "Duration") => Some(with_adapter("Seconds")),
+        // A gRPC status becomes a JSON error object.
         (_, "Status") => Some(with_adapter("Failure")),
         (_, "AttributeDeclaration") => Some(with_adapter("TypesByName")),
         (_, "AttributeCounts") => Some(with_adapter("CountsByName")),

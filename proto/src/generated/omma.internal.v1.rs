@@ -538,7 +538,8 @@ pub struct SubscriptionMatch {
     pub score: f32,
     #[prost(message, optional, tag = "3")]
     pub r#box: ::core::option::Option<super::super::v1::BoundingBox>,
-    /// Set if the record is a video frame, and the subscription has an appearance gap.
+    /// Set if the record is a video frame, and the subscription sets `appearance_gap`. Readers then get one event for each
+    /// appearance: a run of matching frames that are consecutive, or at most `appearance_gap` apart in the video.
     #[prost(message, optional, tag = "4")]
     pub frame: ::core::option::Option<FrameRange>,
 }
@@ -667,7 +668,8 @@ pub struct EventCursor {
     /// The key of the last event that was read, by origin group.
     #[prost(btree_map = "uint32, uint64", tag = "3")]
     pub keys: ::prost::alloc::collections::BTreeMap<u32, u64>,
-    /// The appearances that the reader was told about, with the most recently extended one last.
+    /// The appearances (runs of matching video frames) for which the reader has already received an event. The one that
+    /// most recently gained a frame comes last.
     #[prost(message, repeated, tag = "4")]
     pub appearances: ::prost::alloc::vec::Vec<FrameRange>,
 }

@@ -3,6 +3,9 @@
 //!
 //! A retry is recognized by its request ID, together with a *fingerprint* (a digest) of what the client sent for each
 //! image. A request contains either images or attribute updates, but not both.
+//!
+//! A request ID is unique only within its *request scope*, a hash of the caller and of the collection name or alias in
+//! the request. If the scope is unset (0), the ID is unique within the collection.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +23,7 @@ use super::{update, write_result};
 use crate::group::Barrier;
 use crate::group::state_machine::StateError;
 use crate::images::ImageState;
-use crate::metadata::deletion::is_deleted_since;
+use crate::metadata::deletion::is_listed_as_deleted;
 use crate::replicas::propose::rejection_error;
 use crate::runtime::blocking;
 
@@ -108,7 +111,7 @@ impl ShardApi {
             .iter()
             .zip(&request.request_fingerprints)
             .map(|(image, fingerprint)| replay_record(image, fingerprint));
-        let records: Vec<_> = images.chain(updates.iter().map(update::retry_key)).collect();
+        let records: Vec<_> = images.chain(updates.iter().map(update::replay_record)).collect();
         let request_id = request.request_id.clone();
         Ok(self
             .node
@@ -138,7 +141,7 @@ impl ShardApi {
         let request_id = request_id.to_owned();
         let look_up = move || state.find_earlier_collections(scope, uid, &request_id);
         for earlier_uid in blocking(look_up).await? {
-            if is_deleted_since(&metadata, earlier_uid, /* live_at_version */ 0) {
+            if is_listed_as_deleted(&metadata, earlier_uid) {
                 return Err(rejection_error(ImageRejection::RequestIdReused, uid));
             }
         }
@@ -187,8 +190,8 @@ fn read_stored_results(
     records: &[UpsertRecord],
 ) -> Result<ReplayUpsertResponse, StateError> {
     let earlier_attempts = state.find_earlier_attempts(header, request_id, records)?;
-    // During resharding, this group can receive the stored results of a request before it serves the request's images.
-    // Do not report success for images that cannot be read here yet: `SlotsMoved` makes the coordinator retry.
+    // During resharding, the stored results of a request can arrive before this group owns the hash slots of its
+    // images. Until those slots are writable here, return `SlotsMoved`, so that the coordinator retries.
     if !earlier_attempts.effects.is_empty() {
         let ids: Vec<String> = records.iter().map(|record| record.id.clone()).collect();
         if !state.are_ids_writable(&ids) {

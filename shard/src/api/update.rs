@@ -50,7 +50,7 @@ pub(super) fn take_records(request: &mut UpsertImagesRequest) -> Vec<UpsertRecor
 }
 
 /// Returns a copy of `record` with only the fields that are needed to recognize a retry and to build its result.
-pub(super) fn retry_key(record: &UpsertRecord) -> UpsertRecord {
+pub(super) fn replay_record(record: &UpsertRecord) -> UpsertRecord {
     UpsertRecord {
         id: record.id.clone(),
         request_fingerprint: record.request_fingerprint.clone(),
@@ -69,7 +69,7 @@ impl ShardApi {
         let (replica, header) = self.local_replica(request.header)?;
         self.node.admission.check_disk_and_memory(&replica)?;
 
-        let retry_keys: Vec<_> = records.iter().map(retry_key).collect();
+        let replay_records: Vec<_> = records.iter().map(replay_record).collect();
         let command = UpsertRecords {
             limits: request.limits,
             ..build_upsert(&header, records)
@@ -85,7 +85,7 @@ impl ShardApi {
         // `outcome.effects` says what happened to each proposed record. If the request reached the limit on
         // subscription events, its last records were not proposed. They have no entry, and get an error.
         let results =
-            retry_keys
+            replay_records
                 .into_iter()
                 .enumerate()
                 .map(|(position, record)| match outcome.effects.get(position) {

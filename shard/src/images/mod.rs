@@ -27,7 +27,7 @@ mod transfer;
 
 pub use apply::command;
 pub use indexes::cache::RecordCache;
-pub use indexes::config::ImagesConfig;
+pub use indexes::config::IndexingConfig;
 pub(crate) use indexes::query_samples::QuerySamples;
 pub use read::count::MAX_DELETES_PER_COMMAND;
 pub use read::list::ListOptions;

@@ -7,7 +7,7 @@ use omma_common::ids::GroupId;
 use super::replica::generations::{checkpoint_dir, current_generation, state_table};
 use super::replica::preload;
 use crate::group::state_machine::StateError;
-use crate::images::ImagesConfig;
+use crate::images::IndexingConfig;
 use crate::store::{Store, Table};
 
 /// Opens the key-value table of the current generation of `group`.
@@ -28,7 +28,7 @@ pub fn open_table(store: &Store, group: GroupId) -> Result<Table, StateError> {
 pub fn read_checkpoints(store: &Store, group: GroupId) -> Result<(usize, impl Sized + use<>), StateError> {
     let generation = current_generation(store, group)?;
     let folder = checkpoint_dir(store.path(), group, generation);
-    let loaded = preload::load_checkpoints(&folder, generation, &ImagesConfig::default());
+    let loaded = preload::load_checkpoints(&folder, generation, &IndexingConfig::default());
 
     let image_count = loaded
         .values()

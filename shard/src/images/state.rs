@@ -15,7 +15,7 @@ use omma_common::ids::{FieldId, GroupId};
 use omma_common::schema::built_in::THUMBNAIL;
 use omma_proto::internal::v1::{DigestAtIndex, StoredCollection, StoredSlotMove};
 
-use super::ImagesConfig;
+use super::IndexingConfig;
 use super::maintenance::Maintenance;
 use super::replica::data::ReplicaData;
 use super::replica::preload::PreloadedIndexes;
@@ -70,7 +70,7 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the store cannot be read or is corrupt, or if the thread cannot be started.
-    pub fn open(store: Store, group: GroupId, config: &ImagesConfig) -> Result<Self, StateError> {
+    pub fn open(store: Store, group: GroupId, config: &IndexingConfig) -> Result<Self, StateError> {
         Self::open_preloaded(store, group, config, PreloadedIndexes::new())
     }
 
@@ -78,7 +78,7 @@ impl ImageState {
     pub(crate) fn open_preloaded(
         store: Store,
         group: GroupId,
-        config: &ImagesConfig,
+        config: &IndexingConfig,
         preloaded: PreloadedIndexes,
     ) -> Result<Self, StateError> {
         let replica = Arc::new(Replica::open(store, group, config, preloaded)?);

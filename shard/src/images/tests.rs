@@ -38,7 +38,7 @@ use self::support::{FIRST, embedded, one_vector, upsert_in, with_value};
 use super::apply::command::{decode_outcome, encode};
 use super::replica::Replica;
 use super::store::keys;
-use super::{ImageState, ImagesConfig};
+use super::{ImageState, IndexingConfig};
 use crate::group::state_machine::{CommittedEntry, StateError, StateMachine};
 use crate::store::Store;
 
@@ -58,10 +58,10 @@ pub(crate) fn seed() -> u64 {
 /// Opens or creates the state of group 1 in `dir`.
 pub(crate) fn open(dir: &TempDir) -> ImageState {
     let store = Store::open(dir.path(), 64 << 20).unwrap();
-    let config = ImagesConfig {
+    let config = IndexingConfig {
         default_quantization: Some(Quantization::I16),
         index_threads: 2,
-        ..ImagesConfig::default()
+        ..IndexingConfig::default()
     };
     ImageState::open(store, 1, &config).unwrap()
 }
@@ -230,7 +230,7 @@ fn a_dropped_collection_leaves_nothing_behind() {
 
     // Reopen without the maintenance thread, which would clean up immediately.
     let store = Store::open(dir.path(), 64 << 20).unwrap();
-    let data = Replica::open(store.clone(), 1, &ImagesConfig::default(), Default::default())
+    let data = Replica::open(store.clone(), 1, &IndexingConfig::default(), Default::default())
         .unwrap()
         .data();
     assert!(

@@ -43,7 +43,12 @@ pub(crate) fn uid_of(deleted: &DeletedCollectionEntry) -> u64 {
 /// metadata version at which the request's sender saw the collection live. If `metadata` is older than that, any
 /// deletion that it lists has since been undone.
 pub(crate) fn is_deleted_since(metadata: &Metadata, uid: u64, live_at_version: u64) -> bool {
-    live_at_version < metadata.version && metadata.deleted_collections.binary_search_by_key(&uid, uid_of).is_ok()
+    live_at_version < metadata.version && is_listed_as_deleted(metadata, uid)
+}
+
+/// Whether the collection `uid` is among the deleted collections that `metadata` still lists.
+pub(crate) fn is_listed_as_deleted(metadata: &Metadata, uid: u64) -> bool {
+    metadata.deleted_collections.binary_search_by_key(&uid, uid_of).is_ok()
 }
 
 /// Whether a collection is still retained, although its retention period has ended by `now`.

@@ -22,7 +22,7 @@ use self::inventory::{DiskState, Inventory};
 use crate::accounts::{TenantAccounts, write_cost};
 use crate::error::NodeError;
 use crate::group::{GroupError, RaftHost, Replica, Role};
-use crate::images::{CheckpointPreloader, ImageState, ImagesConfig};
+use crate::images::{CheckpointPreloader, ImageState, IndexingConfig};
 use crate::limiters::WriteLimiters;
 use crate::runtime::blocking;
 use crate::store::Store;
@@ -60,7 +60,7 @@ pub(crate) struct Replicas {
     pub(crate) storage: Storage,
     /// Index checkpoints that are being loaded ahead of the start of their replicas.
     checkpoint_preloader: CheckpointPreloader,
-    config: ImagesConfig,
+    config: IndexingConfig,
     accounts: Arc<TenantAccounts>,
     /// The running replicas of shard groups.
     shard_replicas: RwLock<HashMap<GroupId, LocalReplica>>,
@@ -73,7 +73,7 @@ impl Replicas {
         storage: Storage,
         metadata: Replica,
         checkpoint_preloader: CheckpointPreloader,
-        config: ImagesConfig,
+        config: IndexingConfig,
         accounts: Arc<TenantAccounts>,
     ) -> Self {
         Self {

@@ -1,5 +1,5 @@
 //! Describes a video frame in the subscription events that it causes. The coordinator merges the events of nearby
-//! frames into one *appearance*.
+//! frames into one *appearance*: a run of matching frames that is reported as one event.
 
 use std::collections::BTreeSet;
 

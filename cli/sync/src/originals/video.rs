@@ -13,7 +13,7 @@ use omma_client::proto::Image;
 use omma_common::ids::video_of;
 use parking_lot::Mutex;
 
-use super::{NOT_FOUND_MESSAGE, ProofKey, candidate_paths, original_digest};
+use super::{FrameMacKey, NOT_FOUND_MESSAGE, candidate_paths, original_digest};
 
 const MAX_CACHED_DIGESTS: usize = 1024;
 
@@ -64,8 +64,9 @@ impl VideoVerifier {
     fn verify(&self, path: &Path, frame: &Image) -> Option<VerifiedVideo> {
         let file = File::open(path).ok()?;
         let version = FileVersion::from_file(&file).ok()?;
-        // The proof is checked first, so that a forged frame cannot make the server read a whole file.
-        let is_original = ProofKey::from_file(&file).ok()?.verifies(frame)
+        // The frame's message authentication code (MAC) proves that whoever stored the frame had this video. It is
+        // checked first, so that a forged frame cannot make the server read a whole file.
+        let is_original = FrameMacKey::from_file(&file).ok()?.verifies(frame)
             && self.digest(&file, version).ok()? == original_digest(frame)?;
         is_original.then_some(VerifiedVideo { file, version })
     }
@@ -123,13 +124,13 @@ mod tests {
         let path = folder.join("a.mp4");
         let content = vec![7; 2 << 20];
         std::fs::write(&path, &content).unwrap();
-        let proof = ProofKey::from_path(&path).unwrap().attribute(b"frame");
+        let mac = FrameMacKey::from_path(&path).unwrap().attribute(b"frame");
         let verifier = VideoVerifier::default();
         let open = |uploaded: &[u8]| {
             let frame = Image {
                 id: "phone/a.mp4#t=1.0".to_owned(),
                 content_digest: blake3::hash(uploaded).as_bytes().to_vec(),
-                file_attributes: [proof.clone(), file_digest_attribute(blake3::hash(&content))].into(),
+                file_attributes: [mac.clone(), file_digest_attribute(blake3::hash(&content))].into(),
                 ..Image::default()
             };
             verifier.open(std::iter::once(folder.as_path()), &frame)

@@ -23,11 +23,13 @@ class ImportReport:
     rejected: int = 0
     """Number of rows that could not be stored."""
     failed: list[Failure] = field(default_factory=list)
-    """The first 100 rejected rows. The file that `rejected=` names has all of them."""
+    """The first 100 of the rows that `rejected` counts. To get all of them, pass `rejected=PATH` to `import_table`."""
     dropped_fields: Counter[str] = field(default_factory=Counter)
     """See `Report.dropped_fields`."""
     incomplete: int = 0
-    """Number of documents that were stored, but not read in full. The filter `exists(warnings)` finds them."""
+    """Number of rows that were stored, but whose file (such as a PDF) could only be read in part. The filter
+    `exists(warnings)` finds them.
+    """
     seconds: float = 0.0
 
     @property
@@ -40,7 +42,7 @@ class ImportReport:
         if self.stale:
             counts.append(f"{self.stale:,} stale")
         counts.append(f"{self.rejected:,} rejected")
-        counts += [f"{count:,} lost their {name}" for name, count in self.dropped_fields.items()]
+        counts += [f"{count:,} had the field {name} removed" for name, count in self.dropped_fields.items()]
         if self.incomplete:
             counts.append(f"{self.incomplete:,} not read in full")
 

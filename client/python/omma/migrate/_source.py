@@ -42,11 +42,15 @@ class DatabaseSource(RowSource):
     """A collection or table of another vector database."""
 
     def __init__(
-        self, identity: Sequence[Any], fields: Mapping[str, VectorColumn], image: str | None, timestamps: Sequence[str] = ()
+        self,
+        identity: Sequence[Any],
+        fields: Mapping[str, VectorColumn],
+        image_column: str | None,
+        timestamps: Sequence[str] = (),
     ) -> None:
         self._identity = identity
         self._fields = fields
-        self._image = image
+        self._image_column = image_column
         self._timestamps = timestamps
 
     @abstractmethod
@@ -76,13 +80,13 @@ class DatabaseSource(RowSource):
         if first_page := next(self._read_pages(None), None):
             payloads = [record.values for record in first_page.records]
             _target.warn_about_date_strings(info, payloads)
-            if self._image and payloads and not any(payload.get(self._image) for payload in payloads):
-                warnings.warn(f"the first records have no image in {self._image!r}: check the name", stacklevel=2)
+            if self._image_column and payloads and not any(payload.get(self._image_column) for payload in payloads):
+                warnings.warn(f"the first records have no image in {self._image_column!r}: check the name", stacklevel=2)
         return collection
 
     def fingerprint(self) -> str:
         """Identifies the data and the options, so that another migration's checkpoint is rejected."""
-        return repr([self._identity, {field: column.name for field, column in self._fields.items()}, self._image])
+        return repr([self._identity, {field: column.name for field, column in self._fields.items()}, self._image_column])
 
     def read(self, position: Any) -> Iterator[Batch]:
         """Yields the rows after a position. Warns if Omma will rank their vectors differently than the database."""
@@ -96,12 +100,12 @@ class DatabaseSource(RowSource):
         embeddings = {field: vector for field, column in self._fields.items() if (vector := record.vectors.get(column.name))}
         embedding = embeddings.pop(FIRST_FIELD, None)
         row = {"id": record.id, "embedding": embedding, "embeddings": embeddings, "attributes": dict(record.values)}
-        if self._image:
-            file = record.values.get(self._image)
+        if self._image_column:
+            file = record.values.get(self._image_column)
             row["image"] = file
-            # A path or URL remains useful as an attribute, because Omma does not keep the file.
+            # Drop raw bytes from the attributes. Keep a path or URL, because Omma does not store the file.
             if isinstance(file, bytes):
-                del row["attributes"][self._image]
+                del row["attributes"][self._image_column]
         return row
 
 
@@ -113,6 +117,6 @@ def warn_about_omissions(kind: str, names: Sequence[str]) -> None:
 
 def source_error(database: str, error: Exception) -> InvalidArgumentError:
     """Converts an error of the database's client."""
-    advice = "check its address, the name and your credentials, and try again"
+    advice = "check its address, the name of the collection or table, and your credentials, and try again"
     details = " ".join(str(error).split())
     return invalid_argument(f"cannot read from {database}: {details}", reason="DATABASE_NOT_READABLE", advice=advice)

@@ -37,7 +37,8 @@ use crate::{search, validate};
 
 /// The longest time that a long poll may wait for events.
 const MAX_WAIT: Duration = Duration::from_secs(20);
-/// The longest time that a request spends skipping video frames that continue an appearance. See [`appearances`].
+/// The longest time that a request spends skipping video frames that continue an appearance (a run of matching frames
+/// that is reported as one event). See [`appearances`].
 const MAX_SKIP_TIME: Duration = Duration::from_secs(2);
 /// The number of events to read at a time while skipping.
 const SKIP_BATCH_SIZE: usize = 1000;

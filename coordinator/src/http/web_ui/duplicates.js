@@ -150,7 +150,7 @@ class DuplicatesView {
       this.collection = collection;
       this.undoStack = [];
       this.root.className = 'loading';
-      this.#recordChange('');
+      this.#setLastAction('');
       await this.scan.track(collection);
     }
     if (collection) await this.#load(kind);
@@ -226,20 +226,21 @@ class DuplicatesView {
 
     const { kind } = nonNull(this.list);
     for (const [i, tab] of this.tabs.entries()) {
-      const { image_count: total, hidden_count: hidden } = countFor(KINDS[i]);
+      const { image_count: total, hidden_count: hiddenCount } = countFor(KINDS[i]);
       tab.ariaCurrent = KINDS[i] === kind ? 'page' : null;
       setText($('b', tab), formatNumber(total));
-      setText($('small', tab), hidden ? `${formatNumber(hidden)} hidden` : '');
+      setText($('small', tab), hiddenCount ? `${formatNumber(hiddenCount)} hidden` : '');
     }
 
     setText(this.kindDescription, KIND_LABELS[kind].description);
-    const { image_count: total, hidden_count: hidden } = countFor(kind);
+    const { image_count: total, hidden_count: hiddenCount } = countFor(kind);
     Object.assign(this.bulkButtons.hide, {
       textContent: 'Hide all duplicates',
       hidden: kind === 'similar_shot',
-      ariaDisabled: total === hidden,
+      ariaDisabled: total === hiddenCount,
     });
-    // `hidden` can be 0 although images are hidden, because it excludes the representatives of groups.
+    // "Unhide all" stays enabled even if `hiddenCount` is 0. That count omits the first image of each group, with which
+    // the others were compared, and that image may be hidden too.
     Object.assign(this.bulkButtons.unhide, { textContent: 'Unhide all', ariaDisabled: !total });
   }
 
@@ -279,11 +280,19 @@ class DuplicatesView {
    */
   #recordChange(message, undo) {
     if (undo) this.undoStack = [...this.undoStack.slice(1 - MAX_UNDO_STEPS), undo];
-    this.review.buttons.undo.ariaDisabled = `${!this.undoStack.length}`;
-    setText(this.lastAction, message);
+    this.#setLastAction(message);
     if (!message) return;
     announce(message);
     this.onChange();
+  }
+
+  /**
+   * Shows `message` in the status line, and enables the Undo button only if there is something to undo.
+   * @param {string} message
+   */
+  #setLastAction(message) {
+    this.review.buttons.undo.ariaDisabled = `${!this.undoStack.length}`;
+    setText(this.lastAction, message);
   }
 
   #undo() {
@@ -313,8 +322,12 @@ class DuplicatesView {
   #applyToAll(action) {
     const list = nonNull(this.list);
     const button = this.bulkButtons[action];
-    // A click while an operation is running only stops that operation, because `#runAction` then starts nothing.
-    this.isStopRequested = this.isBusy;
+    if (this.isBusy) {
+      this.isStopRequested = true;
+      return;
+    }
+
+    this.isStopRequested = false;
     if (button.ariaDisabled === 'true') return;
     this.#runAction(action === 'hide' ? 'hide images' : 'unhide images', async () => {
       /** @type {string[]} */

@@ -16,10 +16,16 @@ const MIN_SINGLE_ROW_FILL = 0.92;
 const UNDERFILL_THRESHOLD = 0.95;
 /** A row's width, or the height beside the panel, counts as full once this fraction of it is used. */
 const NEARLY_FULL_FRACTION = 0.9;
-/** Beside the panel, the layout with the lowest cost wins. A relative error equal to its tolerance costs about 1. */
+
+// Beside the panel, the layout with the lowest cost wins. Each height that differs from its expected value adds
+// (log(actual / expected) / tolerance)^2 to the cost.
+/** The tolerance for each row's height against the mean row height, and for that mean against the target height. */
 const HEIGHT_TOLERANCE = 0.22;
+/** The tolerance for the total height of the rows against the panel's height. */
 const FILL_TOLERANCE = 0.05;
+/** Replaces `FILL_TOLERANCE` if the images run out before the rows fill the panel's height. */
 const UNDERFILL_TOLERANCE = 0.25;
+/** The additional cost of a layout whose leftover images do not fill a row below the panel. */
 const PARTIAL_ROW_COST = 4;
 /** Limits how far the rows of the winning layout are scaled to match the panel's height. */
 const MIN_ROW_SCALE = 0.9;
@@ -30,16 +36,20 @@ const MAX_ROW_SCALE = 1.1;
 
 /**
  * Returns the ratio sum that a row would have if the remaining images, [`from`, `end`), joined it. `ratioSum` is the
- * row's current sum. Returns 0 if more than three images remain, and NaN if one of their ratios is not known yet.
+ * row's current sum. Returns null if more than three images remain, or if one of their ratios is not known yet.
  * @param {GetRatio} getRatio
  * @param {number} from
  * @param {number} end
  * @param {number} ratioSum
  */
 function sumWithRemainder(getRatio, from, end, ratioSum) {
-  if (end - from > 3) return 0;
+  if (end - from > 3) return null;
   let totalRatio = ratioSum;
-  for (let i = from; i < end; i += 1) totalRatio += getRatio(i) ?? NaN;
+  for (let i = from; i < end; i += 1) {
+    const ratio = getRatio(i);
+    if (ratio === undefined) return null;
+    totalRatio += ratio;
+  }
   return totalRatio;
 }
 
@@ -64,9 +74,11 @@ export function layOutNextRow(getRatio, from, end, width, height, gap) {
 
     // The row is full. Add the last few images to it if they would fill less than half a row of their own.
     const totalRatio = sumWithRemainder(getRatio, i + 1, end, ratioSum);
-    const mergedHeight = totalRatio && (width - (end - from - 1) * gap) / totalRatio;
-    if (mergedHeight > height * MIN_MERGED_HEIGHT_FACTOR && (totalRatio - ratioSum) * height < width * 0.5) {
-      return { to: end, height: mergedHeight };
+    if (totalRatio !== null) {
+      const mergedHeight = (width - (end - from - 1) * gap) / totalRatio;
+      if (mergedHeight > height * MIN_MERGED_HEIGHT_FACTOR && (totalRatio - ratioSum) * height < width * 0.5) {
+        return { to: end, height: mergedHeight };
+      }
     }
 
     // Break before or after this image, whichever is closer to the target height.
@@ -83,8 +95,10 @@ export function layOutNextRow(getRatio, from, end, width, height, gap) {
 }
 
 /**
- * Lays out the rows next to the search panel so that they fill `availableHeight`, choosing the row breaks that need the
- * least cropping. If `ratios` includes the last image, layouts that leave a partial row below the panel are penalized.
+ * Lays out the rows next to the search panel so that they fill `availableHeight`. Prefers row breaks that give a total
+ * height close to `availableHeight`, and rows of similar height, close to `targetHeight`. The row heights are then
+ * scaled to fit, which crops the images slightly. If `ratios` includes the last image, layouts that leave a partial row
+ * below the panel are penalized.
  * @param {number[]} ratios
  * @param {number} width
  * @param {number} availableHeight

@@ -121,7 +121,7 @@ async fn select_page(
 }
 
 /// Builds the plan that retrieves the whole result set, including the hits of earlier pages. With `group_by`, each page
-/// of a sorted search thus sees the same representative of a group.
+/// of a sorted search thus shows the same hit for a group.
 fn build_summary_plan(plan: &Plan, set_plan: &ResultSetPlan, candidate_count: usize) -> Plan {
     let ResultSetPlan { options, stages, .. } = set_plan;
     let mut attributes: Vec<String> = options.attributes().cloned().collect();

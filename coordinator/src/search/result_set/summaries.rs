@@ -80,7 +80,7 @@ impl ResultSet {
             None => (0..self.hits.len()).collect(),
         };
 
-        // The hits are already collapsed. But after a write, a group of an earlier page may have a new representative.
+        // The hits are already collapsed. But after a write, a group of an earlier page may have a new best hit.
         let previous_pages = request.previous_pages.as_ref();
         let max_hits_per_value = request.collapse.as_ref().map_or(u32::MAX, |collapse| collapse.max_hits);
         let mut collapser = Collapser::new(max_hits_per_value as usize).with_previous_pages(previous_pages);

@@ -84,7 +84,7 @@ enum Bound {
     Exclusive(Scalar),
 }
 
-/// A range of values, which may be open at either end.
+/// A range of values. Either end may be unbounded.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Bounds {
     lower: Option<Bound>,

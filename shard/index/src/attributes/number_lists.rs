@@ -36,6 +36,11 @@ impl NumberLists {
         self.members.iter().map(|(key, rows)| (number_from_key(key), rows))
     }
 
+    /// Returns all rows whose list has at least one member.
+    pub(super) fn all_rows(&self) -> RoaringBitmap {
+        union(self.members.iter().map(|(_, rows)| rows))
+    }
+
     /// Returns the rows with a member in a range. `compare` returns `Less` for a number below the range, `Equal` inside
     /// it, and `Greater` above it.
     pub(super) fn in_range(&self, compare: impl Fn(Float) -> Ordering) -> RoaringBitmap {

@@ -1,9 +1,8 @@
 //! Keyset pagination over records, sorted by an attribute, by insertion time, by ID, or in a fixed pseudorandom order.
 //!
-//! The index identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key
-//! order.
+//! Each record is one image, and has three identifiers. Its *ID* is the string that the user chose. Its *key* is a
+//! shard-local number that callers pass to the index. Its *row* is a dense internal number, assigned in key order.
 
-use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::ops::ControlFlow;
 
@@ -195,10 +194,10 @@ impl<'a> PageBuilder<'a> {
         });
     }
 
-    /// Offers each selected row under the first of its keys, up to this page's last value.
+    /// Offers each selected row once, with the first of its values in sort order. Stops after this page's last value.
     ///
-    /// A row with a list has several keys. The scan therefore begins with the first key of the dictionary, to find out
-    /// which rows were on earlier pages.
+    /// A row with a list has several values. The scan therefore begins with the first value of the dictionary, to find
+    /// out which rows were on earlier pages.
     fn offer_dictionary<'d>(
         &mut self,
         dictionary: &'d Dictionary,
@@ -211,15 +210,15 @@ impl<'a> PageBuilder<'a> {
         };
 
         let mut seen_rows = RoaringBitmap::new();
-        for (key, rows) in entries {
-            let sort_value = to_sortable(key).encode(direction);
+        for (value, rows) in entries {
+            let sort_value = to_sortable(value).encode(direction);
             if self.ends_before(&sort_value) {
                 break;
             }
             let is_before_start = is_on_earlier_pages(&sort_value, self.options.after);
             for row in rows.iter() {
-                let is_first_key = self.selected_rows.contains(row) && seen_rows.insert(row);
-                if is_first_key && !is_before_start {
+                let is_first_value = self.selected_rows.contains(row) && seen_rows.insert(row);
+                if is_first_value && !is_before_start {
                     self.offer(&sort_value, row);
                 }
             }
@@ -238,10 +237,10 @@ impl<'a> PageBuilder<'a> {
 /// Returns the rows that have the attribute, but no indexed value. `row_count` must be greater than every row.
 fn rows_with_empty_lists(column: &Column, row_count: usize) -> RoaringBitmap {
     column.present_rows()
-        - column.integers.in_range(row_count, |_| Ordering::Equal)
-        - column.floats.in_range(row_count, |_| Ordering::Equal)
-        - column.times.in_range(row_count, |_| Ordering::Equal)
-        - column.number_lists.in_range(|_| Ordering::Equal)
+        - column.integers.all_rows(row_count)
+        - column.floats.all_rows(row_count)
+        - column.times.all_rows(row_count)
+        - column.number_lists.all_rows()
         - union(column.texts.strings.iter().map(|(_, rows)| rows))
         - column.false_rows.to_bitmap()
         - column.true_rows.to_bitmap()

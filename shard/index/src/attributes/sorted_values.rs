@@ -135,6 +135,12 @@ impl<T: Ord + Copy> SortedValues<T> {
             .any(|(_, row)| is_live(*row))
     }
 
+    /// Returns all rows that have a value. `row_count` must be greater than every row.
+    pub(super) fn all_rows(&self, row_count: usize) -> RoaringBitmap {
+        let unbounded_range = |_: T| Ordering::Equal;
+        self.in_range(row_count, unbounded_range)
+    }
+
     /// Returns the rows whose values are in a range.
     ///
     /// `compare` returns `Less` for a value below the range, `Equal` inside it, and `Greater` above it. `row_count`

@@ -9,7 +9,8 @@ use crate::ivf::search::IvfSearch;
 use crate::search::{self, Collector, Request, Rescore, Rescorer, SearchResult, SearchWork, SegmentSearch};
 use crate::segment::Segment;
 
-/// Bounds the disk reads of a search at the default accuracy when RaBitQ codes cannot tell its candidates apart.
+/// The maximum number of near ties that a search reads from disk at the default accuracy. A *near tie* is a candidate
+/// that must be rescored because its RaBitQ estimate is too close to the top k to rule it out.
 const MAX_RABITQ_NEAR_TIES: usize = 2_000;
 
 /// The segments of an index at one point in time. Their key ranges are ascending, and do not overlap.

@@ -41,7 +41,7 @@ impl<'a> Rescorer<'a> {
         while self.hits.len() < self.k && !self.candidates.is_empty() {
             self.rescore_batch(self.k - self.hits.len(), f32::MIN)?;
         }
-        // The first half often raises the threshold so far that the second half is not needed.
+        // Rescore two batches of k/2 candidates. The first batch often raises the threshold enough to skip the second.
         for _ in 0..2 {
             if !self.has_too_many_ties() {
                 self.rescore_batch(self.k.div_ceil(2), self.threshold().score)?;
@@ -50,8 +50,11 @@ impl<'a> Rescorer<'a> {
         Some(())
     }
 
-    /// Rescores all candidates that may reach the threshold. Stops early after `max_ties` ties, or after
-    /// `max_near_ties` other candidates beyond the first k.
+    /// Rescores all candidates that may reach the threshold. Stops early after `max_ties` ties with the k-th hit, or
+    /// after `max_near_ties` near ties.
+    ///
+    /// A *near tie* is a candidate that had to be rescored because its estimate was too close to the top k to rule it
+    /// out, but whose exact score was too low.
     pub(crate) fn rescore_remaining(&mut self, max_near_ties: usize) -> Option<()> {
         let mut scored_count = 0;
         while !self.candidates.is_empty() {
@@ -68,8 +71,8 @@ impl<'a> Rescorer<'a> {
         self.hits.len().saturating_sub(self.k) > self.max_ties
     }
 
-    /// Rescores up to `size` of the best candidates whose estimates are at least `min_estimate`. Returns how many of
-    /// them had a score.
+    /// Rescores up to `size` of the best candidates whose estimates are at least `min_estimate`. Returns how many were
+    /// scored. The callback gives no score to a key that the search must not return, such as a deleted one.
     fn rescore_batch(&mut self, size: usize, min_estimate: f32) -> Option<usize> {
         let threshold = self.threshold();
         let mut keys = Vec::new();

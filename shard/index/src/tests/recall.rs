@@ -175,6 +175,41 @@ fn vectors_removed_during_calibration_do_not_count_as_misses() {
 }
 
 #[test]
+fn continuous_writes_postpone_only_recalibrations_for_ordinary_drift() {
+    let vectors = random_directions(&mut seeded_rng(23), 4_000, 32);
+    let fixture = Fixture::empty(&vectors, hnsw_config(32));
+    let calibrate_during_writes = |target_recall: f32| {
+        // A calibration of at least a second is followed by a pause that outlasts the next step of the test.
+        let delay = std::sync::Once::new();
+        let should_continue = || {
+            delay.call_once(|| std::thread::sleep(std::time::Duration::from_secs(1)));
+            true
+        };
+        fixture.with_context(|context| {
+            let context = MaintenanceContext {
+                is_receiving_writes: true,
+                ..*context
+            };
+            fixture
+                .index
+                .calibrate(&context, target_recall, should_continue)
+                .unwrap()
+        })
+    };
+
+    fixture.load(0..1_000);
+    assert!(calibrate_during_writes(TARGET_RECALL), "the first calibration");
+
+    fixture.remove(0..200);
+    assert!(!calibrate_during_writes(TARGET_RECALL), "ordinary drift");
+    assert!(fixture.calibrate(TARGET_RECALL), "the writes have stopped");
+
+    assert!(calibrate_during_writes(0.9), "a new target");
+    fixture.load(1_000..4_000);
+    assert!(calibrate_during_writes(0.9), "the index has more than tripled");
+}
+
+#[test]
 fn all_quantizations_cope_with_unevenly_distributed_values() {
     let original = clustered(&mut seeded_rng(14), 2_100, 256, 40);
     let mut report = Report::default();
@@ -257,7 +292,8 @@ fn rebuilt_segments_are_as_precise_as_new_ones() {
     }
 }
 
-/// The scene has more near-ties than a search may rescore. The index may miss its target, but must then report that.
+/// The scene has more candidates with nearly equal scores than a search may rescore. The index may miss its target, but
+/// must then report that.
 #[test]
 #[ignore = "slow: builds and calibrates two indexes of 29,000 vectors"]
 fn the_reported_recall_includes_misses_in_a_very_dense_scene() {

@@ -145,6 +145,7 @@ impl Renderer {
             deadline,
             // The payload is a JPEG. Allow four bytes per pixel, which is more than uncompressed RGB needs.
             max_payload_bytes: 4 * MAX_AREA,
+            // Grant the worker's requests for memory, up to the maximum.
             reserve: &mut |bytes: u64| Some(bytes.min(MAX_MEMORY_BYTES)),
         };
         self.0.run(task).map_err(|failure| format!("its decoder {failure}"))
@@ -204,21 +205,21 @@ impl Worker for RenderWorker {
         Self
     }
 
-    fn run(&mut self, request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> (Response, Vec<u8>) {
-        handle(request, file, reserve).unwrap_or_else(|reason| (Response::Failed(reason), Vec::new()))
+    fn run(&mut self, request: Request, file: &[u8], reserve_memory: &mut dyn FnMut(u64)) -> (Response, Vec<u8>) {
+        handle(request, file, reserve_memory).unwrap_or_else(|reason| (Response::Failed(reason), Vec::new()))
     }
 }
 
-fn handle(request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> Result<(Response, Vec<u8>), String> {
+fn handle(request: Request, file: &[u8], reserve_memory: &mut dyn FnMut(u64)) -> Result<(Response, Vec<u8>), String> {
     match request {
-        Request::Inspect { max_pixels } => Ok((inspect_header(file, max_pixels, reserve), Vec::new())),
+        Request::Inspect { max_pixels } => Ok((inspect_header(file, max_pixels, reserve_memory), Vec::new())),
         Request::Render { page, limits } => {
-            let image = decode(file, MAX_SHORT_SIDE, page, reserve)?;
+            let image = decode(file, MAX_SHORT_SIDE, page, reserve_memory)?;
             let size = rendition_size(image.pixels.width(), image.pixels.height(), limits.pixels);
             encode_rendition(image, size, limits.bytes)
         }
         Request::Preview { page, size } => {
-            let image = decode(file, size, page, reserve)?;
+            let image = decode(file, size, page, reserve_memory)?;
             let sides = [image.pixels.width(), image.pixels.height()].map(u64::from);
             let long_side = sides[0].max(sides[1]);
             let [width, height] = sides.map(|side| (side * u64::from(size) / long_side).clamp(1, side) as u32);
@@ -227,26 +228,31 @@ fn handle(request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> Result
         }
         Request::Compare { copy_bytes } => {
             let (copy, kept) = file.split_at(copy_bytes.min(file.len()));
-            let copy = decode(copy, FULL_RESOLUTION, FIRST_PAGE, reserve)?;
+            let copy = decode(copy, FULL_RESOLUTION, FIRST_PAGE, reserve_memory)?;
 
             // A reservation replaces the previous one. The reservation for the second file must therefore also cover
             // the pixels of `copy`, which stay in memory, and the resizing of one of the two images.
             let held_bytes = 3 * copy.pixels.len() as u64;
             let kept = decode(kept, FULL_RESOLUTION, FIRST_PAGE, &mut |bytes| {
-                reserve(bytes + held_bytes)
+                reserve_memory(bytes + held_bytes)
             })?;
             Ok((Response::Comparison(compare([copy, kept])?), Vec::new()))
         }
     }
 }
 
-fn decode(file: &[u8], min_short_side: u32, page: u32, reserve: &mut dyn FnMut(u64)) -> Result<DecodedImage, String> {
+fn decode(
+    file: &[u8],
+    min_short_side: u32,
+    page: u32,
+    reserve_memory: &mut dyn FnMut(u64),
+) -> Result<DecodedImage, String> {
     let request = DecodeRequest {
         max_pixels: MAX_INPUT_PIXELS,
         min_short_side,
         page,
         reserve_memory: &mut |bytes| {
-            reserve(bytes);
+            reserve_memory(bytes);
             Ok(())
         },
     };
@@ -259,7 +265,7 @@ fn decode(file: &[u8], min_short_side: u32, page: u32, reserve: &mut dyn FnMut(u
     })
 }
 
-fn inspect_header(file: &[u8], max_pixels: u64, reserve: &mut dyn FnMut(u64)) -> Response {
+fn inspect_header(file: &[u8], max_pixels: u64, reserve_memory: &mut dyn FnMut(u64)) -> Response {
     // Only the header should be read. Decoders reserve memory between reading the header and decoding the pixels, so
     // rejecting the reservation stops them there. The error `Cancelled` thus means that the header was valid.
     let request = DecodeRequest {
@@ -276,7 +282,7 @@ fn inspect_header(file: &[u8], max_pixels: u64, reserve: &mut dyn FnMut(u64)) ->
         Ok(Format::Tiff) => tiff::select_page(file, FIRST_PAGE).map(|(_, count)| count),
         Ok(Format::Dicom) => catch_panic(|| dicom::frame_count(file)).flatten(),
         Ok(Format::Pdf) => {
-            reserve(drawing::estimate_parser_memory(file));
+            reserve_memory(drawing::estimate_parser_memory(file));
             catch_panic(|| pdf::page_count(file)).flatten()
         }
         _ => Some(1),

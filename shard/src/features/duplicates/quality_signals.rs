@@ -1,5 +1,5 @@
 //! Ranks the images of a duplicate group by how likely each is the original. The best image becomes the group's
-//! representative.
+//! representative: the image with which all other members are compared.
 
 use std::cmp::Reverse;
 

@@ -19,14 +19,14 @@ use super::command::encode;
 use super::*;
 use crate::images::replica::Replica;
 use crate::images::tests::support::{FIRST, embedded, embedding_value, one_vector, upsert_in, with_value};
-use crate::images::{Document, ImagesConfig};
+use crate::images::{Document, IndexingConfig};
 use crate::store::Store;
 
 /// Opens an empty replica in a temporary directory.
 fn empty() -> (tempfile::TempDir, Arc<ReplicaData>) {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), 1 << 20).unwrap();
-    let data = Replica::open(store, 1, &ImagesConfig::default(), Default::default())
+    let data = Replica::open(store, 1, &IndexingConfig::default(), Default::default())
         .unwrap()
         .data();
     (dir, data)

@@ -3,9 +3,13 @@
 //! The new state of an image is computed by [`image_after_write`] for an upsert, and by [`apply_update`] for an
 //! attribute update.
 //!
-//! A *document* is a stored image. The *version* of a field value is the position in the Raft log of the write that
-//! stored it. Image IDs hash to *slots*, which are assigned to shard groups. A *subscription* is a saved query, which
-//! gets an *event* for each written image that matches it.
+//! A *write* ([`UpsertRecord`]) is the incoming change to one image. A *stored record* ([`StoredRecord`]) is the header
+//! of a document: the image's ID, content digest, creation time and external version.
+//!
+//! A *document* is the stored form of an image, with an internal doc ID. Replacing the image's content creates a new
+//! document. The *version* of a field value is the position in the Raft log of the write that stored it. Image IDs hash
+//! to *slots*, which are assigned to shard groups. A *subscription* is a saved query, which gets an *event* for each
+//! written image that matches it.
 
 use bytes::Bytes;
 use omma_common::ids::{FieldId, GroupId};
@@ -42,7 +46,7 @@ impl PendingChanges<'_> {
     ) -> Result<ImageOutcome, StateError> {
         let UpsertRecords {
             schema,
-            records,
+            records: writes,
             write_micros,
             expiry_attribute,
             last_subscription_id,
@@ -52,10 +56,10 @@ impl PendingChanges<'_> {
         } = upsert;
         let schema = schema.unwrap_or_default();
         let is_schema_missing = schema.last_field_id == 0;
-        if is_schema_missing || is_malformed(&schema, &records) {
+        if is_schema_missing || is_malformed(&schema, &writes) {
             return Ok(rejection_outcome(ImageRejection::Invalid));
         }
-        if !records.iter().all(|record| self.slots.is_writable(slot_of(&record.id))) {
+        if !writes.iter().all(|write| self.slots.is_writable(slot_of(&write.id))) {
             return Ok(rejection_outcome(ImageRejection::SlotsMoved));
         }
         if let Err(reason) = self.merge_schema_unless_stale(uid, &schema) {
@@ -65,14 +69,15 @@ impl PendingChanges<'_> {
         let mut writer = self.writer(uid);
         if let Some(last_subscription_id) = last_subscription_id {
             // The leader matches images against all subscriptions before it proposes a write. Reject the write if a
-            // newer subscription exists, because that subscription would miss its events.
+            // newer subscription exists, because that subscription would miss its events. There is no separate
+            // rejection for this case: `StaleSchema` also makes the coordinator retry.
             if last_subscription_id < writer.collection.last_subscription_id {
                 return Ok(rejection_outcome(ImageRejection::StaleSchema));
             }
             writer.collection.last_subscription_id = last_subscription_id;
         }
-        for record in &records {
-            if !writer.has_expected_versions(record)? {
+        for write in &writes {
+            if !writer.has_expected_versions(write)? {
                 return Ok(rejection_outcome(ImageRejection::VersionConflict));
             }
         }
@@ -82,31 +87,31 @@ impl PendingChanges<'_> {
             attribute: expiry_attribute,
             cutoff: micros_to_timestamp(write_micros),
         };
-        for (position, record) in records.into_iter().enumerate() {
+        for (position, write) in writes.into_iter().enumerate() {
             let version = keys::version(log_index, position);
             // Timestamps one microsecond apart preserve the order of the images in a request.
             let write_micros = write_micros.saturating_add(position as i64);
-            let (effect, details) = match &record.update {
-                _ if writer.is_stale(&record)? => (WriteEffect::Stale, RecordDetails::default()),
+            let (effect, details) = match &write.update {
+                _ if writer.is_stale(&write)? => (WriteEffect::Stale, RecordDetails::default()),
                 Some(update) => {
-                    writer.update_attributes(version, &record, update, limits.unwrap_or_default(), &expiry)?
+                    writer.update_attributes(version, &write, update, limits.unwrap_or_default(), &expiry)?
                 }
-                None => writer.upsert(version, &record, write_micros, &expiry)?,
+                None => writer.upsert(version, &write, write_micros, &expiry)?,
             };
 
             if matches!(effect, WriteEffect::Created | WriteEffect::Updated) {
-                writer.add_match_events(&record, group_id, version, write_micros);
+                writer.add_match_events(&write, group_id, version, write_micros);
             }
             outcome.effects.push(effect as i32);
             if details != RecordDetails::default() {
-                outcome.details.insert(record.id, details);
+                outcome.details.insert(write.id, details);
             }
         }
         Ok(outcome)
     }
 }
 
-/// The result of writing one record. The effect is `Unspecified` if the record was not written. The default value thus
+/// The result of applying one write. The effect is `Unspecified` if the image was not written. The default value thus
 /// means "not written, without further details", as for a missing image or a different etag.
 type WriteResult = (WriteEffect, RecordDetails);
 
@@ -130,11 +135,11 @@ fn has_expected_etag(schema: &StoredSchema, existing: Option<&Document>, write: 
 }
 
 /// The external (client-assigned) version of an image after a successful write. Only a restore can remove it.
-fn external_version_after(write: &UpsertRecord, stored_version: Option<u64>) -> Option<u64> {
+fn external_version_after(write: &UpsertRecord, stored_external_version: Option<u64>) -> Option<u64> {
     if write.mode() == UpsertMode::Restore {
         write.external_version
     } else {
-        write.external_version.or(stored_version)
+        write.external_version.or(stored_external_version)
     }
 }
 
@@ -148,17 +153,17 @@ fn create_micros_or(write: &UpsertRecord, default_micros: i64) -> i64 {
 }
 
 impl CollectionWriter<'_, '_> {
-    /// Whether `record` must be ignored, because its ID has the same or a greater external version.
-    fn is_stale(&self, record: &UpsertRecord) -> Result<bool, StateError> {
-        if record.mode() == UpsertMode::Restore {
+    /// Whether `write` must be ignored, because its ID has the same or a greater external version.
+    fn is_stale(&self, write: &UpsertRecord) -> Result<bool, StateError> {
+        if write.mode() == UpsertMode::Restore {
             return Ok(false);
         }
-        Ok(record.is_stale || self.images().is_stale(&record.id, record.external_version)?)
+        Ok(write.is_stale || self.images().is_stale(&write.id, write.external_version)?)
     }
 
-    /// Stores an event for each subscription that `record` matched. `origin` is the ID of the group that wrote it.
-    fn add_match_events(&mut self, record: &UpsertRecord, origin: GroupId, version: Version, write_micros: i64) {
-        for matched in &record.matches {
+    /// Stores an event for each subscription that `write` matched. `origin` is the ID of the group that wrote it.
+    fn add_match_events(&mut self, write: &UpsertRecord, origin: GroupId, version: Version, write_micros: i64) {
+        for matched in &write.matches {
             let position = EventPosition {
                 subscription_id: matched.subscription_id,
                 origin_group_id: origin,
@@ -166,7 +171,7 @@ impl CollectionWriter<'_, '_> {
             };
             self.add_event(&StoredEvent {
                 position: Some(position),
-                image_id: record.id.clone(),
+                image_id: write.id.clone(),
                 score: matched.score,
                 r#box: matched.r#box,
                 frame: matched.frame,
@@ -177,15 +182,15 @@ impl CollectionWriter<'_, '_> {
         }
     }
 
-    /// Whether the values that the leader read to prepare `record` are still current. A missing value has version 0.
-    fn has_expected_versions(&self, record: &UpsertRecord) -> Result<bool, StateError> {
-        if record.expected_versions.is_empty() {
+    /// Whether the values that the leader read to prepare `write` are still current. A missing value has version 0.
+    fn has_expected_versions(&self, write: &UpsertRecord) -> Result<bool, StateError> {
+        if write.expected_versions.is_empty() {
             return Ok(true);
         }
 
-        let fields = record.expected_versions.keys().copied();
-        let document = self.images().find(&record.id, fields)?.unwrap_or_default();
-        Ok(record
+        let fields = write.expected_versions.keys().copied();
+        let document = self.images().find(&write.id, fields)?.unwrap_or_default();
+        Ok(write
             .expected_versions
             .iter()
             .all(|(field, version)| document.versions.get(field).unwrap_or(&0) == version))
@@ -206,16 +211,16 @@ impl CollectionWriter<'_, '_> {
             return Ok(WriteResult::default());
         };
 
-        let record = images.existing_record(doc)?;
+        let stored_record = images.existing_record(doc)?;
         let mut needed_fields: Vec<FieldId> = stored::filterable_field_ids(schema).collect();
         if write.expected_etag.is_some() {
             let etag_fields = schema
                 .fields
                 .iter()
-                .filter(|(_, field)| stored::is_client_supplied(field, &record.content_digest));
+                .filter(|(_, field)| stored::is_client_supplied(field, &stored_record.content_digest));
             needed_fields.extend(etag_fields.map(|(id, _)| *id));
         }
-        let old = images.load_document(doc, record, needed_fields)?;
+        let old = images.load_document(doc, stored_record, needed_fields)?;
 
         if expiry.is_expired(&old.values) || !has_expected_etag(schema, Some(&old), write) {
             return Ok(WriteResult::default());
@@ -252,49 +257,50 @@ impl CollectionWriter<'_, '_> {
             return Ok((WriteEffect::Updated, RecordDetails::default()));
         }
 
-        let old = self.find_document(&write.id)?;
+        let stored_image = self.find_document(&write.id)?;
         let schema = schema_of(self.collection);
 
         // Treat an expired image as absent, so that the result does not depend on whether it has been deleted yet.
-        let existing = old.as_ref().filter(|old| !expiry.is_expired(&old.values));
-        let Some(new_image) = image_after_write(schema, existing.map(Document::as_image_before_write), write) else {
+        let unexpired = stored_image.as_ref().filter(|image| !expiry.is_expired(&image.values));
+        let Some(new_image) = image_after_write(schema, unexpired.map(Document::as_image_before_write), write) else {
             return Ok(WriteResult::default());
         };
-        if !has_expected_etag(schema, existing, write) {
+        if !has_expected_etag(schema, unexpired, write) {
             return Ok(WriteResult::default());
         }
-        // Some writes must not overwrite an image that was uploaded as a file. Only such images have a content digest.
-        if write.reject_if_has_content && existing.is_some_and(|old| !old.record.content_digest.is_empty()) {
+        // An upsert without an image file may replace an image that was uploaded as a file only if the client has set
+        // `drop_content`. Only images that were uploaded as files have a content digest.
+        if write.reject_if_has_content && unexpired.is_some_and(|image| !image.record.content_digest.is_empty()) {
             return Ok(not_written(RecordProblem::HasContent));
         }
 
-        let dropped_field_ids = existing
-            .map(|old| dropped_fields(schema, &old.values, write, &new_image.values))
+        let dropped_field_ids = unexpired
+            .map(|image| dropped_fields(schema, &image.values, write, &new_image.values))
             .unwrap_or_default();
         let warnings = warnings::collect(schema, &new_image.values);
-        let stored_version = match &old {
-            Some(old) => old.record.external_version,
+        let stored_external_version = match &stored_image {
+            Some(image) => image.record.external_version,
             None => self.take_tombstone(&write.id)?,
         };
-        let external_version = external_version_after(write, stored_version);
-        match existing {
-            Some(old) if new_image.is_same_document => {
-                self.update(old, version, new_image.values);
-                self.set_external_version(old, version, external_version);
+        let external_version = external_version_after(write, stored_external_version);
+        match unexpired {
+            Some(image) if new_image.is_same_document => {
+                self.update(image, version, new_image.values);
+                self.set_external_version(image, version, external_version);
             }
             _ => {
                 // The image is new or replaced, so it gets a new document.
-                let default_create_micros = existing.map_or(write_micros, |old| old.record.create_micros);
-                let record = StoredRecord {
+                let default_create_micros = unexpired.map_or(write_micros, |image| image.record.create_micros);
+                let stored_record = StoredRecord {
                     id: write.id.clone(),
                     content_digest: write.content_digest.clone(),
                     create_micros: create_micros_or(write, default_create_micros),
                     external_version,
                 };
-                if let Some(old) = &old {
-                    self.remove(old);
+                if let Some(image) = &stored_image {
+                    self.remove(image);
                 }
-                self.insert(version, record, new_image.values);
+                self.insert(version, stored_record, new_image.values);
             }
         }
 
@@ -307,8 +313,8 @@ impl CollectionWriter<'_, '_> {
     }
 }
 
-/// Whether a command has too many records, an inconsistent schema, or a value that does not match its field.
-pub(super) fn is_malformed(schema: &StoredSchema, records: &[UpsertRecord]) -> bool {
+/// Whether a command has too many writes, an inconsistent schema, or a value that does not match its field.
+pub(super) fn is_malformed(schema: &StoredSchema, writes: &[UpsertRecord]) -> bool {
     // `input_id` is the field from which a field is computed, or 0. An input is always older, so its ID is lower.
     let is_valid_field = |(id, field): (&FieldId, &StoredField)| {
         *id <= schema.last_field_id && field.input_id < *id && stored::has_embeddings(field) == (field.dimension > 0)
@@ -325,10 +331,10 @@ pub(super) fn is_malformed(schema: &StoredSchema, records: &[UpsertRecord]) -> b
             .get(id)
             .is_some_and(|field| field.kind() == FieldKind::Attributes)
     };
-    let updates_attributes = records.iter().any(|record| record.update.is_some());
+    let updates_attributes = writes.iter().any(|write| write.update.is_some());
 
-    records.len() > MAX_RECORDS_PER_COMMAND
+    writes.len() > MAX_RECORDS_PER_COMMAND
         || (updates_attributes && ![ATTRIBUTES, FILE_ATTRIBUTES].iter().all(holds_attributes))
         || !schema.fields.iter().all(is_valid_field)
-        || !records.iter().flat_map(|record| &record.values).all(is_valid_value)
+        || !writes.iter().flat_map(|write| &write.values).all(is_valid_value)
 }

@@ -15,7 +15,7 @@ use parking_lot::{Mutex, RwLock};
 use super::changes::DeferredBatch;
 use super::checkpoint::{Checkpoint, CheckpointExtent, stored_segments};
 use super::checkpoint_store;
-use super::config::ImagesConfig;
+use super::config::IndexingConfig;
 use super::vector::VectorIndex;
 
 /// How long measuring memory waits for the lock of the attribute index.
@@ -57,7 +57,7 @@ impl Indexes {
     /// The attribute index is loaded on a second thread. If it is unusable, it starts empty.
     pub(in crate::images) fn restore(
         stored_collection: &StoredCollection,
-        config: &ImagesConfig,
+        config: &IndexingConfig,
         checkpoint: Checkpoint,
     ) -> Result<Self, IndexError> {
         let uid = stored_collection.uid;

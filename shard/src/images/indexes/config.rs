@@ -17,11 +17,11 @@ use crate::memory::MemoryMonitor;
 /// Default size of the cache of recently read records, in bytes.
 const DEFAULT_RECORD_CACHE_BYTES: usize = 16 << 20;
 
-/// Settings of a replica's image state.
+/// Settings for building and maintaining a replica's indexes, and the node's resources that all replicas share.
 #[derive(Debug, Clone)]
-pub struct ImagesConfig {
-    /// Scalar quantization for collections that do not choose one; `None` selects the default. Hits are always rescored
-    /// with the stored embeddings.
+pub struct IndexingConfig {
+    /// Scalar quantization for collections that do not choose one. `None` selects `I16`. Hits are always rescored with
+    /// the stored embeddings.
     pub default_quantization: Option<omma_index::Quantization>,
     /// Number of threads that build the HNSW graph of one collection while no search is running.
     pub index_threads: usize,
@@ -31,19 +31,19 @@ pub struct ImagesConfig {
     pub ivf_threshold: usize,
     /// See [`IndexConfig::max_segment_size`].
     pub max_segment_size: usize,
-    /// The recall targets for which indexes are calibrated, shared by all groups.
+    /// The recall targets for which indexes are calibrated, shared by all replicas on this node.
     pub recall_targets: RecallTargets,
-    /// The typical queries for which indexes are optimized, shared by all groups.
+    /// The typical queries for which indexes are optimized, shared by all replicas on this node.
     pub query_samples: QuerySamples,
     /// The node's memory budget. Rebuilds and checkpoints wait while too little memory is free.
     pub memory: MemoryMonitor,
     /// Checkpoints are written only while the disk has enough free space.
     pub disk_space: DiskSpace,
-    /// Cache of recently read records, shared by all groups.
+    /// Cache of recently read records, shared by all replicas on this node.
     pub record_cache: RecordCache,
 }
 
-impl Default for ImagesConfig {
+impl Default for IndexingConfig {
     fn default() -> Self {
         Self {
             default_quantization: None,
@@ -60,7 +60,7 @@ impl Default for ImagesConfig {
     }
 }
 
-impl ImagesConfig {
+impl IndexingConfig {
     /// The index configuration for `field`, or `None` if the collection has no such field or it does not hold
     /// embeddings.
     pub(in crate::images) fn index_config(&self, collection: &StoredCollection, field: FieldId) -> Option<IndexConfig> {

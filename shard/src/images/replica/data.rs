@@ -20,7 +20,7 @@ use super::preload::PreloadedIndexes;
 use super::recent_events::RecentEvents;
 use crate::format::{read_message, read_u64, with_checksum};
 use crate::group::state_machine::StateError;
-use crate::images::ImagesConfig;
+use crate::images::IndexingConfig;
 use crate::images::indexes::cache::{CacheNamespace, ValueKey};
 use crate::images::indexes::checkpoint;
 use crate::images::indexes::vector::VectorIndex;
@@ -31,7 +31,7 @@ use crate::store::{Batch, Store, Table, TableView};
 /// One generation of a replica's state. Installing a snapshot begins a new generation.
 pub(in crate::images) struct ReplicaData {
     pub(in crate::images) generation: u64,
-    pub(in crate::images) config: ImagesConfig,
+    pub(in crate::images) config: IndexingConfig,
     /// Holds the documents, collections, request outcomes and Raft state.
     pub(in crate::images) table: Table,
     /// The directory of this generation's checkpoints.
@@ -81,7 +81,7 @@ impl ReplicaData {
         store: &Store,
         group: GroupId,
         generation: u64,
-        config: &ImagesConfig,
+        config: &IndexingConfig,
         mut preloaded: PreloadedIndexes,
     ) -> Result<Self, StateError> {
         let table = state_table(store, group, generation)?;

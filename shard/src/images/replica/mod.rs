@@ -27,7 +27,7 @@ use self::generations::{
     current_generation, remove_generation, remove_other_generations, state_table, switch_generation,
 };
 use self::preload::PreloadedIndexes;
-use super::ImagesConfig;
+use super::IndexingConfig;
 use crate::group::state_machine::StateError;
 use crate::store::{Store, Table};
 
@@ -52,7 +52,7 @@ impl Replica {
     pub(super) fn open(
         store: Store,
         group: GroupId,
-        config: &ImagesConfig,
+        config: &IndexingConfig,
         preloaded: PreloadedIndexes,
     ) -> Result<Self, StateError> {
         let generation = current_generation(&store, group)?;

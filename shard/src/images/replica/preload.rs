@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::generations::{CHECKPOINTS_DIR, checkpoint_dir};
-use crate::images::ImagesConfig;
+use crate::images::IndexingConfig;
 use crate::images::indexes::checkpoint::{self, numbered_folders};
 use crate::images::indexes::collection::Indexes;
 
@@ -26,7 +26,7 @@ pub(crate) struct CheckpointPreloader(Mutex<HashMap<GroupId, JoinHandle<Preloade
 
 impl CheckpointPreloader {
     /// Starts to load the checkpoints in the directory `store`, for at most `max_groups` groups.
-    pub(crate) fn start(store: &Path, config: &ImagesConfig, max_groups: usize) -> Self {
+    pub(crate) fn start(store: &Path, config: &IndexingConfig, max_groups: usize) -> Self {
         // The folders are named `<group ID>.<generation>`. Only the oldest generation of each group is preloaded.
         let mut groups = numbered_folders(&store.join(CHECKPOINTS_DIR), GROUP_ID_RADIX).unwrap_or_default();
         groups.dedup_by_key(|(group, _)| *group);
@@ -62,7 +62,7 @@ impl CheckpointPreloader {
 
 /// Loads the checkpoints in `folder`. Unusable checkpoints are skipped silently; the replica reports them when it
 /// opens.
-pub(in crate::images) fn load_checkpoints(folder: &Path, generation: u64, config: &ImagesConfig) -> PreloadedIndexes {
+pub(in crate::images) fn load_checkpoints(folder: &Path, generation: u64, config: &IndexingConfig) -> PreloadedIndexes {
     // The folders are named `<collection UID>.<sequence number>`, and `checkpoint::read` picks the sequence number.
     let mut uids = numbered_folders(folder, checkpoint::UID_RADIX).unwrap_or_default();
     uids.dedup_by_key(|(uid, _)| *uid);

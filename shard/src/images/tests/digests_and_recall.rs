@@ -15,7 +15,7 @@ use crate::group::state_machine::{CommittedEntry, StateMachine};
 use crate::images::apply::command::encode;
 use crate::images::digest_history::compare;
 use crate::images::read::recall::{Recall, RecallSample};
-use crate::images::{ImageState, ImagesConfig};
+use crate::images::{ImageState, IndexingConfig};
 use crate::store::Store;
 use crate::store::tests::max_retained_versions;
 
@@ -112,9 +112,9 @@ fn recall_counts_missed_images_but_not_later_changes() {
 fn measure_recall(is_ivf: bool) {
     let dir = tempfile::tempdir().unwrap();
     let mut rng = StdRng::seed_from_u64(seed());
-    let config = ImagesConfig {
+    let config = IndexingConfig {
         ivf_threshold: if is_ivf { 100 } else { usize::MAX },
-        ..ImagesConfig::default()
+        ..IndexingConfig::default()
     };
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
     let items: Vec<_> = (0..600).map(|i| (format!("i{i}"), unit(&mut rng))).collect();

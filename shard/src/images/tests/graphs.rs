@@ -17,7 +17,7 @@ use crate::group::state_machine::StateMachine;
 use crate::images::indexes::checkpoint;
 use crate::images::replica::Replica;
 use crate::images::store::keys;
-use crate::images::{CheckpointPreloader, ImageState, ImagesConfig, offline};
+use crate::images::{CheckpointPreloader, ImageState, IndexingConfig, offline};
 use crate::store::Store;
 
 /// Nearly equal images produce a graph that is not connected.
@@ -129,7 +129,7 @@ async fn a_preloaded_checkpoint_is_used_only_if_its_configuration_matches() {
     drop(state);
 
     let [config_i16, config_i8] =
-        [omma_index::Quantization::I16, omma_index::Quantization::I8].map(|precision| ImagesConfig {
+        [omma_index::Quantization::I16, omma_index::Quantization::I8].map(|precision| IndexingConfig {
             default_quantization: Some(precision),
             ..Default::default()
         });

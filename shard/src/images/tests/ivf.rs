@@ -30,11 +30,11 @@ fn recall_is_high_for_image_and_text_queries() {
         .collect();
     // Every segment is small enough to be scanned in full, but the index is too large for exact search. Other tests
     // measure the hits that are lost by skipping posting lists.
-    let config = ImagesConfig {
+    let config = IndexingConfig {
         ivf_threshold: 200,
         max_segment_size: 2_000,
         full_scan_threshold: 3_000,
-        ..ImagesConfig::default()
+        ..IndexingConfig::default()
     };
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
     for (index, chunk) in (1..).zip(items.chunks(1_000)) {
@@ -71,9 +71,9 @@ fn an_image_among_thousands_of_nearly_equal_ones_is_found_by_its_embedding() {
 
     let scene = [random_vector(rng)];
     let others: Vec<_> = (0..200).map(|_| random_vector(rng)).collect();
-    let config = ImagesConfig {
+    let config = IndexingConfig {
         ivf_threshold: 200,
-        ..ImagesConfig::default()
+        ..IndexingConfig::default()
     };
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
     let mut generate = |first: usize, count: usize, centers: &[Vec<f32>]| -> Vec<_> {
@@ -103,11 +103,11 @@ fn an_image_among_thousands_of_nearly_equal_ones_is_found_by_its_embedding() {
 fn writes_during_merges_survive_restarts_and_the_loss_of_segments() {
     let dir = tempfile::tempdir().unwrap();
     let rng = &mut StdRng::seed_from_u64(seed());
-    let config = ImagesConfig {
+    let config = IndexingConfig {
         ivf_threshold: 200,
         max_segment_size: 1_000,
         full_scan_threshold: usize::MAX,
-        ..ImagesConfig::default()
+        ..IndexingConfig::default()
     };
     let open = || ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
     let state = open();

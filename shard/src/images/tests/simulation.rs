@@ -20,7 +20,7 @@ use super::UID;
 use super::support::{embedded, one_vector, upsert_in};
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateMachine};
 use crate::images::apply::command::encode;
-use crate::images::{ImageState, ImagesConfig};
+use crate::images::{ImageState, IndexingConfig};
 use crate::store::Store;
 
 pub(super) const DIMENSION: usize = 8;
@@ -102,10 +102,10 @@ pub(super) struct Replica {
 impl Replica {
     pub(super) fn open(folder: PathBuf) -> Self {
         let store = Store::open(&folder, 16 << 20).unwrap();
-        let config = ImagesConfig {
+        let config = IndexingConfig {
             default_quantization: Some(Quantization::I16),
             index_threads: 1,
-            ..ImagesConfig::default()
+            ..IndexingConfig::default()
         };
         Self {
             state: ImageState::open(store, 1, &config).unwrap(),

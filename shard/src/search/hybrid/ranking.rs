@@ -16,7 +16,8 @@ use crate::search::retrieve::{Candidate, Goal, SCORE_EPSILON, Search, sort, whol
 
 /// The minimum batch size of the final rescoring. The embeddings of a batch can be read in parallel.
 const MIN_BATCH_SIZE: usize = 16;
-/// Bounds the reads at the default accuracy if the estimates cannot tell the candidates apart.
+/// The maximum number of near ties that are read at the default accuracy. A *near tie* is a candidate that must be
+/// rescored because its estimate is too close to the top hits to rule it out.
 const MAX_NEAR_TIES: usize = 2_000;
 /// Once the result is full, the passes stop this many standard errors above the score of its last summary. Estimates
 /// are too imprecise to tell whether an image below that level would rank higher.

@@ -16,7 +16,7 @@ use omma_text::{QueryAnalyzer, Scorer};
 use tempfile::TempDir;
 
 use super::*;
-use crate::images::ImagesConfig;
+use crate::images::IndexingConfig;
 use crate::images::tests::UID;
 use crate::images::tests::support::nearest;
 use crate::search::retrieve::whole_image_score;
@@ -59,10 +59,10 @@ fn random_products(rng: &mut StdRng) -> Vec<Product> {
 
 /// Stores `products` in an index with IVF segments if they exceed `ivf_threshold`, and else with a graph.
 fn store(dir: &TempDir, products: &[Product], ivf_threshold: usize) -> ImageState {
-    let config = ImagesConfig {
+    let config = IndexingConfig {
         ivf_threshold,
         full_scan_threshold: 100,
-        ..ImagesConfig::default()
+        ..IndexingConfig::default()
     };
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
     let record = |product: &Product| {

@@ -15,7 +15,7 @@ use super::{FRAME_TIMEOUT, Ffmpeg, file_command};
 use crate::attributes::Attributes;
 use crate::ids::frame_id;
 use crate::kind::extension;
-use crate::originals::ProofKey;
+use crate::originals::FrameMacKey;
 use crate::sources::container::{Part, frame_attributes};
 use crate::sources::file_stat::hash_file;
 use crate::sources::listing::SourceFile;
@@ -28,7 +28,9 @@ pub(crate) struct VideoFile {
     subtitles: Subtitles,
     /// The file attributes that all frames share.
     file_metadata: Attributes,
-    proof_key: ProofKey,
+    /// Computes a message authentication code (MAC) for each frame, which proves that whoever stored the frame had the
+    /// video file. `omma serve` checks it before it plays the file.
+    frame_mac_key: FrameMacKey,
     /// The decoder stays one frame ahead, because a frame ends where the next one begins.
     upcoming: Result<Option<Frame>, DecodeError>,
     frame_count: i64,
@@ -47,8 +49,8 @@ impl VideoFile {
         let subtitles = Subtitles::read(ffmpeg, path, &probe.subtitle_tracks(), &file.sidecars).await;
 
         let path = path.to_owned();
-        let hash = move || std::io::Result::Ok((hash_file(&path)?, ProofKey::from_path(&path)?));
-        let (digest, proof_key) = tokio::task::spawn_blocking(hash)
+        let hash = move || std::io::Result::Ok((hash_file(&path)?, FrameMacKey::from_path(&path)?));
+        let (digest, frame_mac_key) = tokio::task::spawn_blocking(hash)
             .await
             .map_err(|error| error.to_string())?
             .map_err(|error| format!("cannot be read: {error}"))?;
@@ -64,7 +66,7 @@ impl VideoFile {
             decoder,
             subtitles,
             file_metadata,
-            proof_key,
+            frame_mac_key,
             upcoming: Ok(first_frame),
             frame_count: 0,
         })
@@ -78,7 +80,8 @@ impl VideoFile {
         };
         self.frame_count += 1;
 
-        // A new subtitle counts as a change, so that a sentence is found at its time even in a still scene.
+        // Also sample a frame where the next subtitle starts, so that a search for its text finds the right moment even
+        // in a still scene.
         self.upcoming = self.decoder.next(self.subtitles.next_start(frame.position)).await;
         let next_position = match &self.upcoming {
             Ok(Some(next)) => Some(next.position),
@@ -89,10 +92,12 @@ impl VideoFile {
 
         let mut file_metadata = self.file_metadata.clone();
         file_metadata.extend([
+            // Frames are numbered from 1, in the same attribute as the pages of a document.
             (PAGE.to_owned(), integer(self.frame_count)),
-            // Dividing gives exactly the float that is parsed from the next frame's ID.
+            // Use milliseconds / 1000, not `as_secs_f64`, so that this end time is exactly equal to the start time that
+            // is parsed from the next frame's ID.
             (END_SECOND.to_owned(), float(end.as_millis() as f64 / 1000.0)),
-            self.proof_key.attribute(&frame.jpeg),
+            self.frame_mac_key.attribute(&frame.jpeg),
         ]);
         if !text.is_empty() {
             file_metadata.insert(SUBTITLES.to_owned(), string(text));

@@ -36,7 +36,7 @@ const FRAME_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Ffmpeg {
     /// Versions before 5.1 have `-vsync` instead of `-fps_mode`, and do not support [`Self::open_stream`].
     pub(crate) is_before_5_1: bool,
-    /// The timeout for one video, excluding time spent waiting for the server.
+    /// The timeout for one video, excluding time spent waiting for the Omma server to accept frames.
     video_timeout: Duration,
     sampling: Sampling,
 }
@@ -71,7 +71,8 @@ impl Ffmpeg {
     ) -> Result<Decoder, String> {
         let escape = |text: &str| text.replace('\'', r"'\''");
         // All users of a machine can read a process's arguments, so pass the URL as a playlist on standard input.
-        // The socket timeout ends an ffmpeg whose parent was killed during a stall.
+        //
+        // If Omma is killed while the stream is stalled, ffmpeg would wait forever. `option timeout` makes it exit.
         let mut playlist = format!(
             "ffconcat version 1.0\nfile '{}'\noption rtsp_transport tcp\noption allowed_media_types video\n\
              option fpsprobesize 0\noption timeout {}\n",

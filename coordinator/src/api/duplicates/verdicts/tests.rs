@@ -14,8 +14,8 @@ const EXPIRY_ATTRIBUTE: &str = "expires";
 
 /// Returns an image with these `changes` to its file attributes.
 ///
-/// The ID `a` is the representative. Content 1 is 1,200 pixels wide, and each further content ID is a smaller copy of
-/// it.
+/// The ID `a` is the representative: the image with which the other members of the group were compared. Content 1 is
+/// 1,200 pixels wide, and each further content ID is a smaller copy of it.
 fn member(id: &str, content_id: i64, changes: Value) -> StoredImage {
     let side = 1200 / content_id;
     let mut file = json!({

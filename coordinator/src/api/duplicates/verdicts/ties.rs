@@ -16,7 +16,8 @@ pub(super) fn mark_for_review(verdicts: &mut [(&Candidate<'_>, DuplicateImage)])
     let Some(((best, best_image), others)) = verdicts.split_first_mut() else {
         return;
     };
-    // An image that outranks the representative does so for a reason, such as its metadata.
+    // The representative is the image with which all other members of the group were compared. An image that outranks
+    // it does so for a reason, such as its metadata.
     let is_representative = best.membership.relation.is_none();
     // A redundant copy is only safe to delete if its replacement is kept.
     let replaces_a_copy = others

@@ -4,6 +4,8 @@
 //! An event's origin is the shard group that created it. The events of one origin are ordered by a numeric key, and a
 //! cursor holds the last key that was read from each origin. During resharding, one group can take over the events of
 //! another, and both may then return the same events.
+//!
+//! An *appearance* is a run of matching video frames that is reported as one event.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

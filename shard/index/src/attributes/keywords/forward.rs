@@ -52,7 +52,8 @@ impl ForwardIndex {
         }
     }
 
-    /// Returns the length of the text in a row that has text.
+    /// Returns the length of the row's text. The row must have text, because a row without an entry counts as one
+    /// token.
     #[inline]
     pub(super) fn norm(&self, row: u32) -> FieldNorm {
         self.locate(row)

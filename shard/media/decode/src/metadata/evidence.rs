@@ -18,6 +18,14 @@ use crate::format::Format;
 /// The attribute that is 1 if the image still has the dimensions that its camera recorded in Exif, and 0 if they
 /// differ.
 pub(super) const IS_NATIVE_SIZE_ATTRIBUTE: &str = "evidence.native";
+/// The attribute that is present if the image has an orientation tag that must be applied to display it upright.
+/// Despite the stored name, which is kept for compatibility, it means that the file's pixels are *not* upright.
+/// Equal to `omma_common::file_attributes::HAS_ORIENTATION_TAG`.
+const HAS_ORIENTATION_TAG: &str = "evidence.upright";
+/// The attribute that holds the image's mean color.
+const MEAN_COLOR_ATTRIBUTE: &str = "evidence.tint";
+/// The memory to budget for each pixel that the JPEG decoder processes. Its RGB output takes three of these bytes.
+const DECODER_BYTES_PER_PIXEL: u64 = 4;
 /// The signatures (`ftyp` box type and brand) of the videos that phones append to motion photos.
 const VIDEO_SIGNATURES: [&[u8]; 3] = [b"ftypmp4", b"ftypisom", b"ftypqt  "];
 
@@ -46,9 +54,8 @@ pub(crate) fn collect(file: &[u8], format: Format, decoded: &DecoderOutput, meta
         ("traits", (!traits.is_empty()).then(|| traits.into())),
         ("evidence.pixels", Some(pixel_hash(file, format, decoded).into())),
         ("evidence.spectrum", spectrum_hex.map(Into::into)),
-        ("evidence.tint", Some(packed_mean_color(decoded).into())),
-        // This key is present if the image has an orientation tag that must be applied to display it upright.
-        ("evidence.upright", is_rotated.then(|| 1.into())),
+        (MEAN_COLOR_ATTRIBUTE, Some(packed_mean_color(decoded).into())),
+        (HAS_ORIENTATION_TAG, is_rotated.then(|| 1.into())),
     ]);
     evidence.extend(digests::digest_file(file, format));
     evidence
@@ -144,7 +151,8 @@ fn large_jpeg_spectrum(file: &[u8], size: (u32, u32)) -> Option<[u8; 16]> {
     let [left, top, width, height] = central_region(size);
     // The decoder processes whole rows, from the top of the image to the bottom of the central region.
     let decoded_size = (size.0, top + height);
-    if 4 * area(decoded_size) + Markers::parse(file).coefficient_bytes(decoded_size) > WORKING_MEMORY_BYTES {
+    let pixel_bytes = DECODER_BYTES_PER_PIXEL * area(decoded_size);
+    if pixel_bytes + Markers::parse(file).coefficient_bytes(decoded_size) > WORKING_MEMORY_BYTES {
         return None;
     }
 

@@ -40,7 +40,8 @@ fn image(id: usize, point: u8, pixels: u64, neighbors: impl Iterator<Item = u8>)
     entry
 }
 
-/// Groups the images, and maps the ID of each grouped image to the ID of its representative.
+/// Groups the images, and maps the ID of each grouped image to the ID of its representative: the best image of its
+/// group, with which the other members were compared.
 fn form_groups(images: Vec<MatchedImage>) -> BTreeMap<usize, usize> {
     let mut graph = Graph::new(images);
     loop {
