@@ -71,11 +71,13 @@ impl Rule {
         }
     }
 
-    /// Whether this rule applies to every image that `other` applies to.
+    /// Whether this rule applies to every image that `other` applies to, and to the same tenant or to any.
     fn covers(&self, other: &Rule) -> bool {
         let covers_collections =
             self.collections == ["*"] || other.collections.iter().all(|name| self.collections.contains(name));
-        covers_collections && (self.namespace_claim.is_none() || self.namespace_claim == other.namespace_claim)
+        let covers_namespace = self.namespace_claim.is_none() || self.namespace_claim == other.namespace_claim;
+        let covers_tenant = self.tenant_claim.is_none() || self.tenant_claim == other.tenant_claim;
+        covers_collections && covers_namespace && covers_tenant
     }
 }
 

@@ -52,6 +52,21 @@ fn roles_for_the_same_collections_add_up() {
 }
 
 #[test]
+fn a_later_rule_adds_no_roles_without_its_own_restrictions() {
+    let claims = json!({ "groups": ["support", "admins"], "org": "acme" });
+    for restriction in ["namespace_claim", "tenant_claim"] {
+        let mut rules = [rule("groups", "support", "read"), rule("groups", "admins", "write")];
+        rules[1][restriction] = json!("org");
+        let caller = map(&rules, claims.clone()).unwrap();
+        assert_eq!(caller.roles, BTreeSet::from([Role::Read]), "{restriction}");
+
+        rules[0][restriction] = json!("org");
+        let caller = map(&rules, claims.clone()).unwrap();
+        assert_eq!(caller.roles, BTreeSet::from([Role::Read, Role::Write]), "{restriction}");
+    }
+}
+
+#[test]
 fn a_missing_or_invalid_namespace_rejects_the_token() {
     let mut rules = [rule("sub", "ann", "read")];
     assert!(
