@@ -110,7 +110,9 @@ impl TokenValidator {
 
         match insecure_decode::<Value>(token) {
             Ok(unverified) if unverified.claims["iss"] == self.issuer => {
-                key_cache.refresh_if_missing(unverified.header.kid.as_deref()).await
+                // Looking up the key's ID is not enough: an issuer may reuse it for a new key, or use no IDs at all.
+                let contains_key = |keys: &KeySet| keys.has_signed(token, &unverified.header);
+                key_cache.refresh_if_missing(contains_key).await
             }
             // No key could make this token valid.
             _ => Ok(()),

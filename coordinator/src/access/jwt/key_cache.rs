@@ -1,7 +1,7 @@
 //! Caches an issuer's keys, and follows their rotation (OpenID Connect Core 1.0, section 10.1.1).
 //!
-//! One task does all fetching: periodically, and on demand when a token names an unknown key. Anyone can send such a
-//! token, so fetches are rate-limited. A request waits for the next fetch instead of being rejected by that limit.
+//! One task does all fetching: periodically, and on demand when no cached key has signed a token. Anyone can send such
+//! a token, so fetches are rate-limited. A request waits for the next fetch instead of being rejected by that limit.
 //! Otherwise an attacker could use up the limit, and lock out valid tokens after a rotation.
 //!
 //! The keys never expire. They stay in use during an outage of the issuer, until a fetch succeeds.
@@ -40,10 +40,6 @@ struct State {
 }
 
 impl State {
-    fn has_key(&self, key_id: Option<&str>) -> bool {
-        self.keys.as_ref().is_some_and(|keys| keys.find(key_id).is_some())
-    }
-
     /// Records the result of a fetch, and logs what has changed.
     fn finish_fetch(&mut self, response: Result<Vec<u8>, String>) {
         let error = response.and_then(|json| self.replace_keys(&json)).err();
@@ -97,13 +93,14 @@ impl KeyCache {
         self.state.borrow().keys.clone()
     }
 
-    /// Returns once the cache has the key, or once the issuer has confirmed that there is no such key. That takes at
-    /// most twice the [`FETCH_TIMEOUT`], plus the [`MIN_INTERVAL`].
+    /// Returns once the cached keys satisfy `contains_key`, or once the issuer has confirmed that there is no such key.
+    /// That takes at most twice the [`FETCH_TIMEOUT`], plus the [`MIN_INTERVAL`].
     ///
     /// # Errors
     /// Fails if the fetch fails, or if too many requests are waiting.
-    pub(super) async fn refresh_if_missing(&self, key_id: Option<&str>) -> Result<(), String> {
-        if self.state.borrow().has_key(key_id) {
+    pub(super) async fn refresh_if_missing(&self, contains_key: impl Fn(&KeySet) -> bool) -> Result<(), String> {
+        let has_key = |state: &State| state.keys.as_deref().is_some_and(&contains_key);
+        if has_key(&self.state.borrow()) {
             return Ok(());
         }
         let _permit = self
@@ -116,14 +113,12 @@ impl KeyCache {
         self.fetch_requested.notify_one();
         let mut changes = self.state.clone();
         let state = changes
-            .wait_for(|state| state.has_key(key_id) || state.finished_fetches >= next_fetch)
+            .wait_for(|state| has_key(state) || state.finished_fetches >= next_fetch)
             .await
             .map_err(|_| "the coordinator is shutting down")?;
 
         match &state.error {
-            Some(error) if !state.has_key(key_id) => {
-                Err(format!("its key is not cached, and cannot be fetched: {error}"))
-            }
+            Some(error) if !has_key(&state) => Err(format!("its key is not cached, and cannot be fetched: {error}")),
             _ => Ok(()),
         }
     }

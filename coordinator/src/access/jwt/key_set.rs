@@ -73,6 +73,18 @@ impl KeySet {
         }
     }
 
+    /// Whether the key that `header` selects has signed `token`. This does not validate the token's claims.
+    pub(super) fn has_signed(&self, token: &str, header: &jsonwebtoken::Header) -> bool {
+        let Some(key) = self.find(header.kid.as_deref()) else {
+            return false;
+        };
+        let Some((message, signature)) = token.rsplit_once('.') else {
+            return false;
+        };
+        key.algorithms.contains(&header.alg)
+            && jsonwebtoken::crypto::verify(signature, message.as_bytes(), &key.key, header.alg).unwrap_or(false)
+    }
+
     pub(super) fn key_ids(&self) -> Vec<&str> {
         self.keys.iter().filter_map(|key| key.id.as_deref()).collect()
     }

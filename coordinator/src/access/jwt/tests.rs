@@ -92,6 +92,30 @@ fn a_valid_token_has_a_name_roles_and_collections() {
     assert!(caller.check_role(Role::Read).is_err() && !caller.can_access("photos"));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_rotation_is_followed_whether_or_not_the_key_id_changes() {
+    let key_set = |issuer: &Issuer| json!({ "keys": [issuer.jwk()] });
+    let published_keys = Arc::new(parking_lot::Mutex::new(key_set(&Issuer::new("k1"))));
+    let mut validator = TokenValidator::new(config(&published_keys.lock(), "rotation")).unwrap();
+    let fetched_keys = published_keys.clone();
+    validator.key_source = KeySource::Issuer(KeyCache::start(Box::new(move || {
+        let json = fetched_keys.lock().to_string();
+        Box::pin(async { Ok(json.into_bytes()) })
+    })));
+
+    for key_id in ["k1", "k1", "k2"] {
+        let issuer = Issuer::new(key_id);
+        *published_keys.lock() = key_set(&issuer);
+        let token = issuer.sign(&claims());
+        validator.wait_for_key(&token).await.unwrap();
+        validator.authenticate(&token).unwrap();
+
+        let forged_token = Issuer::new(key_id).sign(&claims());
+        validator.wait_for_key(&forged_token).await.unwrap();
+        assert!(validator.authenticate(&forged_token).is_err());
+    }
+}
+
 /// A test key in base64-encoded PKCS #1, because ring cannot generate RSA keys.
 const RSA_KEY: &str = concat!(
     "MIIEpQIBAAKCAQEA00fdRBqg+ooK7K/F6Sir/uKny+KUeRbqviNGYlMaS3BRiEPz16HhXCbTDcOfEpDeD9vqJ01iqsHQakGDQ6vYBQZOTVb7lB",
