@@ -3,6 +3,7 @@
 
 use std::io::{Cursor, Result, Write};
 
+use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::range_condition::{Lower, Upper};
 use omma_proto::v1::{Filter, RangeCondition};
@@ -94,6 +95,7 @@ fn write_range(out: &mut dyn Write, range: &RangeCondition) -> Result<()> {
 }
 
 fn write_comparison(out: &mut dyn Write, name: &str, operator: &str, value: &impl Serialize) -> Result<()> {
+    let name = if name == ID_ATTRIBUTE { "id" } else { name };
     write!(out, "{name} {operator} ")?;
     Ok(serde_json::to_writer(out, value)?)
 }
@@ -115,6 +117,8 @@ mod tests {
             format_filter(&structured),
             r#"(price >= 1 and price <= 5) and (not ((exists(sold)) or (color in ["red","tan"])))"#
         );
+        let prefix = filter::parse("id begins with 'seller2/'").unwrap();
+        assert_eq!(format_filter(&prefix), r#"id begins with "seller2/""#);
         let parameterized = filter::text("seller = $name", [("name", string("ann"))]);
         assert_eq!(format_filter(&parameterized), r#"seller = $name; $name = "ann""#);
     }

@@ -57,6 +57,10 @@ impl Details {
         if let Some(deletion) = response.downcast_ref::<pb::DeleteImagesResponse>() {
             self.changed_count = Some(deletion.deleted_count as usize);
         }
+        if let Some(deletion) = response.downcast_ref::<pb::DeleteCollectionResponse>() {
+            // Without a retention period, a deletion is permanent even if the request did not ask for that.
+            self.purge = Some(deletion.purge_time.is_none());
+        }
         self.record_results(write_results(response)?)
     }
 
