@@ -51,6 +51,7 @@ pub(crate) async fn recover(
         }
     }
 
-    let message = "no surviving shard node responds: start one, or restore a backup into a new cluster";
+    let message = "no surviving shard node responds at the address that `omma status` lists for it: start one at that \
+                   address. If no node has its data, restore a backup into a new cluster";
     Err(ApiError::new(Reason::NodeUnreachable, message))
 }

@@ -168,7 +168,9 @@ fn selection_error(rejection: MetadataRejection, name: &str, uid: u64) -> ApiErr
             } else {
                 format!(" with the UID {uid}")
             };
-            let message = format!("there is no deleted collection {name:?}{with_uid}, or it has been purged");
+            let message = format!(
+                "there is no deleted collection {name:?}{with_uid}, or it has been purged or belongs to another tenant"
+            );
             ApiError::new(Reason::DeletedCollectionNotFound, message).with_metadata("collection", name)
         }
         other => collection_error(other, name),
