@@ -51,6 +51,8 @@ pub(crate) struct Decoder {
     time_left: Duration,
     /// The end of the last decoded frame.
     pub(super) decoded_until: Duration,
+    /// The first error that ffmpeg logged without failing, as it does for a truncated file. Set at the end of the video.
+    pub(super) recovered_error: Option<String>,
 }
 
 impl Decoder {
@@ -92,6 +94,7 @@ impl Decoder {
             stall_timeout,
             time_left: ffmpeg.video_timeout,
             decoded_until: Duration::ZERO,
+            recovered_error: None,
         })
     }
 
@@ -142,10 +145,11 @@ impl Decoder {
         }
 
         let status = self.process.wait().await.map_err(|error| error.to_string())?;
+        let logged_error = self.log.first_error().await;
         if status.success() && self.sampler.last_position().is_some() {
+            self.recovered_error = logged_error;
             return Ok(None);
         }
-        let logged_error = self.log.first_error().await;
         Err(logged_error.unwrap_or_else(|| format!("no more frames ({status})")))
     }
 }

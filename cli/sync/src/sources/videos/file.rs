@@ -80,9 +80,9 @@ impl VideoFile {
         };
         self.frame_count += 1;
 
-        // Also sample a frame where the next subtitle starts, so that a search for its text finds the right moment even
+        // Also sample a frame where the subtitles change, so that a search for their text finds the right moment even
         // in a still scene.
-        self.upcoming = self.decoder.next(self.subtitles.next_start(frame.position)).await;
+        self.upcoming = self.decoder.next(self.subtitles.next_change(frame.position)).await;
         let next_position = match &self.upcoming {
             Ok(Some(next)) => Some(next.position),
             _ => None,
@@ -103,7 +103,10 @@ impl VideoFile {
             file_metadata.insert(SUBTITLES.to_owned(), string(text));
         }
         // Only one frame carries each warning, so that it is reported once.
-        let warnings = std::mem::take(&mut self.subtitles.warnings);
+        let mut warnings = std::mem::take(&mut self.subtitles.warnings);
+        if let Some(error) = self.decoder.recovered_error.take() {
+            warnings.push(format!("the video is damaged, so frames may be missing: {error:.200}"));
+        }
         if !warnings.is_empty() {
             let warning_metadata = FileMetadata::from_iter([(WARNINGS.to_owned(), warnings.into())]);
             file_metadata.extend(from_json(&warning_metadata));

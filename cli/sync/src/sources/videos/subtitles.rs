@@ -14,6 +14,8 @@ use crate::kind::extension;
 const MAX_FILE_BYTES: u64 = 8 << 20;
 /// The maximum number of tracks, and of sidecars.
 const MAX_SOURCES: usize = 64;
+/// How long a frame with subtitles may continue after they end. Shorter pauses in a dialogue cause no extra frames.
+const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// A piece of text, and when it is shown.
 #[derive(Debug)]
@@ -102,9 +104,14 @@ impl Subtitles {
         Ok(())
     }
 
-    /// Returns the start of the first cue that begins after `position`.
-    pub(super) fn next_start(&self, position: Duration) -> Option<Duration> {
-        self.cues.iter().map(|cue| cue.start).find(|start| *start > position)
+    /// Returns when the text of the frame at `position` is outdated: at the start of the next cue, or [`MAX_PAUSE`]
+    /// after the end of the frame's own cues, whichever is first.
+    pub(super) fn next_change(&self, position: Duration) -> Option<Duration> {
+        let started_count = self.cues.partition_point(|cue| cue.start <= position);
+        let (started, upcoming) = self.cues.split_at(started_count);
+        let pause_end = started.iter().map(|cue| cue.end.saturating_add(MAX_PAUSE)).max();
+        let next_start = upcoming.first().map(|cue| cue.start);
+        pause_end.into_iter().chain(next_start).min()
     }
 
     /// Returns the text of the frame at `position`: the cues that are shown then, and those that began since the

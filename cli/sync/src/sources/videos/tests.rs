@@ -1,5 +1,7 @@
 use std::process::Command;
 
+use omma_common::file_attributes::WARNINGS;
+
 use super::*;
 use crate::ids::parse_frame_id;
 use crate::sources::listing::SourceFile;
@@ -57,6 +59,47 @@ async fn keeps_a_small_brief_object_and_ignores_noise() {
         seconds.is_empty() && result.as_ref().is_err_and(|reason| reason.contains("moov atom")),
         "{result:?}"
     );
+}
+
+#[tokio::test]
+async fn a_truncated_video_gets_one_warning() {
+    let Some(ffmpeg) = detect(HOUR).await else {
+        return omma_test_support::skip("ffmpeg");
+    };
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("a.mkv");
+    write_video(&path, "testsrc=s=160x120:r=10:d=8");
+    let content = std::fs::read(&path).unwrap();
+
+    for (length, expected_count) in [(content.len(), 0), (content.len() / 2, 1)] {
+        std::fs::write(&path, &content[..length]).unwrap();
+        let mut video = file::VideoFile::open(&SourceFile::default(), &path, ffmpeg)
+            .await
+            .unwrap();
+        let mut warning_count = 0;
+        while let Some(part) = video.next().await.unwrap() {
+            warning_count += usize::from(part.file_metadata.contains_key(WARNINGS));
+        }
+        assert_eq!(warning_count, expected_count, "{length} bytes");
+    }
+}
+
+#[tokio::test]
+async fn a_subtitle_in_a_still_scene_ends_soon_after_it_disappears() {
+    let Some(ffmpeg) = detect(HOUR).await else {
+        return omma_test_support::skip("ffmpeg");
+    };
+    let folder = tempfile::tempdir().unwrap();
+    let subtitles = folder.path().join("a.srt");
+    let cues = "1\n00:00:02,000 --> 00:00:03,000\nOne\n\n2\n00:00:06,000 --> 00:00:07,000\nTwo\n";
+    std::fs::write(&subtitles, cues).unwrap();
+    let path = folder.path().join("a.mkv");
+    let mut command = Command::new("ffmpeg");
+    command.args(["-v", "error", "-f", "lavfi", "-i", "color=red:s=64x64:r=5:d=30", "-i"]);
+    command.arg(&subtitles).args(["-c:v", "mpeg4"]).arg(&path);
+    assert!(command.status().unwrap().success());
+
+    assert_eq!(read(ffmpeg, &path).await, (vec![0.0, 2.0, 6.0, 12.0], Ok(())));
 }
 
 #[tokio::test]
