@@ -81,7 +81,8 @@ fn check_file(path: &Path, kind: PathKind) -> Result<(), String> {
             "{name} is a folder: search with an image file or text, or add the folder with `omma index`"
         )),
         PathKind::Missing if is_url(path) => Err(format!(
-            "{name} is a URL: download the image first, or use --id if it is already indexed"
+            "{} is a URL: download the image first, or use --id if it is already indexed",
+            crate::http_client::without_password(&path.to_string_lossy())
         )),
         PathKind::Missing => Err(format!(
             "cannot find the file {name}: check the path, use --id for a stored image, or --text to search for the name"

@@ -252,8 +252,9 @@ fn parse_urls(text: &str) -> Result<Vec<String>, String> {
             Ok(line.to_owned())
         } else {
             Err(format!(
-                "line {}: {line:?} is not a URL that begins with http:// or https://",
-                index + 1
+                "line {}: {:?} is not a URL that begins with http:// or https://",
+                index + 1,
+                without_password(line)
             ))
         }
     };
