@@ -23,6 +23,12 @@ use crate::output::print_note;
 /// The maximum number of attempts to back up one shard group, each with a new snapshot.
 const MAX_ATTEMPTS: usize = 5;
 
+/// Whether a read has failed because its snapshot is gone. Only one node has the snapshot, but after that node has
+/// failed, another replica can take a new one.
+fn is_snapshot_lost(reason: Option<Reason>) -> bool {
+    matches!(reason, Some(Reason::BackupExpired | Reason::NodeUnreachable))
+}
+
 /// The backup of one shard group.
 pub(super) struct CopiedGroup {
     pub(super) snapshot: GroupSnapshot,
@@ -53,12 +59,12 @@ pub(super) struct GroupCopier<'a> {
 }
 
 impl GroupCopier<'_> {
-    /// Backs up a group. Starts again with a new snapshot if the old one has expired.
+    /// Backs up a group. Starts again with a new snapshot if the old one has expired, or its node has failed.
     pub(super) async fn back_up_group(&self, mut snapshot: GroupBackup) -> Result<CopiedGroup, CliError> {
         for _ in 0..MAX_ATTEMPTS {
             let start_position = self.bar.position();
             match self.copy_snapshot(&snapshot).await {
-                Err(CliError::Client(error)) if error.reason() == Some(Reason::BackupExpired) => {
+                Err(CliError::Client(error)) if is_snapshot_lost(error.reason()) => {
                     print_note(format!("group {} is read again: {error}", snapshot.group_id));
                     self.bar.set_position(start_position);
                     snapshot = self.retake_snapshot(snapshot.group_id).await?;
@@ -73,7 +79,8 @@ impl GroupCopier<'_> {
             }
         }
         Err(CliError::Failed(format!(
-            "{MAX_ATTEMPTS} snapshots of group {} expired before they were read: is the destination too slow?",
+            "{MAX_ATTEMPTS} snapshots of group {} were lost before they were read: is the destination too slow, or \
+             do nodes keep failing?",
             snapshot.group_id
         )))
     }
