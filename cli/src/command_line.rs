@@ -13,6 +13,7 @@ use crate::commands::{
     python, recommend, search, serve, status, subscription, update,
 };
 use crate::exit::{CliError, EXIT_CODES};
+use crate::http_client::without_password;
 use crate::output::{Output, print_line};
 use crate::{backup, demo, eval, help, processes, runtime_library};
 
@@ -42,6 +43,7 @@ impl Cli {
         search::expand_exclusions(&command, &mut arguments);
         let matches = command
             .try_get_matches_from(&arguments)
+            .map_err(|error| hide_passwords(error, &arguments))
             .map_err(|error| add_collection_tip(error, &arguments))?;
         if let Some((name, subcommand_matches)) = matches.subcommand()
             && SERVER_COMMANDS.contains(&name)
@@ -59,6 +61,35 @@ impl Cli {
         }
         Self::from_arg_matches(&matches)
     }
+}
+
+/// Removes the credentials of URLs from `error`, which may quote any of the `arguments`.
+///
+/// An error cannot be edited, so this function parses the arguments again, without the credentials.
+fn hide_passwords(error: clap::Error, arguments: &[OsString]) -> clap::Error {
+    let mut public_arguments = arguments.to_vec();
+    for argument in &mut public_arguments {
+        if let Some(text) = argument.to_str() {
+            *argument = argument_without_password(text).into();
+        }
+    }
+    if public_arguments == arguments {
+        return error;
+    }
+
+    let command = help::extend(Cli::command());
+    match command.try_get_matches_from(public_arguments) {
+        Err(public_error) => public_error,
+        Ok(_) => clap::Error::raw(error.kind(), "a URL must not contain a user name or password here\n"),
+    }
+}
+
+/// Removes the credentials from an argument that is a URL, or has the form `NAME=URL` or `--flag=NAME=URL`.
+fn argument_without_password(argument: &str) -> String {
+    let before_scheme_end = argument.split_once("://").map_or("", |(start, _)| start);
+    let url_start = before_scheme_end.rfind('=').map_or(0, |position| position + 1);
+    let (name, url) = argument.split_at(url_start);
+    format!("{name}{}", without_password(url))
 }
 
 /// Points to `--collection` if `error` is about a surplus positional argument, as in `omma collection show shop`.
@@ -386,6 +417,20 @@ mod tests {
                 .output()
                 .unwrap();
             assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), expected, "{output:?}");
+        }
+    }
+
+    #[test]
+    fn usage_errors_do_not_quote_passwords() {
+        for arguments in [
+            &["omma", "serve", "rtsp://user:secret@camera/live"][..],
+            &["omma", "serve", "--originals=door=rtsp://user:secret@camera/live?a=b"],
+            &["omma", "status", "https://user:secret@camera/live"],
+            &["omma", "rtsp://user:secret@camera/live"],
+        ] {
+            let message = Cli::from_args(arguments).unwrap_err().to_string();
+            assert!(message.contains("://camera/live"), "{message}");
+            assert!(!message.contains("secret"), "{message}");
         }
     }
 

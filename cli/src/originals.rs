@@ -98,6 +98,7 @@ pub(crate) fn parse_folder(folder: &str) -> Result<PathBuf, String> {
     match expanded_path.unwrap_or_else(|| folder.into()).canonicalize() {
         Ok(path) if path.is_dir() => Ok(path),
         Ok(_) => Err(format!("{folder} is not a folder")),
+        Err(_) if folder.contains("://") => Err(format!("{folder} is not a folder: add a URL with `omma index`")),
         Err(error) => Err(format!("{folder} cannot be read: {error}")),
     }
 }
