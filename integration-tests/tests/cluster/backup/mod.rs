@@ -2,6 +2,7 @@
 //! with damaged files, and after interruptions.
 
 mod arbitrary;
+mod failover;
 pub(crate) mod identity;
 mod incremental;
 mod index_settings;
