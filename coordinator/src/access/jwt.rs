@@ -216,6 +216,10 @@ fn read_key_file(path: &Path) -> Result<KeySet, AccessError> {
         path: path.to_owned(),
         problem,
     };
+    if path.starts_with("https://") || path.starts_with("http://") {
+        let problem = "--jwt-jwks takes a file: omit it to fetch the keys of --jwt-issuer by OIDC discovery";
+        return Err(file_error(problem.to_owned()));
+    }
     let json = std::fs::read(path).map_err(|error| file_error(error.to_string()))?;
     KeySet::parse(&json).map_err(file_error)
 }

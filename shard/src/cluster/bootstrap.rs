@@ -34,10 +34,12 @@ pub(crate) async fn join_or_form(cluster: &Cluster) {
     let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
     while cluster.metadata.current().cluster_id.is_empty() {
         let join_error = try_join_or_form(cluster).await.err();
-        if let Some(reason) = &join_error {
+        let previous_error = std::mem::replace(&mut *cluster.join_error.lock(), join_error.clone());
+        if let Some(reason) = &join_error
+            && join_error != previous_error
+        {
             tracing::info!(%reason, "not in a cluster yet");
         }
-        *cluster.join_error.lock() = join_error;
         tokio::time::sleep(backoff.next_delay()).await;
     }
 

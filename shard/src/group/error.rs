@@ -1,7 +1,7 @@
 //! The error type of Raft groups, and its conversion to API errors.
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::ids::GroupId;
+use omma_common::ids::{GroupId, METADATA_GROUP};
 use tonic::Status;
 
 use crate::disk_space::DiskFull;
@@ -22,6 +22,15 @@ pub enum GroupError {
     Damaged(#[from] Damage),
 }
 
+/// Returns a group's name for error messages. Users know group 0 only as the metadata group.
+pub(super) fn group_name(group: GroupId) -> String {
+    if group == METADATA_GROUP {
+        "the metadata group".to_owned()
+    } else {
+        format!("shard group {group}")
+    }
+}
+
 impl GroupError {
     pub(super) fn new(reason: Reason, message: impl Into<String>) -> Self {
         Self::Request(ApiError::new(reason, message))
@@ -31,7 +40,7 @@ impl GroupError {
     pub(crate) fn unavailable(group: GroupId, cause: &str) -> Self {
         Self::new(
             Reason::GroupUnavailable,
-            format!("group {group} is not available: {cause}"),
+            format!("{} is not available: {cause}", group_name(group)),
         )
     }
 
@@ -39,26 +48,32 @@ impl GroupError {
     pub(super) fn deadline_exceeded(group: GroupId) -> Self {
         Self::new(
             Reason::DeadlineExceeded,
-            format!("group {group} did not complete the request before the deadline"),
+            format!("{} did not complete the request before the deadline", group_name(group)),
         )
     }
 
     /// The replica accepted a proposal, but stopped or lost its leadership before the proposal was committed.
     pub(super) fn outcome_unknown(group: GroupId) -> Self {
-        let message = format!("group {group} lost its leader during the write, which may or may not take effect");
+        let message = format!(
+            "{} lost its leader during the write, which may or may not take effect",
+            group_name(group)
+        );
         Self::new(Reason::OutcomeUnknown, message)
     }
 
     /// The replica has been shut down.
     pub(super) fn stopped(group: GroupId) -> Self {
-        Self::new(Reason::ShuttingDown, format!("the replica of group {group} is stopped"))
+        Self::new(
+            Reason::ShuttingDown,
+            format!("the replica of {} is stopped", group_name(group)),
+        )
     }
 
     /// The replica has stopped permanently because of an error.
     pub(crate) fn fatal(group: GroupId, cause: impl std::fmt::Display) -> Self {
         Self::new(
             Reason::Internal,
-            format!("the replica of group {group} failed: {cause}"),
+            format!("the replica of {} failed: {cause}", group_name(group)),
         )
     }
 

@@ -18,7 +18,7 @@ use openraft::{BasicNode, RaftMetrics};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::error::GroupError;
+use super::error::{GroupError, group_name};
 use super::failover::LeaderContact;
 use super::lease::Lease;
 use super::peers::Peers;
@@ -259,13 +259,13 @@ impl Replica {
 
     /// Returns the error for a rejected membership change.
     pub(super) fn membership_error(&self, cause: impl std::fmt::Display) -> GroupError {
-        let message = format!("cannot change the membership of group {}: {cause}", self.group());
+        let message = format!("cannot change the membership of {}: {cause}", group_name(self.group()));
         GroupError::new(Reason::MembersChanged, message)
     }
 
     /// Returns a [`Reason::NotLeader`] error, with the leader's ID and address if they are known. Nothing was proposed.
     fn not_leader_error(&self, leader: Option<NodeId>) -> GroupError {
-        let message = format!("this replica is not the leader of group {}", self.group());
+        let message = format!("this replica is not the leader of {}", group_name(self.group()));
         let mut error = ApiError::new(Reason::NotLeader, message);
 
         let membership = self.metrics().membership_config;
