@@ -128,7 +128,7 @@ fn select_field<'a>(collection: &'a Collection, options: &pb::ObjectQuery) -> Re
     } else if options.labels.is_empty() {
         (
             "query.objects",
-            "needs labels, because the collection has no field of detected objects",
+            "needs labels (--objects=LABEL,LABEL in the CLI), because the collection has no field of detected objects",
         )
     } else {
         return Ok(None);

@@ -128,7 +128,8 @@ impl Inference {
             Some(problem) => ApiError::new(Reason::VectorSpaceMismatch, problem),
             None => {
                 let message = format!(
-                    "the node {} has not loaded the model of the vector space {space_id:.80}: `omma status` says why",
+                    "the node {} has not loaded the model yet, which can take a minute after a start \
+                     (vector space {space_id:.80})",
                     self.cluster.config.advertise
                 );
                 ApiError::new(Reason::ModelNotReady, message)

@@ -15,7 +15,9 @@ pub(super) fn render_text(response: &SearchResponse, body: String, advice: Optio
 
     if !response.unknown_words.is_empty() {
         let words = response.unknown_words.join(", ");
-        out.push_str(&format!("\nUnknown words, ignored: {words}.\n"));
+        out.push_str(&format!(
+            "\nWords that the model does not know, and only keyword search can match: {words}.\n"
+        ));
     }
     if let Some(advice) = advice {
         out.push_str(&format!("\n{advice}\n"));

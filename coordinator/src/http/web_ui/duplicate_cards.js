@@ -97,7 +97,7 @@ function describeKeepReason({ images }) {
     .map((reason) => KEEP_REASONS[reason]);
   if (phrases.length) return `It ${phrases.slice(0, 2).join(' and ')}`;
   if (reasons.includes('decided')) return 'Chosen manually';
-  return reasons.includes('first_id') ? 'Same quality, first by name' : '';
+  return reasons.includes('first_id') ? 'Same quality, shorter or earlier name' : '';
 }
 
 /**

@@ -445,7 +445,7 @@ export function showSummary(state, hitCount, goodMatchCount, collectionInfo = {}
     showNotice(`To see less of “${negated}”, click − on an image that shows it.`);
   } else if (unknownWords?.length) {
     const words = formatList(unknownWords.map((word) => `“${word}”`));
-    showNotice(`The model does not recognize ${words}${hitCount ? ', so only the other words were used' : ''}.`);
+    showNotice(`The model does not recognize ${words}${hitCount ? ', which only keyword search can match' : ''}.`);
   }
   announce(`${title}. ${pluralize(hitCount, 'image')} shown. ${coverageNote}`);
 }
