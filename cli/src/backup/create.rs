@@ -6,20 +6,20 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::join_all;
 use omma_client::proto::{BeginBackupResponse, Collection};
 use omma_client::{ClientError, Omma};
 use omma_common::error::Reason;
 use omma_common::ids::check_collection_name;
 use tokio::time::{Instant, sleep};
 
-use super::index::PackIndex;
+use super::index::{PackIndex, Reuse};
 use super::layout::{BackupId, collection_folder};
 use super::locks::{self, Lock};
 use super::manifest::{self, BackupManifest, CollectionManifest, FORMAT_VERSION, Origin, collection_or_empty};
 use super::pack::ImageSetDigest;
 use super::packer::Packer;
-use super::read::{self, GroupCopier, check_same_collection};
+use super::read::{self, GroupCopier};
 use crate::exit::CliError;
 use crate::output::print_note;
 use crate::progress;
@@ -28,6 +28,8 @@ use crate::store::Store;
 /// The maximum time that a backup waits for slot moves to finish.
 const SLOT_MOVE_TIMEOUT: Duration = Duration::from_secs(3600);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The maximum number of attempts to read one collection, each with new snapshots.
+const MAX_ATTEMPTS: usize = 10;
 /// Nodes drop a snapshot that is not read for two minutes.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(45);
 
@@ -78,6 +80,21 @@ async fn retry_while_slots_move<T>(
         }
         sleep(RETRY_INTERVAL).await;
     }
+}
+
+/// Checks that the snapshots belong to `collection`, and not to a new collection with the same name.
+fn check_same_collection(
+    snapshots: &BeginBackupResponse,
+    cluster_id: &str,
+    collection: &Collection,
+) -> Result<(), CliError> {
+    if snapshots.cluster_id == cluster_id && collection_or_empty(snapshots.metadata.as_ref()).uid == collection.uid {
+        return Ok(());
+    }
+    Err(CliError::Failed(format!(
+        "{:?} is no longer the collection that the backup began with",
+        collection.name
+    )))
 }
 
 /// A backup that is being written.
@@ -153,10 +170,12 @@ impl NewBackup<'_> {
     }
 
     async fn load_index(&self, snapshots: &BeginBackupResponse, name: &str) -> Result<PackIndex, CliError> {
-        if self.is_full {
-            return Ok(PackIndex::default());
-        }
-        let load = PackIndex::load(self.store, self.id, &snapshots.cluster_id, name);
+        let reuse = if self.is_full {
+            Reuse::OwnPacks
+        } else {
+            Reuse::EarlierBackups
+        };
+        let load = PackIndex::load(self.store, self.id, &snapshots.cluster_id, name, reuse);
         locks::with_heartbeat(load, KEEP_ALIVE_INTERVAL, async || {
             read::keep_alive(self.omma, snapshots).await
         })
@@ -164,7 +183,30 @@ impl NewBackup<'_> {
     }
 
     /// Writes the packs and the manifest of one collection.
-    async fn copy_collection(&self, snapshots: BeginBackupResponse) -> Result<CollectionManifest, CliError> {
+    ///
+    /// A snapshot is lost if it expires, its node fails, or its replica is moved or removed. All snapshots are then
+    /// taken again, because images may have moved between groups. The packs of the failed attempt are reused. If the
+    /// cause is permanent, such as a deleted collection, taking the snapshots fails too.
+    async fn copy_collection(&self, mut snapshots: BeginBackupResponse) -> Result<CollectionManifest, CliError> {
+        let cluster_id = snapshots.cluster_id.clone();
+        let collection = collection_or_empty(snapshots.metadata.as_ref()).clone();
+        for _ in 1..MAX_ATTEMPTS {
+            let read_error = match self.copy_snapshots(snapshots).await {
+                Err(CliError::Client(error)) => error,
+                result => return result,
+            };
+            snapshots = take_snapshots(self.omma, &collection.name).await?;
+            check_same_collection(&snapshots, &cluster_id, &collection)?;
+            print_note(format!(
+                "omma: continuing with new snapshots of {:?}: {read_error}",
+                collection.name
+            ));
+        }
+        self.copy_snapshots(snapshots).await
+    }
+
+    /// Makes one attempt to write the packs and the manifest of a collection.
+    async fn copy_snapshots(&self, snapshots: BeginBackupResponse) -> Result<CollectionManifest, CliError> {
         let collection = collection_or_empty(snapshots.metadata.as_ref()).clone();
         let name = &collection.name;
         check_collection_name(name).map_err(|problem| CliError::Failed(format!("the name {name:?} {problem}")))?;
@@ -177,19 +219,15 @@ impl NewBackup<'_> {
             omma: self.omma,
             index: &index,
             packer: &packer,
-            cluster_id: &snapshots.cluster_id,
             collection: &collection,
-            map_epoch: snapshots.map_epoch,
             bar: &bar,
         };
-        let group_copies = snapshots
-            .group_backups
-            .into_iter()
-            .map(|group| copier.back_up_group(group));
-        let groups = try_join_all(group_copies).await?;
+        // If one group fails, the others continue, because a node keeps an unfinished snapshot open for two minutes.
+        let results = join_all(snapshots.group_backups.iter().map(|group| copier.copy_snapshot(group))).await;
+        bar.finish_and_clear();
+        let groups = results.into_iter().collect::<Result<Vec<_>, _>>()?;
         let addresses = groups.iter().flat_map(|group| &group.addresses).copied();
         let packs = packer.finish(addresses).await?;
-        bar.finish_and_clear();
 
         let mut digest = ImageSetDigest::default();
         for group in &groups {

@@ -26,6 +26,15 @@ pub(super) struct Address {
     pub(super) position: u32,
 }
 
+/// Which packs a backup may reuse.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reuse {
+    /// Only the packs that the backup itself has written, in an earlier attempt.
+    OwnPacks,
+    /// Also the packs of the previous backup, and those that interrupted backups have written since.
+    EarlierBackups,
+}
+
 /// The images in the reusable packs of one collection. Takes 24 bytes for each image.
 #[derive(Default)]
 pub(super) struct PackIndex {
@@ -35,21 +44,24 @@ pub(super) struct PackIndex {
 }
 
 impl PackIndex {
-    /// Indexes the packs of the backup before `id`, and those that interrupted backups have written since. Skips packs
-    /// that are missing, have the wrong size or have a damaged header. The caller must hold a lock.
+    /// Indexes the packs that the backup `id` may reuse. Skips packs that are missing, have the wrong size or have a
+    /// damaged header. The caller must hold a lock.
     pub(super) async fn load(
         store: &Store,
         id: &BackupId,
         cluster_id: &str,
         collection: &str,
+        reuse: Reuse,
     ) -> Result<Self, CliError> {
         let files = locks::list_usable_files(store, &collection_folder(collection)).await?;
         let mut names: Vec<_> = files
             .keys()
             .filter_map(|path| PackName::from_path(path, collection))
             .collect();
-        names.retain(|name| name.backup < *id);
-        if let Some((parent_id, parent)) = find_parent(store, &files, id, cluster_id, collection).await? {
+        names.retain(|name| name.backup <= *id);
+        if reuse == Reuse::OwnPacks {
+            names.retain(|name| name.backup == *id);
+        } else if let Some((parent_id, parent)) = find_parent(store, &files, id, cluster_id, collection).await? {
             names.retain(|name| name.backup > parent_id);
             names.extend(repack::packs_to_reuse(parent.packs));
         }

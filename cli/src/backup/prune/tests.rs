@@ -6,7 +6,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::backup::create::check_files;
-use crate::backup::index::PackIndex;
+use crate::backup::index::{PackIndex, Reuse};
 use crate::backup::locks::Lock;
 use crate::backup::manifest::{self, CollectionManifest, FORMAT_VERSION};
 use crate::backup::pack::Record;
@@ -125,7 +125,10 @@ async fn a_backup_that_finishes_during_a_prune_keeps_its_files() {
 async fn backups_avoid_the_files_of_an_interrupted_prune_and_the_next_prune_finishes_it() {
     let fixture = Fixture::new().await;
     let store = &fixture.store;
-    let reusable_count = async || PackIndex::load(store, &id(2), "", "a").await.unwrap().packs.len();
+    let reusable_count = async || {
+        let index = PackIndex::load(store, &id(2), "", "a", Reuse::EarlierBackups).await;
+        index.unwrap().packs.len()
+    };
     assert_eq!(reusable_count().await, 1);
 
     locks::write_deletion_list(store, fixture.collection.pack_paths().collect())

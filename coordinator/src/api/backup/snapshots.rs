@@ -243,13 +243,16 @@ pub(crate) async fn read(
     };
 
     let map = context.cluster().map().await?;
-    let not_found = || {
+    let snapshot_lost = || {
         ApiError::new(
             Reason::BackupExpired,
-            "the node with this snapshot is gone: begin the backup of the group again",
+            "the replica with this snapshot is gone: begin the backup again",
         )
     };
-    let client = context.cluster().nodes.get(map.address(node).ok_or_else(not_found)?)?;
+    let client = context
+        .cluster()
+        .nodes
+        .get(map.address(node).ok_or_else(snapshot_lost)?)?;
     let header = Some(collection.request_header(group));
     let request = node::ReadGroupBackupRequest {
         header,
@@ -261,7 +264,10 @@ pub(crate) async fn read(
     let page = client
         .send(context.deadline, map.prepare_request(&request))
         .await
-        .map_err(|failure| failure.error)?;
+        .map_err(|failure| match failure.error.reason {
+            Reason::UnknownGroup => snapshot_lost(),
+            _ => failure.error,
+        })?;
 
     let is_last_page = page.last_doc == 0;
     let next_page_token = if is_last_page {

@@ -1,4 +1,4 @@
-//! A TCP proxy that counts bytes, and can pause all traffic or stop the writes to an object store.
+//! A TCP proxy that counts bytes, and can stop the writes to an object store.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,15 +7,14 @@ use anyhow::Result;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 
 /// A proxy that runs until the end of the test.
+#[derive(Default)]
 pub(super) struct Proxy {
     pub(super) url: String,
-    /// Notified when traffic is held back.
+    /// Notified when a write is held back.
     pub(super) stalled: Notify,
-    /// Traffic pauses while the byte count exceeds this value.
-    max_bytes: watch::Sender<u64>,
     max_writes: u64,
     writes: AtomicU64,
     bytes: AtomicU64,
@@ -28,11 +27,8 @@ impl Proxy {
         let url = format!("http://{}", listener.local_addr()?);
         let proxy = Arc::new(Self {
             url,
-            stalled: Notify::new(),
-            max_bytes: watch::Sender::new(u64::MAX),
             max_writes,
-            writes: AtomicU64::new(0),
-            bytes: AtomicU64::new(0),
+            ..Self::default()
         });
         tokio::spawn(proxy.clone().serve(listener, address.to_owned()));
         Ok(proxy)
@@ -41,15 +37,6 @@ impl Proxy {
     /// Returns the number of bytes that were sent in both directions.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::SeqCst)
-    }
-
-    /// Pauses all traffic once more than `max_bytes` were sent, until [`Self::resume`] is called.
-    pub(super) fn pause_after(&self, max_bytes: u64) {
-        self.max_bytes.send_replace(max_bytes);
-    }
-
-    pub(super) fn resume(&self) {
-        self.max_bytes.send_replace(u64::MAX);
     }
 
     async fn serve(self: Arc<Self>, listener: TcpListener, address: String) -> Result<()> {
@@ -71,13 +58,7 @@ impl Proxy {
                 self.stalled.notify_one();
                 std::future::pending::<()>().await;
             }
-
-            let sent_bytes = self.bytes.fetch_add(length as u64, Ordering::SeqCst);
-            let mut max_bytes = self.max_bytes.subscribe();
-            if sent_bytes > *max_bytes.borrow() {
-                self.stalled.notify_one();
-                max_bytes.wait_for(|max_bytes| sent_bytes <= *max_bytes).await?;
-            }
+            self.bytes.fetch_add(length as u64, Ordering::SeqCst);
             to.write_all(chunk).await?;
         }
         Ok(())
