@@ -13,7 +13,6 @@ use crate::commands::{
     python, recommend, search, serve, status, subscription, update,
 };
 use crate::exit::{CliError, EXIT_CODES};
-use crate::http_client::without_password;
 use crate::output::{Output, print_line};
 use crate::{backup, demo, eval, help, processes, runtime_library};
 
@@ -70,7 +69,7 @@ fn hide_passwords(error: clap::Error, arguments: &[OsString]) -> clap::Error {
     let mut public_arguments = arguments.to_vec();
     for argument in &mut public_arguments {
         if let Some(text) = argument.to_str() {
-            *argument = argument_without_password(text).into();
+            *argument = without_credentials(text).into();
         }
     }
     if public_arguments == arguments {
@@ -84,12 +83,15 @@ fn hide_passwords(error: clap::Error, arguments: &[OsString]) -> clap::Error {
     }
 }
 
-/// Removes the credentials from an argument that is a URL, or has the form `NAME=URL` or `--flag=NAME=URL`.
-fn argument_without_password(argument: &str) -> String {
-    let before_scheme_end = argument.split_once("://").map_or("", |(start, _)| start);
-    let url_start = before_scheme_end.rfind('=').map_or(0, |position| position + 1);
-    let (name, url) = argument.split_at(url_start);
-    format!("{name}{}", without_password(url))
+/// Removes everything between the first `://` and the last `@`. A URL parser would not do, because a password with an
+/// unescaped `#` or `/` makes the URL invalid.
+fn without_credentials(argument: &str) -> String {
+    if let Some((scheme, rest)) = argument.split_once("://")
+        && let Some((_credentials, address)) = rest.rsplit_once('@')
+    {
+        return format!("{scheme}://{address}");
+    }
+    argument.to_owned()
 }
 
 /// Points to `--collection` if `error` is about a surplus positional argument, as in `omma collection show shop`.
@@ -427,6 +429,7 @@ mod tests {
             &["omma", "serve", "--originals=door=rtsp://user:secret@camera/live?a=b"],
             &["omma", "status", "https://user:secret@camera/live"],
             &["omma", "rtsp://user:secret@camera/live"],
+            &["omma", "serve", "rtsp://user:#/?@secret@camera/live"],
         ] {
             let message = Cli::from_args(arguments).unwrap_err().to_string();
             assert!(message.contains("://camera/live"), "{message}");
