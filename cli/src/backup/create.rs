@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::try_join_all;
 use omma_client::proto::{BeginBackupResponse, Collection};
 use omma_client::{ClientError, Omma};
 use omma_common::error::Reason;
@@ -80,6 +80,22 @@ async fn retry_while_slots_move<T>(
         }
         sleep(RETRY_INTERVAL).await;
     }
+}
+
+/// Returns whether a read has failed because its snapshot is gone: it has expired, its node has failed, its replica has
+/// been moved or removed, or its collection has been deleted.
+fn is_snapshot_lost(error: &ClientError) -> bool {
+    matches!(
+        error.reason(),
+        Some(
+            Reason::BackupExpired
+                | Reason::NodeUnreachable
+                | Reason::ShuttingDown
+                | Reason::GroupUnavailable
+                | Reason::SlotsMoved
+                | Reason::CollectionNotFound
+        )
+    )
 }
 
 /// Checks that the snapshots belong to `collection`, and not to a new collection with the same name.
@@ -184,23 +200,20 @@ impl NewBackup<'_> {
 
     /// Writes the packs and the manifest of one collection.
     ///
-    /// A snapshot is lost if it expires, its node fails, or its replica is moved or removed. All snapshots are then
-    /// taken again, because images may have moved between groups. The packs of the failed attempt are reused. If the
-    /// cause is permanent, such as a deleted collection, taking the snapshots fails too.
+    /// If a snapshot is lost, all snapshots are taken again, because images may have moved between groups. The packs of
+    /// the failed attempt are reused.
     async fn copy_collection(&self, mut snapshots: BeginBackupResponse) -> Result<CollectionManifest, CliError> {
         let cluster_id = snapshots.cluster_id.clone();
         let collection = collection_or_empty(snapshots.metadata.as_ref()).clone();
         for _ in 1..MAX_ATTEMPTS {
-            let read_error = match self.copy_snapshots(snapshots).await {
-                Err(CliError::Client(error)) => error,
+            match self.copy_snapshots(snapshots).await {
+                Err(CliError::Client(error)) if is_snapshot_lost(&error) => {
+                    print_note(format!("omma: taking new snapshots of {:?}: {error}", collection.name));
+                }
                 result => return result,
-            };
+            }
             snapshots = take_snapshots(self.omma, &collection.name).await?;
             check_same_collection(&snapshots, &cluster_id, &collection)?;
-            print_note(format!(
-                "omma: continuing with new snapshots of {:?}: {read_error}",
-                collection.name
-            ));
         }
         self.copy_snapshots(snapshots).await
     }
@@ -222,8 +235,14 @@ impl NewBackup<'_> {
             collection: &collection,
             bar: &bar,
         };
-        // If one group fails, the others continue, because a node keeps an unfinished snapshot open for two minutes.
-        let results = join_all(snapshots.group_backups.iter().map(|group| copier.copy_snapshot(group))).await;
+        // A lost snapshot does not interrupt the other groups. Their packs are reused, and unfinished snapshots would
+        // count against their nodes' limits for two minutes.
+        let copy_group = async |snapshot| match copier.copy_snapshot(snapshot).await {
+            Ok(group) => Ok(Ok(group)),
+            Err(CliError::Client(error)) if is_snapshot_lost(&error) => Ok(Err(CliError::Client(error))),
+            Err(error) => Err(error),
+        };
+        let results = try_join_all(snapshots.group_backups.iter().map(&copy_group)).await?;
         bar.finish_and_clear();
         let groups = results.into_iter().collect::<Result<Vec<_>, _>>()?;
         let addresses = groups.iter().flat_map(|group| &group.addresses).copied();

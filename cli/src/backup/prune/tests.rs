@@ -170,3 +170,17 @@ async fn a_damaged_manifest_stops_the_sweep() {
         assert!(fixture.has_usable_files().await);
     }
 }
+
+#[tokio::test]
+async fn a_full_backup_reuses_only_the_packs_of_its_own_attempts() {
+    let fixture = Fixture::new().await;
+    for (year, reuse, expected_count) in [
+        (1, Reuse::OwnPacks, 1),
+        (1, Reuse::EarlierBackups, 1),
+        (2, Reuse::OwnPacks, 0),
+        (2, Reuse::EarlierBackups, 1),
+    ] {
+        let index = PackIndex::load(&fixture.store, &id(year), "", "a", reuse).await;
+        assert_eq!(index.unwrap().packs.len(), expected_count, "{year} {reuse:?}");
+    }
+}
