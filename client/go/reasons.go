@@ -100,7 +100,7 @@ const (
 	ErrMemoryFull Reason = "MEMORY_FULL"
 	// The message is larger than allowed.
 	ErrMessageTooLarge Reason = "MESSAGE_TOO_LARGE"
-	// The backup's snapshot has expired. Restart the backup of this shard group.
+	// The backup's snapshot has expired. Begin the backup again.
 	ErrBackupExpired Reason = "BACKUP_EXPIRED"
 	// The write may or may not have taken effect; retry with the same request ID.
 	ErrOutcomeUnknown Reason = "OUTCOME_UNKNOWN"

@@ -153,7 +153,7 @@ reasons! {
     MemoryFull = "MEMORY_FULL", ResourceExhausted, Some(5_000);
     /// The message is larger than allowed.
     MessageTooLarge = "MESSAGE_TOO_LARGE", InvalidArgument, None;
-    /// The backup's snapshot has expired. Restart the backup of this shard group.
+    /// The backup's snapshot has expired. Begin the backup again.
     BackupExpired = "BACKUP_EXPIRED", FailedPrecondition, None;
     /// The write may or may not have taken effect; retry with the same request ID.
     OutcomeUnknown = "OUTCOME_UNKNOWN", Unavailable, Some(100);

@@ -34,7 +34,7 @@ type BackupServiceClient interface {
 	// Takes a snapshot of a collection in each shard group. The snapshots can be read while writes continue.
 	BeginBackup(ctx context.Context, in *BeginBackupRequest, opts ...grpc.CallOption) (*BeginBackupResponse, error)
 	// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
-	// if its node restarted. In that case, begin the backup of that group again.
+	// if its replica has restarted or was removed. In that case, begin the backup of all groups again.
 	//
 	// For an incremental backup, read each page with digests_only, and then request the missing images by their keys.
 	ReadBackup(ctx context.Context, in *ReadBackupRequest, opts ...grpc.CallOption) (*ReadBackupResponse, error)
@@ -105,7 +105,7 @@ type BackupServiceServer interface {
 	// Takes a snapshot of a collection in each shard group. The snapshots can be read while writes continue.
 	BeginBackup(context.Context, *BeginBackupRequest) (*BeginBackupResponse, error)
 	// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
-	// if its node restarted. In that case, begin the backup of that group again.
+	// if its replica has restarted or was removed. In that case, begin the backup of all groups again.
 	//
 	// For an incremental backup, read each page with digests_only, and then request the missing images by their keys.
 	ReadBackup(context.Context, *ReadBackupRequest) (*ReadBackupResponse, error)

@@ -35,7 +35,7 @@ pub(super) fn advice_for_reason(reason: Reason) -> Option<&'static str> {
         Reason::Overloaded | Reason::IndexBehind => "slow down and try again",
         Reason::DiskFull => "free up disk space on the nodes, add nodes, or purge deleted collections",
         Reason::MemoryFull => "give the nodes more memory, add nodes, or delete and purge collections",
-        Reason::BackupExpired => "restart the backup of the shard group",
+        Reason::BackupExpired => "begin the backup again",
         Reason::OutcomeUnknown => "retry with the same request ID",
         Reason::DeadlineExceeded => "allow more time; a write may still take effect",
         Reason::DataLoss | Reason::Internal => "see the nodes' logs",

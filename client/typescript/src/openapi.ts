@@ -270,7 +270,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or if its node restarted. In that case, begin the backup of that group again.  For an incremental backup, read each page with digests_only, and then request the missing images by their keys. */
+        /** @description Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or if its replica has restarted or was removed. In that case, begin the backup of all groups again.  For an incremental backup, read each page with digests_only, and then request the missing images by their keys. */
         post: operations["ReadBackup"];
         delete?: never;
         options?: never;

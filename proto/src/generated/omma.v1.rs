@@ -14708,7 +14708,7 @@ pub mod backup_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
-        /// if its node restarted. In that case, begin the backup of that group again.
+        /// if its replica has restarted or was removed. In that case, begin the backup of all groups again.
         ///
         /// For an incremental backup, read each page with digests_only, and then request the missing images by their keys.
         pub async fn read_backup(
@@ -14814,7 +14814,7 @@ pub mod backup_service_server {
             tonic::Status,
         >;
         /// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
-        /// if its node restarted. In that case, begin the backup of that group again.
+        /// if its replica has restarted or was removed. In that case, begin the backup of all groups again.
         ///
         /// For an incremental backup, read each page with digests_only, and then request the missing images by their keys.
         async fn read_backup(

@@ -51,7 +51,7 @@ pub enum StateError {
     /// The snapshot of a backup has expired.
     #[error(
         "the backup's snapshot has expired, because it was not read for two minutes, or because its node restarted or \
-         ran low on memory or disk space: back up the group again"
+         ran low on memory or disk space"
     )]
     BackupExpired,
     /// The tenant is running too many backups of the group. The value is the group's limit for all tenants together.

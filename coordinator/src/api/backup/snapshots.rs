@@ -243,12 +243,7 @@ pub(crate) async fn read(
     };
 
     let map = context.cluster().map().await?;
-    let snapshot_lost = || {
-        ApiError::new(
-            Reason::BackupExpired,
-            "the replica with this snapshot is gone: begin the backup again",
-        )
-    };
+    let snapshot_lost = || ApiError::new(Reason::BackupExpired, "the replica with this snapshot is gone");
     let client = context
         .cluster()
         .nodes
