@@ -63,6 +63,20 @@ impl Infer for Blocked {
     }
 }
 
+/// Blocks the first run of any of its clones, until the sender is dropped. Later runs return at once.
+#[derive(Clone)]
+struct FirstRunBlocked(Arc<Mutex<Option<Blocked>>>);
+
+impl Infer for FirstRunBlocked {
+    fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+        let blocked = self.0.lock().take();
+        match blocked {
+            Some(mut blocked) => blocked.run(images, batch),
+            None => Mean::default().run(images, batch),
+        }
+    }
+}
+
 fn config() -> EncoderConfig {
     EncoderConfig {
         // Inference does not share cores with decoding.
@@ -359,9 +373,11 @@ async fn a_flood_that_waits_for_inference_leaves_a_decoder_free() {
 }
 
 #[tokio::test]
-async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
+async fn a_blocked_worker_delays_only_its_own_image() {
     let (release, blocker) = mpsc::channel();
-    let workers: Vec<Box<dyn Infer>> = vec![Box::new(Blocked(blocker)), Box::new(Mean::default())];
+    // The scheduler decides which worker gets an image, so the test cannot choose the blocked worker in advance.
+    let worker = FirstRunBlocked(Arc::new(Mutex::new(Some(Blocked(blocker)))));
+    let workers: Vec<Box<dyn Infer>> = vec![Box::new(worker.clone()), Box::new(worker)];
     let pipeline = pipeline(
         EncoderConfig {
             max_batch: 1,
@@ -391,14 +407,16 @@ async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
     assert!(pipeline.encode(image(2), other_tenant, soon()).await.is_ok());
     drop(release);
     assert!(requests.join_next().await.unwrap().unwrap().is_ok());
+}
 
-    // With both workers blocked, two images are in progress, and the rest stay in the decode queue.
+#[tokio::test]
+async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
     let (release, blocker): (Vec<_>, Vec<_>) = (0..2).map(|_| mpsc::channel()).unzip();
     let workers = blocker
         .into_iter()
         .map(|blocker| Box::new(Blocked(blocker)) as Box<dyn Infer>)
         .collect();
-    let pipeline = self::pipeline(
+    let pipeline = pipeline(
         EncoderConfig {
             max_batch: 1,
             device: Device::Cpu,
@@ -406,12 +424,17 @@ async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
         },
         workers,
     );
+    let flood = Flow {
+        tenant: 1,
+        is_urgent: false,
+    };
     let mut requests = JoinSet::new();
     for _ in 0..20 {
         let pipeline = Arc::clone(&pipeline);
         requests.spawn(async move { pipeline.encode(image(1), flood, soon()).await });
     }
-    while pipeline.occupancy().0 < 20 {
+    // Each blocked worker takes one image. The other images must stay in the decode queue.
+    while pipeline.occupancy().0 < 20 || pipeline.undecoded() > 18 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     tokio::time::sleep(Duration::from_millis(200)).await;
