@@ -122,8 +122,13 @@ impl<'a> JobStep<'a> {
         let state = self.replica.state.clone();
         let slots = self.slots.clone();
         let is_end = is_end && unprocessed.is_empty();
-        self.progress.skipped_count =
-            blocking(move || state.count_unchecked_for_duplicates(uid, &slots, /* exact */ is_end)).await?;
+        self.progress.skipped_count = blocking(move || {
+            // If a slot move has blocked writes since the scan, some matches were discarded instead of stored. The
+            // step then fails, so that the slots stay unfinished, and their new owner processes them.
+            state.collection_snapshot(uid)?.ensure_slots_writable(&slots)?;
+            state.count_unchecked_for_duplicates(uid, &slots, /* exact */ is_end)
+        })
+        .await?;
 
         let cursor = match unprocessed.first() {
             // A scan starts after its cursor, so the next step begins with the first unprocessed document.
@@ -151,19 +156,12 @@ impl<'a> JobStep<'a> {
     /// is the same as for a backfill job, which also looks for images that lack a value in some field.
     fn next_matching_scan(&self, field: FieldId) -> BackfillScan {
         let images_per_step = (self.progress.images_per_second * TARGET_STEP_DURATION.as_secs_f64()) as usize;
-        // The job ignores images that are written after its first step, so that it ends under any write load. Each log
-        // entry owns a range of `MAX_RECORDS_PER_COMMAND` document IDs.
-        let newest_doc = (self.progress.applied_index + 1) * MAX_RECORDS_PER_COMMAND as u64 - 1;
         BackfillScan {
             missing_field: DUPLICATE_MATCHES,
             required_field: None,
             fields: vec![FILE_ATTRIBUTES, THUMBNAIL, DUPLICATE_MATCHES, field],
             cursor: self.progress.cursor,
-            max_doc: if self.progress.last_doc == 0 {
-                newest_doc
-            } else {
-                self.progress.last_doc
-            },
+            max_doc: self.last_doc_to_match(),
             slots: self.slots.clone(),
             // The first step only counts, so that users immediately see the total amount of work.
             limit: if self.progress.last_doc == 0 {
@@ -172,6 +170,23 @@ impl<'a> JobStep<'a> {
                 images_per_step.clamp(MIN_IMAGES_PER_STEP, MAX_IMAGES_PER_STEP)
             },
         }
+    }
+
+    /// Returns the document at which the matching phase ends.
+    ///
+    /// The job ignores images that are written after its first step, so that it ends under any write load. It does
+    /// include the images that slot moves have brought since then, because they may be older despite their new
+    /// document IDs.
+    fn last_doc_to_match(&self) -> DocId {
+        if self.progress.last_doc == 0 {
+            return last_doc_of_log_entry(self.progress.applied_index);
+        }
+
+        let metadata = self.node.cluster.metadata.current();
+        let group_id = self.progress.group_id;
+        let group = metadata.groups.iter().find(|group| group.group_id == group_id);
+        let last_arrival_index = group.map_or(0, |group| group.slot_assignment_log_index);
+        self.progress.last_doc.max(last_doc_of_log_entry(last_arrival_index))
     }
 
     /// Returns whether this job must wait for a backfill of `field`, because images in the range of `job_scan` have no
@@ -240,6 +255,12 @@ impl<'a> JobStep<'a> {
         }
         Ok(report::complete_duplicates(self.node, job_id).await?)
     }
+}
+
+/// Returns the highest document ID that the Raft log entry at `log_index` can assign. Each entry owns a range of
+/// [`MAX_RECORDS_PER_COMMAND`] IDs.
+fn last_doc_of_log_entry(log_index: u64) -> DocId {
+    (log_index + 1) * MAX_RECORDS_PER_COMMAND as u64 - 1
 }
 
 /// Returns the field value that stores `matches` for a document, or `None` if the stored value is the same. If the

@@ -15,16 +15,16 @@ use rand::seq::SliceRandom;
 
 use super::variants;
 
-const TIMEOUT: Duration = Duration::from_secs(180);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(180);
 /// The scenes look similar to the model. With more of them, it would miss some candidates, and the test would measure
 /// the model.
 const SCENES: u64 = 3;
 /// The number of small, unrelated images that are added so that the job takes several steps.
 const FILLER_IMAGES: u64 = 100;
 
-async fn store(omma: &Omma, images: &[NewImage]) -> Result<()> {
+pub(super) async fn store(omma: &Omma, collection: &str, images: &[NewImage]) -> Result<()> {
     for batch in images.chunks(16) {
-        for outcome in omma.upsert_images("photos", batch.to_vec()).await? {
+        for outcome in omma.upsert_images(collection, batch.to_vec()).await? {
             outcome.result?;
         }
     }
@@ -42,7 +42,8 @@ async fn groups(omma: &Omma) -> Result<Vec<DuplicateGroup>> {
         .groups)
 }
 
-async fn start(options: ClusterOptions) -> Result<(Cluster, Omma)> {
+/// Starts a cluster with the empty collection `photos`.
+pub(super) async fn start(options: ClusterOptions) -> Result<(Cluster, Omma)> {
     let cluster = Cluster::start(options).await?;
     let omma = Omma::connect(cluster.address()?).await?.with_unlimited_retries(TIMEOUT);
     omma.create_collection("photos", None).await?;
@@ -66,7 +67,7 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
     }
 
     let (single, omma) = start(ClusterOptions::single("duplicates_single")).await?;
-    store(&omma, &images).await?;
+    store(&omma, "photos", &images).await?;
     let expected = groups(&omma).await?;
     let sizes: Vec<_> = expected.iter().map(|group| group.images.len()).collect();
     let ids: Vec<_> = expected
@@ -81,9 +82,9 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
     images.shuffle(&mut generator(seed("duplicates"), 0));
     let (cluster, omma) = start(ClusterOptions::named("duplicates_faults")).await?;
     let (earlier, later) = images.split_at(images.len() / 4);
-    store(&omma, earlier).await?;
+    store(&omma, "photos", earlier).await?;
     groups(&omma).await?;
-    store(&omma, later).await?;
+    store(&omma, "photos", later).await?;
     let job_id = omma.find_duplicates("photos").await?.job_id;
     while omma.get_job(job_id).await?.done_count == 0 {
         tokio::time::sleep(Duration::from_millis(10)).await;

@@ -5,6 +5,7 @@ mod commands;
 mod faults;
 mod incomplete;
 mod originals;
+mod resharding;
 
 use anyhow::Result;
 use bytes::Bytes;
