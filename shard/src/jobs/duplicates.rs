@@ -64,9 +64,9 @@ impl<'a> JobStep<'a> {
 
         let state = self.replica.state.clone();
         let last_doc = scan.max_doc;
+        // Skipped images can also lie beyond `scan.cursor`, because resharding resets that cursor.
         let retry_scan = BackfillScan {
             cursor: self.progress.retry_cursor,
-            max_doc: scan.cursor,
             ..scan.clone()
         };
         let (is_retry, batch) = blocking(move || {
@@ -111,24 +111,23 @@ impl<'a> JobStep<'a> {
 
         // If the search failed partway, `matches` covers only the first documents. Store these results anyway.
         let (processed, unprocessed) = documents.split_at(matches.len());
-        let values = processed
+        let values: Vec<_> = processed
             .iter()
             .zip(matches)
             .filter_map(|(document, matches)| changed_value(&finder, document, matches))
             .collect();
-        self.set_values(DUPLICATE_MATCHES, &finder.collection.header, values)
+        let value_count = values.len() as u64;
+        let stored_count = self
+            .set_values(DUPLICATE_MATCHES, &finder.collection.header, values)
             .await?;
+        // A value is discarded if a slot move has begun to block writes to its image. The slots must then stay
+        // unfinished, so that their new owner processes them. If the image was only deleted, the next step finishes.
+        let is_end = is_end && unprocessed.is_empty() && stored_count == value_count;
 
         let state = self.replica.state.clone();
         let slots = self.slots.clone();
-        let is_end = is_end && unprocessed.is_empty();
-        self.progress.skipped_count = blocking(move || {
-            // If a slot move has blocked writes since the scan, some matches were discarded instead of stored. The
-            // step then fails, so that the slots stay unfinished, and their new owner processes them.
-            state.collection_snapshot(uid)?.ensure_slots_writable(&slots)?;
-            state.count_unchecked_for_duplicates(uid, &slots, /* exact */ is_end)
-        })
-        .await?;
+        self.progress.skipped_count =
+            blocking(move || state.count_unchecked_for_duplicates(uid, &slots, /* exact */ is_end)).await?;
 
         let cursor = match unprocessed.first() {
             // A scan starts after its cursor, so the next step begins with the first unprocessed document.
@@ -174,9 +173,9 @@ impl<'a> JobStep<'a> {
 
     /// Returns the document at which the matching phase ends.
     ///
-    /// The job ignores images that are written after its first step, so that it ends under any write load. It does
-    /// include the images that slot moves have brought since then, because they may be older despite their new
-    /// document IDs.
+    /// The job ignores images that are written after its first step, so that it ends under any write load. However, a
+    /// slot move gives its images new document IDs, even if they were written before the job began. The end therefore
+    /// advances to the last move into this group.
     fn last_doc_to_match(&self) -> DocId {
         if self.progress.last_doc == 0 {
             return last_doc_of_log_entry(self.progress.applied_index);

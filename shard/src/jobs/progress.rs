@@ -57,16 +57,14 @@ pub(super) fn resume_point(job: &JobEntry, group: GroupId, slots: &[SlotRange]) 
         None
     };
     let remaining_count = reports.clone().map(|progress| progress.remaining_count).sum();
-    let progress = JobProgress {
+    let are_all_finished = least_advanced_report.is_some() && reports.clone().all(|progress| progress.finished);
+    JobProgress {
         slots: slots.to_vec(),
         group_id: group,
         remaining_count,
-        ..least_advanced_report.cloned().unwrap_or_default()
-    };
-    JobProgress {
         // A job reaches the grouping stage only after all its slots have finished.
-        finished: progress.finished || job.work == GROUPING_STAGE,
-        ..progress
+        finished: are_all_finished || job.work == GROUPING_STAGE,
+        ..least_advanced_report.cloned().unwrap_or_default()
     }
 }
 
@@ -124,5 +122,20 @@ mod tests {
         assert_eq!(resumed(0, 19, 1), (50, true));
         assert_eq!(resumed(0, 20, 1), (0, false));
         assert_eq!(resumed(0, 4, 3), (0, false));
+    }
+
+    #[test]
+    fn a_group_is_finished_only_if_all_its_slots_are() {
+        for unfinished_cursor in [40, 50, 60] {
+            let unfinished = JobProgress {
+                finished: false,
+                ..progress(10, 19, 1, unfinished_cursor)
+            };
+            let job = JobEntry {
+                parts: vec![progress(0, 9, 1, 50), unfinished],
+                ..Default::default()
+            };
+            assert!(!resume_point(&job, 1, &[SlotRange { first: 0, last: 19 }]).finished);
+        }
     }
 }

@@ -25,7 +25,7 @@ fn moving_pair(seed: u64) -> Result<Vec<NewImage>> {
     Ok(moving_ids.map(|id| image_from_content(id, content.clone())).collect())
 }
 
-/// Returns images without duplicates, which every job examines again.
+/// Returns images without duplicates, which make the matching phase of a job take longer.
 fn unrelated_images(count: u64) -> Result<Vec<NewImage>> {
     const FIRST_SEED: u64 = 1_000_000;
     let mut images = Vec::new();

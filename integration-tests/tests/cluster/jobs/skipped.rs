@@ -112,6 +112,28 @@ async fn skipped_images_are_listed_and_tried_again() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn skipped_images_are_tried_again_after_resharding() -> Result<()> {
+    let (cluster, omma) = start(ClusterOptions {
+        groups: 2,
+        ..ClusterOptions::single("jobs_skipped_resharding")
+    })
+    .await?;
+    let backfill_id = create_with_background_model(&cluster, &omma, "photos").await?;
+    omma.cancel_job(backfill_id).await?;
+    let client = cluster.client()?;
+    client.store("photos", pairs(1)?, TIMEOUT).await?;
+    assert_eq!(find_duplicates(&omma, "photos").await?.skipped_count, 2);
+
+    client.add_model("photos", "clip", true).await?;
+    omma.set_group_count(1).await?;
+    crate::slots::shared(&cluster, 1).await?;
+
+    assert_eq!(find_duplicates(&omma, "photos").await?.skipped_count, 0);
+    assert_eq!(groups(&omma, "photos").await?.len(), 1);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn unique_image_joins_the_group_of_any_number_of_later_duplicates() -> Result<()> {
     let cluster = Cluster::shared().await?;
     let client = cluster.client()?;

@@ -184,7 +184,7 @@ impl ReadSnapshot {
 
     /// Fails unless all `slots` are writable in this group. Only then can a background job be sure to see all images in
     /// these slots.
-    pub(crate) fn ensure_slots_writable(&self, slots: &SlotSet) -> Result<(), StateError> {
+    pub(super) fn ensure_slots_writable(&self, slots: &SlotSet) -> Result<(), StateError> {
         if slots.iter().all(|slot| self.view.slots.is_writable(slot)) {
             Ok(())
         } else {
