@@ -18,6 +18,7 @@ pub(crate) use end_marker::DataEnd;
 use end_marker::ScanCoverage;
 use quality::LumaSteps;
 pub use strip::strip_metadata;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The second bytes of the markers, named as in ITU-T T.81, table B.1. The first byte is always 0xFF.
 mod marker {
@@ -128,6 +129,18 @@ pub(crate) fn estimate_quality(jpeg: &[u8]) -> Option<u8> {
     header.luma_steps.as_ref().map(quality::estimate)
 }
 
+/// Hashes the compressed data together with the tables and headers that are needed to decode it. Metadata before the
+/// first scan does not affect the hash. Returns `None` if the header is unreadable.
+pub(crate) fn hash_image_data(jpeg: &[u8]) -> Option<u64> {
+    let header = Header::parse(jpeg)?;
+    Some(xxh3_64_with_seed(header.scan_data, header.coding_hash))
+}
+
+/// Whether a segment with this marker holds metadata. Adobe's segment does not, because it selects the color transform.
+fn is_metadata(code: u8) -> bool {
+    code != marker::APP14 && matches!(code, marker::APP0..=marker::APP15 | marker::COM)
+}
+
 /// Returns a copy of `jpeg` whose frame header declares this `height`, so that a decoder stops after that many rows.
 pub(crate) fn with_height(jpeg: &[u8], height: u32) -> Option<Vec<u8>> {
     let offset = Header::parse(jpeg)?.height_offset?;
@@ -152,6 +165,8 @@ struct Header<'a> {
     height_offset: Option<usize>,
     /// The first entries of the luma quantization table, from which the JPEG quality is estimated.
     luma_steps: Option<LumaSteps>,
+    /// A hash of all segments other than metadata, such as the quantization tables and the frame header.
+    coding_hash: u64,
     /// The header of the first scan, starting at its length.
     scan_header: &'a [u8],
     /// The rest of the file after `scan_header`.
@@ -171,6 +186,9 @@ impl<'a> Header<'a> {
                 return None;
             }
             let segment = after_marker.get(..length)?;
+            if !is_metadata(code) {
+                header.coding_hash = xxh3_64_with_seed(segment, header.coding_hash ^ u64::from(code));
+            }
 
             match code {
                 // The decoder stops at these markers.
@@ -284,6 +302,23 @@ pub(crate) mod tests {
             if markers.keeps_coefficients { 64 * 32 * 8 } else { 0 }
         );
         markers.keeps_coefficients
+    }
+
+    #[test]
+    fn the_image_data_hash_covers_every_byte_but_the_metadata() {
+        let plain = strip_metadata(include_bytes!("jpeg/passes.jpg")).unwrap();
+        let hash = hash_image_data(&plain).unwrap();
+        for code in [marker::APP0, marker::APP1, marker::APP15, marker::COM] {
+            let tagged = [&plain[..2], &[0xFF, code, 0, 4, 1, 2], &plain[2..]].concat();
+            assert_eq!(hash_image_data(&tagged), Some(hash), "{code:X}");
+        }
+
+        let first_table = memchr::memmem::find(&plain, &[0xFF, marker::DQT]).unwrap();
+        for offset in first_table..plain.len() {
+            let mut changed = plain.clone();
+            changed[offset] ^= 1;
+            assert_ne!(hash_image_data(&changed), Some(hash), "offset {offset}");
+        }
     }
 
     #[test]

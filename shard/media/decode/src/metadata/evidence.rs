@@ -70,14 +70,18 @@ pub(crate) fn as_pixels(image: &RgbImage) -> Pixels<'_> {
     }
 }
 
-/// Hashes the format and the pixels. A JPEG may have been decoded at a reduced size, so its compressed data is hashed
-/// instead.
+/// Hashes the format, the dimensions and the pixels. A JPEG may have been decoded at a reduced size, so its image data
+/// is hashed instead.
 fn pixel_hash(file: &[u8], format: Format, decoded: &DecoderOutput) -> i64 {
-    let content: &[u8] = match format {
-        Format::Jpeg => &file[Markers::header_len(file)..],
-        _ => decoded.pixels.as_raw(),
+    let hash = match format {
+        Format::Jpeg => jpeg::hash_image_data(file).unwrap_or_else(|| xxh3_64(file)),
+        _ => {
+            // The number of bytes and the width determine the height.
+            let seed = xxh3_64_with_seed(format.name().as_bytes(), decoded.pixels.width().into());
+            xxh3_64_with_seed(decoded.pixels.as_raw(), seed)
+        }
     };
-    xxh3_64_with_seed(content, xxh3_64(format.name().as_bytes())) as i64
+    hash as i64
 }
 
 /// Returns the values of the attribute `traits`: content that a thumbnail does not show, such as an embedded video.
@@ -179,4 +183,27 @@ fn large_jpeg_spectrum(file: &[u8], size: (u32, u32)) -> Option<[u8; 16]> {
         bytes: &bytes,
     };
     spectrum(image, [left_margin, top_margin, width, height])
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashSet;
+
+    use super::*;
+
+    #[test]
+    fn the_pixel_hash_covers_the_format_the_dimensions_and_the_pixels() {
+        let variants = [
+            (Format::Png, (4, 6), 0),
+            (Format::Bmp, (4, 6), 0),
+            (Format::Png, (6, 4), 0),
+            (Format::Png, (4, 7), 0),
+            (Format::Png, (4, 6), 1),
+        ];
+        let hashes = variants.map(|(format, (width, height), level)| {
+            let pixels = RgbImage::from_pixel(width, height, [level; 3].into());
+            pixel_hash(&[], format, &DecoderOutput::from_pixels(pixels))
+        });
+        assert_eq!(HashSet::from(hashes).len(), variants.len());
+    }
 }
