@@ -2,6 +2,7 @@
 //!
 //! Tokio's worker threads run tasks first in, first out, both on the coordinator and on the shard nodes. Without this
 //! limit, a request would queue behind all requests of a client that floods the server, each time that it is woken up.
+//! An expensive request takes several permits, so that a few of them cannot keep all threads of the servers busy.
 
 use std::time::Duration;
 
@@ -9,11 +10,11 @@ use omma_common::fair::ClientSemaphores;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
-/// A request that is still running after this time releases its permit. It is probably not using the CPU, but waiting
+/// A request that is still running after this time releases its permits. It is probably not using the CPU, but waiting
 /// for the image encoder or for a leader election.
 const TIME_SLICE: Duration = Duration::from_millis(25);
 /// If the time slice's timer fires at least this late, the worker threads are saturated. The request is then probably
-/// slow because it is waiting for the CPU, so it keeps its permit for another time slice.
+/// slow because it is waiting for the CPU, so it keeps its permits for another time slice.
 const SATURATION_LAG: Duration = Duration::from_millis(5);
 
 /// A client needs no permits once it has been the only client for this long.
@@ -63,12 +64,24 @@ impl FairScheduler {
 
     /// Runs `task` as soon as `client` has a free permit. The caller must apply a timeout.
     pub(crate) async fn run<F: Future>(&self, client: u64, kind: WorkKind, task: impl FnOnce() -> F) -> F::Output {
+        self.run_with_permits(client, kind, 1, task).await
+    }
+
+    /// Runs `task` as soon as `client` has `permit_count` free permits. A task that asks for more permits than a client
+    /// has takes all of them. The caller must apply a timeout.
+    pub(crate) async fn run_with_permits<F: Future>(
+        &self,
+        client: u64,
+        kind: WorkKind,
+        permit_count: usize,
+        task: impl FnOnce() -> F,
+    ) -> F::Output {
         if self.is_sole_client(client) {
             return task().await;
         }
 
-        let permit = self.semaphores[kind as usize].acquire(client, 1).await;
-        // Yield once while holding the permit. A task that never awaits would otherwise release its permit before the
+        let permits = self.semaphores[kind as usize].acquire(client, permit_count).await;
+        // Yield once while holding the permits. A task that never awaits would otherwise release them before the
         // next task asks for one, so the permits would never run out, and the client would not be limited.
         tokio::task::yield_now().await;
         let mut task = std::pin::pin!(task());
@@ -76,13 +89,13 @@ impl FairScheduler {
             let slice_end = Instant::now() + TIME_SLICE;
             match timeout_at(slice_end, &mut task).await {
                 Ok(output) => return output,
-                // The timer fired on time, so the CPU is not the bottleneck. Continue without the permit.
+                // The timer fired on time, so the CPU is not the bottleneck. Continue without the permits.
                 Err(_) if slice_end.elapsed() < SATURATION_LAG => break,
-                // The timer fired late, so the CPU is saturated. Keep the permit.
+                // The timer fired late, so the CPU is saturated. Keep the permits.
                 Err(_) => {}
             }
         }
-        drop(permit);
+        drop(permits);
         task.await
     }
 }
@@ -120,6 +133,22 @@ mod tests {
         tokio::select! {
             () = queued_task => {}
             _ = stuck_tasks => unreachable!(),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_expensive_task_delays_only_its_own_client_and_only_for_one_time_slice() {
+        for permit_count in [2, usize::MAX] {
+            let scheduler = scheduler_with_two_clients();
+            let start = Instant::now();
+            let waiting_time = |client| scheduler.run(client, WorkKind::Read, move || ready(start.elapsed()));
+            let expensive_task = scheduler.run_with_permits(1, WorkKind::Read, permit_count, pending::<()>);
+
+            tokio::select! {
+                biased;
+                () = expensive_task => unreachable!(),
+                times = join_all([1, 2].map(waiting_time)) => assert_eq!(times, [TIME_SLICE, Duration::ZERO]),
+            }
         }
     }
 

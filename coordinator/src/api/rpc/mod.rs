@@ -7,6 +7,7 @@ mod idempotency;
 pub(super) mod model_files;
 pub(super) mod propose;
 pub(super) mod rejections;
+mod request_cost;
 pub(super) mod request_id;
 mod slow_query;
 pub(super) mod table;

@@ -12,6 +12,7 @@ use omma_common::{rpc_span, telemetry};
 use prost::Message;
 use tonic::{Request, Response};
 
+use super::request_cost::scheduler_permits;
 use super::slow_query::QueryTimer;
 use super::{Api, RpcResult};
 use crate::access::{AuditEvent, RejectionCost, RequestMemory, RequestTimeout, Scope, WorkKind};
@@ -65,8 +66,10 @@ where
     let response = match authorization {
         Ok(()) => {
             let work_kind = if is_read { WorkKind::Read } else { WorkKind::Write };
+            let permit_count = scheduler_permits(&message);
+            let run_handler = || handler(context.clone(), message);
             let scheduler = &api.0.limiters.scheduler;
-            let task = scheduler.run(context.client.0, work_kind, || handler(context.clone(), message));
+            let task = scheduler.run_with_permits(context.client.0, work_kind, permit_count, run_handler);
             context.deadline.run(rpc, task).await.flatten()
         }
         Err(error) => Err(error),
