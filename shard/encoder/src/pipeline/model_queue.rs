@@ -242,6 +242,8 @@ impl ModelQueue {
         } else {
             CUDA_BATCH_WAIT
         };
+        // The input of a GPU batch has tens of megabytes. The GPU would be idle during the page faults of a new buffer.
+        let mut tensor = Vec::new();
 
         loop {
             let batch = if is_for_jobs {
@@ -253,6 +255,7 @@ impl ModelQueue {
             // An empty batch means that no task arrived within `IDLE_TIMEOUT`.
             if batch.is_empty() {
                 session.on_idle();
+                tensor = Vec::new();
                 continue;
             }
 
@@ -281,7 +284,7 @@ impl ModelQueue {
                 })
                 .collect();
             if !live_tasks.is_empty() {
-                self.infer(session.as_mut(), live_tasks);
+                self.infer(session.as_mut(), live_tasks, &mut tensor);
             }
             let time_per_task = start.elapsed() / lanes.len() as u32;
             for lane in lanes {
@@ -291,18 +294,19 @@ impl ModelQueue {
     }
 
     /// Runs the model on the next input of each task. A task has one input for each model and each crop of its image,
-    /// and is queued again until no input remains.
-    fn infer(&self, session: &mut dyn Infer, mut batch: Vec<InferenceTask>) {
+    /// and is queued again until no input remains. `tensor` is a reusable buffer for the model's input.
+    fn infer(&self, session: &mut dyn Infer, mut batch: Vec<InferenceTask>, tensor: &mut Vec<f32>) {
         let start = Instant::now();
         let preprocessing = &self.setup.preprocessing;
         let images = batch.len();
         self.speed_tracker.lock().begin_run(images, start);
-        let mut tensor = Vec::with_capacity(images * preprocessing.output_len());
+        tensor.clear();
+        tensor.reserve_exact(images * preprocessing.output_len());
         for input in batch.iter().filter_map(|task| task.inputs.front()) {
-            preprocessing.normalize(&input.pixels, &mut tensor);
+            preprocessing.normalize(&input.pixels, tensor);
         }
 
-        let result = catch_unwind(AssertUnwindSafe(|| session.run(&tensor, images)))
+        let result = catch_unwind(AssertUnwindSafe(|| session.run(tensor, images)))
             .unwrap_or_else(|_| Err("the runtime panicked".into()));
         let end = Instant::now();
         self.speed_tracker.lock().end_run(Run {

@@ -8,6 +8,8 @@ use crate::pipeline::Infer;
 pub(crate) struct CanarySession {
     session: Box<dyn Infer>,
     canary_image: Vec<f32>,
+    /// A batch followed by the canary. The buffer is reused, because the GPU is idle while a new one is allocated.
+    input: Vec<f32>,
     /// Whether the canary needs a separate run, because the model only accepts batches of one.
     runs_separately: bool,
     /// The canary's embedding from the first batch. It can be trusted, because the first batch belongs to the GPU's
@@ -21,6 +23,7 @@ impl CanarySession {
         Self {
             session,
             canary_image: synthetic_image(shape, seed).collect(),
+            input: Vec::new(),
             runs_separately,
             expected_embedding: None,
         }
@@ -36,8 +39,11 @@ impl Infer for CanarySession {
             ]
             .concat()
         } else {
-            self.session
-                .run(&[images, &self.canary_image].concat(), batch_size + 1)?
+            self.input.clear();
+            self.input.reserve_exact(images.len() + self.canary_image.len());
+            self.input.extend_from_slice(images);
+            self.input.extend_from_slice(&self.canary_image);
+            self.session.run(&self.input, batch_size + 1)?
         };
 
         let canary_embedding = embeddings.pop().unwrap_or_default();
