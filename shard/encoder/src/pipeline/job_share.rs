@@ -12,9 +12,9 @@ use omma_common::error::ApiError;
 use super::budget::{Budget, BudgetPermit};
 use crate::error::deadline_exceeded;
 
-/// The niceness added to job threads. Such a thread gets a third of a core when it competes with one normal thread, and
-/// a fifth when it competes with two.
-pub(crate) const NICENESS: i32 = 3;
+/// The niceness added to job threads. Such a thread gets a quarter of a core when it competes with one normal thread,
+/// and a seventh when it competes with two.
+pub(crate) const NICENESS: i32 = 5;
 
 /// The cores for background jobs, shared by all decoding, inference and thumbnail comparison in this process.
 static CORES: LazyLock<Budget> = LazyLock::new(|| Budget::single_pool(core_count() as u64));

@@ -11,7 +11,7 @@ use omma_common::error::{ApiError, Reason};
 pub(crate) struct LatestStart(Deadline);
 
 impl LatestStart {
-    /// Computes the latest start of a query. Rejects the query immediately if its estimated `queue_time`, plus a 20 %
+    /// Computes the latest start of a query. Rejects the query immediately if its estimated `queue_time`, plus a 50 %
     /// margin, would end after that.
     pub(crate) fn admit(deadline: Deadline, queue_time: Duration, processing_time: Duration) -> Result<Self, ApiError> {
         let remaining = deadline.remaining();
@@ -21,8 +21,9 @@ impl LatestStart {
         let max_wait = (remaining * 9 / 10)
             .saturating_sub(processing_time * 2)
             .max(remaining / 2);
-        // Apply the 20 % margin: this is equivalent to `queue_time * 1.2 > max_wait`.
-        if queue_time > max_wait * 5 / 6 {
+        // The speed of a shared machine varies by tens of percent from one second to the next. A query that is admitted
+        // with too little margin waits in vain, and is then rejected by `check`.
+        if queue_time > max_wait * 2 / 3 {
             return Err(overloaded(&format!(
                 "would wait {queue_time:.1?} for the encoder, but has only {remaining:.1?}"
             )));

@@ -88,8 +88,8 @@ async fn a_query_is_only_rejected_if_it_cannot_meet_its_deadline() {
             .record_inference(FLOOD, Duration::from_secs(20));
     }
     let encode = |flow, seconds| pipeline.encode(image(1), flow, Deadline::after(Duration::from_secs(seconds)));
-    let mut requests: Vec<_> = (0..4).map(|_| enqueue(encode(FLOOD, 130))).collect();
-    let error = encode(FLOOD, 130).await.unwrap_err();
+    let mut requests: Vec<_> = (0..4).map(|_| enqueue(encode(FLOOD, 160))).collect();
+    let error = encode(FLOOD, 160).await.unwrap_err();
     assert!(
         error.reason == Reason::Overloaded && error.message.contains("would wait 80.0s"),
         "{error}"
