@@ -7,6 +7,7 @@
 
 use omma_common::deadline::Deadline;
 use omma_common::filter::{all_of, not};
+use omma_common::schema::stored;
 use omma_proto::internal::v1::{
     CountGroupRequest, CountGroupResponse, GetImagesRequest, GetImagesResponse, ListGroupRequest, ListGroupResponse,
 };
@@ -61,13 +62,14 @@ impl GroupRead {
     fn get(&self, request: GetImagesRequest) -> BudgetedResult<GetImagesResponse> {
         let snapshot = self.state.collection_snapshot(self.header.collection_uid)?;
         let expiry = Expiry::from_header(&self.header);
+        let sender_schema = stored::from_header(&self.header);
 
         let mut images = Vec::new();
         let mut budget = ResponseBudget::new(&self.node.admission.limiters, request.client);
         for id in &request.ids {
             self.check_deadline()?;
             if let Some(image) = snapshot
-                .get(id, &request.field_ids, expiry.as_ref())
+                .get(id, &request.field_ids, expiry.as_ref(), Some(&sender_schema))
                 .map_err(|error| self.to_api_error(error))?
             {
                 budget.reserve(&image)?;
@@ -91,6 +93,7 @@ impl GroupRead {
     fn list(&self, request: ListGroupRequest) -> BudgetedResult<ListGroupResponse> {
         let filter = self.without_expired(request.filter);
         let slots = slot_set(&request.slots);
+        let sender_schema = stored::from_header(&self.header);
         let options = ListOptions {
             filter: filter.as_ref(),
             id_prefix: &request.id_prefix,
@@ -99,6 +102,7 @@ impl GroupRead {
             count: request.count as usize,
             fields: &request.field_ids,
             slots: Some(&slots),
+            sender_schema: Some(&sender_schema),
         };
 
         let missing_counts = self.missing_counts(&|_| false)?;

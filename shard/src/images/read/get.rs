@@ -9,7 +9,7 @@ use omma_common::schema::built_in::{ATTRIBUTES, LAST_RESERVED_ID, THUMBNAIL};
 use omma_common::schema::stored::{is_client_supplied, is_computable_from_thumbnail};
 use omma_common::schema::values::Values;
 use omma_common::slot::slot_of;
-use omma_proto::internal::v1::{GroupImage, Origin, StoredRecord};
+use omma_proto::internal::v1::{GroupImage, Origin, StoredRecord, StoredSchema};
 
 use super::snapshot::ReadSnapshot;
 use crate::group::state_machine::StateError;
@@ -30,17 +30,19 @@ impl ImageState {
     /// # Errors
     /// Fails if the collection is dropped, the group does not serve the image's slot, or the table cannot be read.
     pub fn get(&self, uid: u64, id: &str, fields: &[FieldId]) -> Result<Option<GroupImage>, StateError> {
-        self.collection_snapshot(uid)?.get(id, fields, None)
+        self.collection_snapshot(uid)?.get(id, fields, None, None)
     }
 }
 
 impl ReadSnapshot {
-    /// Reads an image like [`ImageState::get`], but also returns `None` if it has expired.
+    /// Reads an image like [`ImageState::get`], but also returns `None` if it has expired. See
+    /// [`ReadSnapshot::read_image`] for `sender_schema`.
     pub(crate) fn get(
         &self,
         id: &str,
         fields: &[FieldId],
         expiry: Option<&Expiry>,
+        sender_schema: Option<&StoredSchema>,
     ) -> Result<Option<GroupImage>, StateError> {
         if !self.view.slots.is_readable(slot_of(id)) {
             return Err(StateError::SlotsMoved);
@@ -56,7 +58,7 @@ impl ReadSnapshot {
         if is_expired {
             return Ok(None);
         }
-        self.read_image(doc, fields).map(Some)
+        self.read_image(doc, fields, sender_schema).map(Some)
     }
 
     /// Reads a document with its values and versions for `fields`, without checking its slot or its expiry.
@@ -69,7 +71,15 @@ impl ReadSnapshot {
     }
 
     /// Reads the image of a document that is known to exist, with its etag and its values for `fields`.
-    pub(super) fn read_image(&self, doc: DocId, fields: &[FieldId]) -> Result<GroupImage, StateError> {
+    ///
+    /// `sender_schema` is the schema in the request. A group learns of a new field only with the next write, or when
+    /// the backfill starts. A client that has already seen the field must still be told that the image lacks it.
+    pub(super) fn read_image(
+        &self,
+        doc: DocId,
+        fields: &[FieldId],
+        sender_schema: Option<&StoredSchema>,
+    ) -> Result<GroupImage, StateError> {
         let images = self.images();
         let schema = schema_of(self.collection());
         let record = images.existing_record(doc)?;
@@ -84,7 +94,8 @@ impl ReadSnapshot {
             .load_document(doc, StoredRecord::default(), etag_fields.chain(fields.iter().copied()))?
             .values;
         let etag = etag::compute(schema, &record.content_digest, &values);
-        let needs_content = self.needs_content(doc, &values)?;
+        let newer_schema = sender_schema.filter(|sender_schema| sender_schema.last_field_id > schema.last_field_id);
+        let needs_content = self.needs_content(doc, newer_schema.unwrap_or(schema), &values)?;
 
         values.retain(|field, _| fields.contains(field));
         let StoredRecord {
@@ -104,9 +115,9 @@ impl ReadSnapshot {
         })
     }
 
-    /// Whether the client must upload the image file again. That is the case if the document lacks a field whose value
-    /// cannot be computed from stored data. `loaded_values` holds the values that were already read.
-    fn needs_content(&self, doc: DocId, loaded_values: &Values) -> Result<bool, StateError> {
+    /// Whether the client must upload the image file again. That is the case if the document lacks a field of `schema`
+    /// whose value cannot be computed from stored data. `loaded_values` holds the values that were already read.
+    fn needs_content(&self, doc: DocId, schema: &StoredSchema, loaded_values: &Values) -> Result<bool, StateError> {
         let collection = self.collection();
         let lacks_field = |field| {
             // Skip the table lookup if every image has the field, or if the value was already read.
@@ -116,7 +127,7 @@ impl ReadSnapshot {
         };
         // Check the fields that users added, whose IDs follow the reserved IDs of the built-in fields.
         // `Origin::Content` marks a field that is computed from the image file or its thumbnail.
-        for (id, field) in schema_of(collection).fields.range(LAST_RESERVED_ID + 1..) {
+        for (id, field) in schema.fields.range(LAST_RESERVED_ID + 1..) {
             if field.origin() == Origin::Content
                 && lacks_field(*id)?
                 && (!is_computable_from_thumbnail(field) || lacks_field(THUMBNAIL)?)

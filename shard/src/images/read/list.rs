@@ -9,7 +9,7 @@ use omma_common::ids::FieldId;
 use omma_common::slot::SlotSet;
 use omma_index::AllowList;
 use omma_index::attributes::{INSERTION_TIME_ATTRIBUTE, Order, PageOptions, Selection, SortKey};
-use omma_proto::internal::v1::{ListGroupResponse as Page, ListedImage};
+use omma_proto::internal::v1::{ListGroupResponse as Page, ListedImage, StoredSchema};
 use omma_proto::v1::{Filter, ImageOrder};
 use prost::Message;
 
@@ -42,6 +42,8 @@ pub struct ListOptions<'a> {
     pub fields: &'a [FieldId],
     /// Only images whose IDs hash to these slots. `None` means all slots that the group serves.
     pub slots: Option<&'a SlotSet>,
+    /// The schema in the request, which may have fields that the group does not know yet.
+    pub sender_schema: Option<&'a StoredSchema>,
 }
 
 impl ImageState {
@@ -119,7 +121,7 @@ pub(super) fn load_page(
         if page.has_more {
             break;
         }
-        let image = snapshot.read_image(doc, options.fields)?;
+        let image = snapshot.read_image(doc, options.fields, options.sender_schema)?;
         bytes += image.encoded_len();
         page.images.push(ListedImage {
             image: Some(image),

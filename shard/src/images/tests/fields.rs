@@ -16,7 +16,7 @@ use omma_proto::internal::v1::{
 
 use super::support::{SECOND, SUPPLIED, delete, embedding_value, nearest, schema, update, with_attributes};
 use super::*;
-use crate::images::{BackfillScan, Document, count_images_with_field, schema_of};
+use crate::images::{BackfillScan, Document, ListOptions, count_images_with_field, schema_of};
 
 /// The schema with the fields [`FIRST`] and [`SECOND`].
 fn both_fields() -> Option<StoredSchema> {
@@ -296,6 +296,37 @@ fn a_stale_schema_rejects_an_upsert_and_never_restores_a_dropped_field() {
         (stored.image_count, added, count_images_with_field(&stored, FIRST)),
         (2, vec![SECOND], 0)
     );
+}
+
+#[test]
+fn an_image_needs_content_for_a_field_that_only_the_request_knows() {
+    let dir = tempfile::tempdir().unwrap();
+    let state = open(&dir);
+    let records = vec![
+        upsert_record("with thumbnail", 1, &[FIRST]),
+        with_value(upsert_record("without thumbnail", 2, &[FIRST]), THUMBNAIL, Bytes::new()),
+    ];
+    apply(&state, 1, upsert_in(schema(FIRST, &[FIRST]), records));
+
+    for (sender_schema, expected) in [
+        (schema(FIRST, &[FIRST]), [false, false]),
+        (both_fields(), [false, true]),
+    ] {
+        let sender_schema = sender_schema.as_ref();
+        let snapshot = state.collection_snapshot(UID).unwrap();
+        let get = |id| snapshot.get(id, &[], None, sender_schema).unwrap().unwrap();
+        let images = ["with thumbnail", "without thumbnail"].map(get);
+        assert_eq!(images.map(|image| image.needs_content), expected);
+
+        let options = ListOptions {
+            count: 2,
+            sender_schema,
+            ..ListOptions::default()
+        };
+        let listed = state.list(UID, &options).unwrap().images;
+        let listed = listed.into_iter().map(|listed| listed.image.unwrap().needs_content);
+        assert_eq!(listed.collect::<Vec<_>>(), expected);
+    }
 }
 
 #[test]
