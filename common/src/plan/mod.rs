@@ -8,6 +8,7 @@ pub mod boosts;
 mod collapse;
 pub mod fusion;
 pub mod previous_pages;
+pub mod summary;
 
 use std::cmp::Ordering;
 

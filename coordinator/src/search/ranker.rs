@@ -11,8 +11,6 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
 use omma_common::schema::image::ImageSelection;
 use omma_proto::internal::v1::{GroupHit, GroupHits, GroupQuery, SearchGroupRequest};
-use omma_proto::v1::AttributeValue;
-use omma_proto::v1::attribute_value::Kind;
 
 use super::merge::HitMerger;
 use super::plan::{Ranking, Retrieval, StageContext, StageOutcome};
@@ -152,13 +150,12 @@ async fn merge_round(
 ) -> Result<Vec<HitMerger>, ApiError> {
     let mut hit_count = 0;
     let mut fingerprint_bytes = 0;
-    let mut overhead_bytes = 0;
     for hit in hits_by_group.iter().flatten().flat_map(|result| &result.hits) {
         hit_count += 1;
         fingerprint_bytes += hit.collapse_fingerprints.len();
-        overhead_bytes += decoding_overhead(hit);
     }
-    context.memory.reserve(overhead_bytes)?;
+    // The router has already reserved the encoded size of the hits.
+    context.memory.reserve(hit_count * size_of::<GroupHit>())?;
 
     let add_hits = move || {
         let mut groups: Vec<_> = hits_by_group.into_iter().map(Vec::into_iter).collect();
@@ -172,18 +169,4 @@ async fn merge_round(
     } else {
         context.run_blocking(add_hits).await
     }
-}
-
-/// Estimates how many bytes a hit takes in memory beyond its encoded size, which the router has already reserved.
-fn decoding_overhead(hit: &GroupHit) -> usize {
-    /// Covers the member's allocation, and its entry in the hash table of a facet.
-    const BYTES_PER_LIST_MEMBER: usize = 96;
-
-    let list_length = |value: &AttributeValue| match &value.kind {
-        Some(Kind::StringListValue(list)) => list.values.len(),
-        Some(Kind::NumberListValue(list)) => list.values.len(),
-        _ => 0,
-    };
-    let member_count: usize = hit.attributes.iter().map(list_length).sum();
-    size_of::<GroupHit>() + size_of_val(hit.attributes.as_slice()) + member_count * BYTES_PER_LIST_MEMBER
 }

@@ -221,6 +221,10 @@ pub struct Summaries {
     /// The number of top hits that must have exact scores and ranks.
     #[prost(uint32, tag = "2")]
     pub exact_hits: u32,
+    /// The number of top hits to return a second time in GroupHits.extra_hits, as full hits. Those with estimated scores
+    /// are omitted.
+    #[prost(uint32, tag = "3")]
+    pub full_hits: u32,
 }
 impl ::prost::Name for Summaries {
     const NAME: &'static str = "Summaries";
@@ -411,7 +415,7 @@ pub struct GroupHits {
     /// Ordered by descending score.
     #[prost(message, repeated, tag = "1")]
     pub hits: ::prost::alloc::vec::Vec<GroupHit>,
-    /// The images requested by Retriever.extra_hits, unless they are already in hits.
+    /// The images requested by Retriever.extra_hits, unless they are already in hits, and by Summaries.full_hits.
     #[prost(message, repeated, tag = "2")]
     pub extra_hits: ::prost::alloc::vec::Vec<GroupHit>,
     /// See GroupQuery.explain.
@@ -452,12 +456,13 @@ pub struct GroupHit {
     /// The part of the score that GroupQuery.boosts contribute.
     #[prost(float, tag = "8")]
     pub boost: f32,
-    /// One value for each entry of Summaries.attributes. It has no kind if the image lacks the attribute.
-    #[prost(message, repeated, tag = "9")]
-    pub attributes: ::prost::alloc::vec::Vec<super::super::v1::AttributeValue>,
     /// See GroupQuery.explain.
     #[prost(message, optional, tag = "10")]
     pub explanation: ::core::option::Option<super::super::v1::Explanation>,
+    /// One length-delimited omma.v1.AttributeValue for each entry of Summaries.attributes. It has no kind if the image
+    /// lacks the attribute.
+    #[prost(bytes = "bytes", tag = "11")]
+    pub attributes: ::prost::bytes::Bytes,
 }
 impl ::prost::Name for GroupHit {
     const NAME: &'static str = "GroupHit";

@@ -98,7 +98,7 @@ impl CollapsedPage<'_> {
             }
 
             examined_docs.push(candidate.doc);
-            candidate.collapse_fingerprints = value_fingerprints(self.value(candidate.doc)?.as_ref());
+            candidate.collapse_fingerprints = value_fingerprints(Some(&self.value(candidate.doc)?));
             if !self.search.previous_hits.contains(&candidate.id)
                 && self.collapser.try_admit_in_shard(&candidate.collapse_fingerprints)
             {
@@ -111,10 +111,8 @@ impl CollapsedPage<'_> {
     }
 
     /// Returns a document's value of the attribute by which hits are collapsed.
-    fn value(&self, doc: DocId) -> Result<Option<AttributeValue>, StateError> {
-        let names = std::slice::from_ref(&self.collapse.attribute);
-        let values_by_doc = self.search.attribute_values(&[doc], names)?;
-        Ok(values_by_doc.into_iter().flatten().next())
+    fn value(&self, doc: DocId) -> Result<AttributeValue, StateError> {
+        self.search.attribute_value(doc, &self.collapse.attribute)
     }
 
     /// Removes `examined_docs` from `scope`, and the other images that share a saturated value with them. Returns the
@@ -142,7 +140,7 @@ impl CollapsedPage<'_> {
         let mut values = HashMap::new();
         let mut bytes = 0;
         for doc in docs {
-            for value in self.collapser.values_at_limit(self.value(*doc)?.as_ref()) {
+            for value in self.collapser.values_at_limit(Some(&self.value(*doc)?)) {
                 if let Entry::Vacant(entry) = values.entry(value_key(&value)) {
                     bytes += entry.key().len();
                     entry.insert(value);

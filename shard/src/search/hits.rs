@@ -1,8 +1,9 @@
 //! Converts candidates to the hits of a response.
 
+use bytes::{Bytes, BytesMut};
 use omma_common::ids::FieldId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_common::plan::{self, fusion};
+use omma_common::plan::{self, fusion, summary};
 use omma_index::attributes::DocValue;
 use omma_proto::internal::v1::GroupHit;
 use omma_proto::v1::{AttributeValue, Explanation, TermScore};
@@ -47,7 +48,7 @@ impl<'a> HitBuilder<'a> {
         let mut candidates = candidates.into_iter();
         let mut summaries = Vec::with_capacity(docs.len());
         for batch in docs.chunks(SUMMARY_BATCH_SIZE) {
-            let values = self.search.attribute_values(batch, attributes)?;
+            let values = self.search.encode_attributes(batch, attributes)?;
             for (attributes, candidate) in values.into_iter().zip(&mut candidates) {
                 let summary = GroupHit {
                     attributes,
@@ -134,33 +135,42 @@ fn minimal_hit(candidate: Candidate) -> GroupHit {
 }
 
 impl Search<'_> {
-    /// For each document, returns its value for each of `names`, from memory if possible. A missing value has no kind.
-    pub(super) fn attribute_values(
-        &self,
-        docs: &[DocId],
-        names: &[String],
-    ) -> Result<Vec<Vec<AttributeValue>>, StateError> {
-        let mut values_by_doc: Vec<_> = docs.iter().map(|_| Vec::with_capacity(names.len())).collect();
+    /// For each document, returns its values for `names` in the format of [`summary`]. Reads them from memory if
+    /// possible.
+    fn encode_attributes(&self, docs: &[DocId], names: &[String]) -> Result<Vec<Bytes>, StateError> {
+        let mut columns = vec![vec![None; docs.len()]; names.len()];
         if let Some(doc_values) = &self.filters.doc_values {
             let batch = doc_values.batch(docs);
-            for name in names {
-                for (values, value) in values_by_doc.iter_mut().zip(doc_values.values(&batch, name)) {
-                    if let DocValue::Known(value) = value {
-                        values.push(value);
-                    }
-                }
+            for (column, name) in columns.iter_mut().zip(names) {
+                *column = doc_values.encoded_values(&batch, name);
             }
         }
 
-        for (values, doc) in values_by_doc.iter_mut().zip(docs) {
-            if values.len() < names.len() {
+        // All documents share one allocation.
+        let known_values = columns.iter().flatten().flatten();
+        let mut buffer = BytesMut::with_capacity(known_values.map(|value| value.len() + 2).sum());
+        let mut encoded = Vec::with_capacity(docs.len());
+        for (position, doc) in docs.iter().enumerate() {
+            if columns.iter().all(|column| column[position].is_some()) {
+                for value in columns.iter().filter_map(|column| column[position]) {
+                    summary::append_value(&mut buffer, value);
+                }
+                encoded.push(buffer.split().freeze());
+            } else {
                 let stored = self.snapshot.attributes(*doc)?;
-                *values = names
-                    .iter()
-                    .map(|name| stored.get(name).cloned().unwrap_or_default())
-                    .collect();
+                let absent = AttributeValue::default();
+                let values = names.iter().map(|name| stored.get(name).unwrap_or(&absent));
+                encoded.push(summary::encode_values(values).into());
             }
         }
-        Ok(values_by_doc)
+        Ok(encoded)
+    }
+
+    /// Returns a document's value of an attribute, from memory if possible. A missing value has no kind.
+    pub(super) fn attribute_value(&self, doc: DocId, name: &str) -> Result<AttributeValue, StateError> {
+        match self.filters.doc_values.as_ref().map(|values| values.value(doc, name)) {
+            Some(DocValue::Known(value)) => Ok(value),
+            _ => Ok(self.snapshot.attributes(doc)?.remove(name).unwrap_or_default()),
+        }
     }
 }

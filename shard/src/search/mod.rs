@@ -91,11 +91,15 @@ pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -
         }
     };
     // A query can also ask for the best images of individual retrievers, regardless of their fused scores.
-    let extra_candidates = search.per_retriever_hits(&mut candidates)?;
+    let mut extra_candidates = search.per_retriever_hits(&mut candidates)?;
 
     span.record("candidates", (candidates.len() + extra_candidates.len()) as i64);
     record_retrieval(&search, &mut profile, &span);
 
+    if let Some(summaries) = &query.summaries {
+        let top_candidates = candidates.iter().take(summaries.full_hits as usize);
+        extra_candidates.extend(top_candidates.filter(|candidate| !candidate.is_estimate()).cloned());
+    }
     let mut builder = HitBuilder::new(&search, options.fields);
     let hits = match &query.summaries {
         Some(summaries) => builder.build_summaries(candidates, &summaries.attributes)?,

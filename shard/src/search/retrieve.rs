@@ -25,10 +25,11 @@ use crate::images::{DocId, KnnQuery, ReadSnapshot, SearchScope};
 pub(super) const SCORE_EPSILON: f32 = 1e-5;
 
 /// An image that a retriever has found.
+#[derive(Clone)]
 pub(super) struct Candidate {
     pub(super) doc: DocId,
     pub(super) id: String,
-    /// The score from each retriever, in the order of the query's retrievers.
+    /// The score from each retriever, in the order of the query's retrievers. Empty for an estimate.
     pub(super) scores: Vec<Option<Score>>,
     /// The fused score before boosting.
     pub(super) unboosted: Score,
@@ -41,6 +42,11 @@ impl Candidate {
     /// The score by which hits are ranked.
     pub(super) fn score(&self) -> f32 {
         self.unboosted.value + self.boost
+    }
+
+    /// Whether the score is an estimate from a vector index. Such a candidate can only become a summary.
+    pub(super) fn is_estimate(&self) -> bool {
+        self.scores.is_empty()
     }
 }
 

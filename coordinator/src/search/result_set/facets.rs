@@ -51,6 +51,12 @@ fn count_values<'a>(values: &[&'a AttributeValue]) -> HashMap<Scalar<'a>, HitCou
 fn most_frequent(counters: &HashMap<Scalar<'_>, HitCounter>, limit: usize) -> Vec<FacetValue> {
     let mut top_values = BinaryHeap::new();
     for (scalar, counter) in counters {
+        // Most values are too rare, and need no sort key.
+        let is_too_rare = |(Reverse(last_count), ..): &(Reverse<u32>, _, _)| counter.count < *last_count;
+        if top_values.len() == limit && top_values.peek().is_some_and(is_too_rare) {
+            continue;
+        }
+
         // The sort key covers only the start of a long string, so the scalar itself breaks the remaining ties.
         let sort_key = sort_value(&scalar.to_value(), Direction::Ascending);
         let entry = (Reverse(counter.count), sort_key, *scalar);

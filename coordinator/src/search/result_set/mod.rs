@@ -3,6 +3,9 @@
 //! The search has two phases, like Elasticsearch's query-then-fetch. The first retrieves a *summary* of each hit in the
 //! result set, which has only the ID, the score and the attributes to count or sort by. The second fetches the complete
 //! hits of one page by ID. Both phases run ordinary plans, which are derived from the query's plan.
+//!
+//! The first page usually consists of the top hits. The first phase then returns these in full, and the second phase
+//! sends no request.
 
 mod crowding;
 mod facets;
@@ -11,11 +14,13 @@ mod summaries;
 use std::collections::HashMap;
 use std::time::Instant;
 
+use bytes::Bytes;
 use omma_common::duplicates::state::KEPT_COPY_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, ids};
 use omma_common::limits::EXACT_ACCURACY;
 use omma_proto::internal::v1::{GroupHit, GroupQuery, Summaries};
+use prost::Message;
 
 pub(super) use self::summaries::Overview;
 use self::summaries::{PageRequest, ResultSet};
@@ -27,6 +32,17 @@ use crate::router::GroupReader;
 
 /// Counting and sorting more attribute bytes than this takes milliseconds, and therefore runs on a blocking thread.
 const MAX_INLINE_BYTES: usize = 128 << 10;
+/// The first phase returns no full hits if a page has more candidates than this, so that its responses stay small.
+const MAX_FULL_HITS: usize = 100;
+
+/// The result of the first phase.
+struct SelectedPage {
+    /// The summaries of the page's candidates.
+    summaries: Ranking,
+    /// The full hits that the first phase has returned, for any of these candidates or for other images.
+    full_hits: Vec<GroupHit>,
+    overview: Overview,
+}
 
 /// Returns the hits of the requested page, and the total and facets of the result set.
 pub(super) async fn execute(
@@ -34,7 +50,11 @@ pub(super) async fn execute(
     plan: &Plan,
     set_plan: &ResultSetPlan,
 ) -> Result<(Ranking, Overview), ApiError> {
-    let (page, overview) = select_page(ranker, plan, set_plan).await?;
+    let SelectedPage {
+        summaries: mut page,
+        full_hits,
+        overview,
+    } = select_page(ranker, plan, set_plan).await?;
     // An empty page would wrongly signal the end of the results.
     if page.hits.is_empty() && overview.has_more {
         let max_total = set_plan.options.max_total;
@@ -45,16 +65,13 @@ pub(super) async fn execute(
         return Err(ApiError::invalid_field("page_token", problem).with_limit("result set hits", max_total));
     }
 
-    let ranking = fetch_page(ranker, plan, set_plan, page).await?;
+    fetch_by_id(ranker, &plan.query, &mut page, full_hits).await?;
+    let ranking = finish_page(ranker, plan, set_plan, page).await?;
     Ok((ranking, overview))
 }
 
-/// Retrieves and evaluates the result set. Returns the summaries of the page's candidates.
-async fn select_page(
-    ranker: &mut Ranker<'_>,
-    plan: &Plan,
-    set_plan: &ResultSetPlan,
-) -> Result<(Ranking, Overview), ApiError> {
+/// Retrieves and evaluates the result set.
+async fn select_page(ranker: &mut Ranker<'_>, plan: &Plan, set_plan: &ResultSetPlan) -> Result<SelectedPage, ApiError> {
     // Release the memory of the summaries after this phase, so that it does not accumulate in a batch.
     let context = ranker.reader.context.with_own_memory_scope();
     let mut ranker = Ranker {
@@ -62,7 +79,7 @@ async fn select_page(
             context: &context,
             ..ranker.reader
         },
-        options: ranker.options.without_attributes(),
+        options: ranker.options,
         report: ranker.report,
         steps: ranker.steps,
     };
@@ -77,6 +94,8 @@ async fn select_page(
     };
     let summary_plan = build_summary_plan(plan, set_plan, request.candidate_count);
     let mut ranking = ranker.rank(&summary_plan).await?;
+    let full_hits = std::mem::take(&mut ranking.extra_candidates);
+    ranker.options = ranker.options.without_attributes();
     if set_plan.stages.verify.is_some() {
         let verified = ranker.rank(&build_verification_plan(plan, &set_plan.stages)).await?;
         ranking = prepend_verified_hits(&mut ranker, &summary_plan.query, verified, ranking.hits).await?;
@@ -85,39 +104,72 @@ async fn select_page(
     let attributes = summary_plan.query.summaries.clone().unwrap_or_default().attributes;
     let mut is_truncated = false;
     if let Some(stage) = &set_plan.merge_moments {
-        // The summary plan retrieves one extra hit, which only shows whether the result set is capped.
-        is_truncated = ranking.hits.len() >= summary_plan.k;
-        ranking.hits.truncate(summary_plan.k.saturating_sub(1));
-        if is_truncated {
-            Box::pin(crowding::add_displaced_hits(
-                &mut ranker,
-                summary_plan,
-                &mut ranking.hits,
-            ))
-            .await?;
-        }
-
+        is_truncated = cap_frames(&mut ranker, summary_plan, &mut ranking.hits).await?;
         let started = Instant::now();
         let hit_count = ranking.hits.len();
         ranking = stage.run(&context, &plan.query, ranking).await?;
         ranker.steps.record("moments", started, hit_count);
     }
 
+    let hits = std::mem::take(&mut ranking.hits);
+    let (hits, overview) = count_and_sort(&mut ranker, set_plan, hits, attributes, is_truncated, request).await?;
+    Ok(SelectedPage {
+        summaries: Ranking { hits, ..ranking },
+        full_hits,
+        overview,
+    })
+}
+
+/// Limits `hits` to the size of the result set, before their frames are merged into moments. Returns whether more hits
+/// exist. If so, also adds the hits that long moments have displaced.
+async fn cap_frames(ranker: &mut Ranker<'_>, summary_plan: Plan, hits: &mut Vec<GroupHit>) -> Result<bool, ApiError> {
+    // The summary plan retrieves one extra hit, which only shows whether the result set is capped.
+    let is_truncated = hits.len() >= summary_plan.k;
+    hits.truncate(summary_plan.k.saturating_sub(1));
+    if is_truncated {
+        Box::pin(crowding::add_displaced_hits(ranker, summary_plan, hits)).await?;
+    }
+    Ok(is_truncated)
+}
+
+/// Returns the candidates for the requested page in order, and the total and facets. `attributes` has the names of the
+/// values in each summary.
+async fn count_and_sort(
+    ranker: &mut Ranker<'_>,
+    set_plan: &ResultSetPlan,
+    hits: Vec<GroupHit>,
+    attributes: Vec<String>,
+    is_truncated: bool,
+    request: PageRequest,
+) -> Result<(Vec<GroupHit>, Overview), ApiError> {
     let started = Instant::now();
-    let hit_count = ranking.hits.len();
-    let result_set = ResultSet {
-        hits: std::mem::take(&mut ranking.hits),
-        attributes,
-        options: set_plan.options.clone(),
-        is_truncated,
+    let hit_count = hits.len();
+    let attribute_bytes: usize = hits.iter().map(|hit| hit.attributes.len()).sum();
+    let options = set_plan.options.clone();
+    let memory = ranker.reader.context.memory.clone();
+    let evaluate = move || {
+        let result_set = ResultSet::new(hits, &attributes, options, is_truncated)?;
+        memory.reserve(result_set.decoded_bytes())?;
+        Ok::<_, ApiError>(result_set.evaluate(&request))
     };
-    let (hits, overview) = if result_set.bytes_to_process() <= MAX_INLINE_BYTES {
-        result_set.evaluate(&request)
+    let page = if attribute_bytes <= MAX_INLINE_BYTES {
+        evaluate()?
     } else {
-        context.run_blocking(move || result_set.evaluate(&request)).await?
+        ranker.reader.context.run_blocking(evaluate).await??
     };
     ranker.steps.record("facets", started, hit_count);
-    Ok((Ranking { hits, ..ranking }, overview))
+    Ok(page)
+}
+
+/// Returns how many top hits the first phase should return in full: the page's candidates, if they are the top hits.
+fn count_full_hits(plan: &Plan, set_plan: &ResultSetPlan, candidate_count: usize) -> usize {
+    let is_reordered =
+        set_plan.options.order_by.is_some() || set_plan.stages.verify.is_some() || set_plan.merge_moments.is_some();
+    if is_reordered || plan.query.previous_pages.is_some() || candidate_count > MAX_FULL_HITS {
+        0
+    } else {
+        candidate_count
+    }
 }
 
 /// Builds the plan that retrieves the whole result set, including the hits of earlier pages. With `group_by`, each page
@@ -139,6 +191,7 @@ fn build_summary_plan(plan: &Plan, set_plan: &ResultSetPlan, candidate_count: us
         summaries: Some(Summaries {
             attributes,
             exact_hits: exact_hits as u32,
+            full_hits: count_full_hits(plan, set_plan, candidate_count) as u32,
         }),
         min_unboosted_score: stages.threshold.map(Threshold::min_unverified_score),
         ..base_query(&plan.query)
@@ -182,19 +235,18 @@ async fn prepend_verified_hits(
     ranking.hits.retain(|hit| ranking.verified_ids.contains(&hit.id));
     summaries.retain(|hit| !ranking.verified_ids.contains(&hit.id));
 
-    fetch_by_id(ranker, summary_query, &mut ranking).await?;
+    fetch_by_id(ranker, summary_query, &mut ranking, Vec::new()).await?;
     ranking.hits.append(&mut summaries);
     Ok(ranking)
 }
 
-/// Turns the summaries of a page's candidates into its final hits.
-async fn fetch_page(
+/// Turns the full hits of a page's candidates into its final hits.
+async fn finish_page(
     ranker: &mut Ranker<'_>,
     plan: &Plan,
     set_plan: &ResultSetPlan,
     mut page: Ranking,
 ) -> Result<Ranking, ApiError> {
-    fetch_by_id(ranker, &plan.query, &mut page).await?;
     if set_plan.options.order_by.is_none() {
         // An image may have been updated since its summary was retrieved.
         page.sort_verified_first();
@@ -209,10 +261,30 @@ async fn fetch_page(
 }
 
 /// Replaces each hit of `ranking` with the hit that `query` returns for the same image. Drops the images that have been
-/// deleted, or no longer match the filter.
-async fn fetch_by_id(ranker: &mut Ranker<'_>, query: &GroupQuery, ranking: &mut Ranking) -> Result<(), ApiError> {
+/// deleted, or no longer match the filter. `known_hits` are results of `query` that need not be fetched again.
+async fn fetch_by_id(
+    ranker: &mut Ranker<'_>,
+    query: &GroupQuery,
+    ranking: &mut Ranking,
+    known_hits: Vec<GroupHit>,
+) -> Result<(), ApiError> {
     let started = Instant::now();
-    let mut conditions = vec![ids(ranking.top_ids(usize::MAX))];
+    let mut missing_ids = ranking.top_ids(usize::MAX);
+    let mut hits_by_id = HashMap::new();
+    for mut hit in known_hits {
+        if missing_ids.contains(&hit.id) {
+            ranker.reader.context.memory.reserve(hit.encoded_len())?;
+            // The values share one buffer with all summaries of their response. Copying them lets it be freed.
+            for value in hit.values.values_mut() {
+                *value = Bytes::copy_from_slice(value);
+            }
+            hits_by_id.insert(hit.id.clone(), hit);
+        }
+    }
+    missing_ids.retain(|id| !hits_by_id.contains_key(id));
+
+    let missing_count = missing_ids.len();
+    let mut conditions = vec![ids(missing_ids)];
     conditions.extend(query.filter.clone());
     let plan = Plan {
         query: GroupQuery {
@@ -222,17 +294,17 @@ async fn fetch_by_id(ranker: &mut Ranker<'_>, query: &GroupQuery, ranking: &mut 
             min_unboosted_score: None,
             ..base_query(query)
         },
-        k: ranking.hits.len(),
+        k: missing_count,
         ..Plan::default()
     };
     let fetched = ranker.retrieve(&plan, plan.first_retrieval()).await?;
 
-    let mut hits_by_id: HashMap<_, _> = fetched.hits.into_iter().map(|hit| (hit.id.clone(), hit)).collect();
+    hits_by_id.extend(fetched.hits.into_iter().map(|hit| (hit.id.clone(), hit)));
     for original in std::mem::take(&mut ranking.hits) {
         let Some(mut hit) = hits_by_id.remove(&original.id) else {
             continue;
         };
-        hit.collapse_fingerprints = original.collapse_fingerprints;
+        hit.collapse_fingerprints = Bytes::copy_from_slice(&original.collapse_fingerprints);
         if ranking.verified_ids.contains(&hit.id) {
             hit.r#box = original.r#box;
         }

@@ -1,9 +1,13 @@
 //! Counts, sorts and paginates the hits of a result set, without any I/O.
 
+use std::collections::BTreeMap;
+
 use omma_common::attribute_order::{Direction, sort_value};
-use omma_common::plan::Collapser;
+use omma_common::error::ApiError;
 use omma_common::plan::previous_pages::PreviousPageIds;
+use omma_common::plan::{Collapser, summary};
 use omma_proto::internal::v1::{Collapse, GroupHit, PreviousPages};
+use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, Facet, FacetCounts, OrderBy, Total};
 use prost::Message;
 
@@ -14,16 +18,18 @@ use crate::validate::ResultSetOptions;
 
 /// The maximum size of the facet values in one response. Each facet gets an equal share.
 const MAX_FACET_BYTES: usize = 1 << 20;
+/// The memory for one member of a decoded list: its allocation, and its entry in the hash table of a facet.
+const BYTES_PER_LIST_MEMBER: usize = 96;
 
 /// The summaries of a query's best hits.
 pub(super) struct ResultSet {
     /// The hits, best first. Only the first `options.max_total` are counted and sorted.
-    pub(super) hits: Vec<GroupHit>,
-    /// The names of the values in each hit's `attributes`.
-    pub(super) attributes: Vec<String>,
-    pub(super) options: ResultSetOptions,
+    hits: Vec<GroupHit>,
+    /// For each attribute to count or sort by, the value of each of these hits.
+    columns: BTreeMap<String, Vec<AttributeValue>>,
+    options: ResultSetOptions,
     /// Whether the set reached its cap before its frames were merged into moments, so that more moments may exist.
-    pub(super) is_truncated: bool,
+    is_truncated: bool,
 }
 
 /// Selects one page of a result set.
@@ -62,10 +68,40 @@ impl Overview {
 }
 
 impl ResultSet {
-    /// Returns the encoded size of the values that [`Self::evaluate`] reads, as an estimate of its cost.
-    pub(super) fn bytes_to_process(&self) -> usize {
-        let values = self.options.attributes().flat_map(|name| self.values(name));
-        values.map(Message::encoded_len).sum()
+    /// Decodes the values that `options` needs. `attributes` has the names of the values in each summary.
+    pub(super) fn new(
+        hits: Vec<GroupHit>,
+        attributes: &[String],
+        options: ResultSetOptions,
+        is_truncated: bool,
+    ) -> Result<Self, ApiError> {
+        let mut columns = BTreeMap::new();
+        for (column, name) in attributes.iter().enumerate() {
+            if options.attributes().any(|needed| needed == name) {
+                let capped_hits = hits.iter().take(options.max_total);
+                let values = capped_hits.map(|hit| summary::value(hit, column));
+                columns.insert(name.clone(), values.collect::<Result<_, _>>()?);
+            }
+        }
+        Ok(Self {
+            hits,
+            columns,
+            options,
+            is_truncated,
+        })
+    }
+
+    /// Estimates the memory for the decoded values and for counting them.
+    pub(super) fn decoded_bytes(&self) -> usize {
+        let member_count = |value: &AttributeValue| match &value.kind {
+            Some(Kind::StringListValue(list)) => list.values.len(),
+            Some(Kind::NumberListValue(list)) => list.values.len(),
+            _ => 0,
+        };
+        let value_bytes = |value: &AttributeValue| {
+            size_of::<AttributeValue>() + value.encoded_len() + member_count(value) * BYTES_PER_LIST_MEMBER
+        };
+        self.columns.values().flatten().map(value_bytes).sum()
     }
 
     /// Returns the candidates for the requested page in order, and the total and facets.
@@ -123,7 +159,7 @@ impl ResultSet {
         let mut positions: Vec<usize> = (0..hits.len()).collect();
         positions.sort_by_cached_key(|position| {
             let hit = &hits[*position];
-            let value = column.and_then(|column| sort_value(hit.attributes.get(column)?, direction));
+            let value = column.get(*position).and_then(|value| sort_value(value, direction));
             (value.is_none(), value, &hit.id)
         });
         positions
@@ -133,14 +169,13 @@ impl ResultSet {
         &self.hits[..self.hits.len().min(self.options.max_total)]
     }
 
-    fn column(&self, attribute: &str) -> Option<usize> {
-        self.attributes.iter().position(|name| name == attribute)
+    fn column(&self, attribute: &str) -> &[AttributeValue] {
+        self.columns.get(attribute).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the value of each hit that has `attribute`.
     fn values(&self, attribute: &str) -> Vec<&AttributeValue> {
-        let column = self.column(attribute);
-        let values = self.capped_hits().iter().filter_map(|hit| hit.attributes.get(column?));
+        let values = self.column(attribute).iter();
         values.filter(|value| value.kind.is_some()).collect()
     }
 }
@@ -163,23 +198,19 @@ mod tests {
         ];
         let hits = prices.map(|(id, price)| GroupHit {
             id: id.into(),
-            attributes: vec![price],
+            attributes: summary::encode_values([&price]).into(),
             collapse_fingerprints: fingerprint(id).to_vec().into(),
             ..GroupHit::default()
         });
-        ResultSet {
-            hits: hits.into(),
-            is_truncated: false,
-            attributes: vec!["price".into()],
-            options: ResultSetOptions {
-                max_total,
-                facets: Vec::new(),
-                order_by: Some(OrderBy {
-                    attribute: "price".into(),
-                    descending,
-                }),
-            },
-        }
+        let options = ResultSetOptions {
+            max_total,
+            facets: Vec::new(),
+            order_by: Some(OrderBy {
+                attribute: "price".into(),
+                descending,
+            }),
+        };
+        ResultSet::new(hits.into(), &["price".into()], options, false).unwrap()
     }
 
     fn first_page(k: usize) -> PageRequest {

@@ -21,6 +21,7 @@ use omma_common::duplicates::state::{self, CONTENT_KEY_ATTRIBUTE, KEPT_COPY_ATTR
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, any_of, is_in};
 use omma_common::ids::FieldId;
+use omma_common::plan::summary;
 use omma_common::schema::built_in::DUPLICATES;
 use omma_proto::attributes::integer;
 use omma_proto::internal::v1::{ContentKeys, GetKeptCopiesRequest, GetKeptCopiesResponse, GroupHit, Summaries};
@@ -59,7 +60,7 @@ impl Stage for DropHidden {
     }
 
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
-        let mut kept_copy_keys = take_kept_copy_keys(ranking, context.plan.query.summaries.as_ref());
+        let mut kept_copy_keys = take_kept_copy_keys(ranking, context.plan.query.summaries.as_ref())?;
         if kept_copy_keys.is_empty() || context.retrieval_number == FINAL_RETRIEVAL {
             return Ok(StageOutcome::Done);
         }
@@ -103,31 +104,30 @@ impl Stage for DropHidden {
 
 /// Returns a map from the ID of each marked hit to the content key of its kept copy. Also removes the `DUPLICATES`
 /// field, which holds the mark and the key, from all hits.
-fn take_kept_copy_keys(ranking: &mut Ranking, summaries: Option<&Summaries>) -> HashMap<String, i64> {
+fn take_kept_copy_keys(ranking: &mut Ranking, summaries: Option<&Summaries>) -> Result<HashMap<String, i64>, ApiError> {
     let mut kept_copy_keys = HashMap::new();
     for hit in ranking.hits.iter_mut().chain(&mut ranking.extra_candidates) {
-        if let Some(key) = kept_copy_key(hit, summaries) {
+        if let Some(key) = kept_copy_key(hit, summaries)? {
             kept_copy_keys.insert(hit.id.clone(), key);
         }
         hit.values.remove(&DUPLICATES);
     }
-    kept_copy_keys
+    Ok(kept_copy_keys)
 }
 
 /// Returns the content key of a hit's kept copy, if the hit is marked as hidden. A summary has no field values, and
 /// carries the key as an attribute instead.
-fn kept_copy_key(hit: &GroupHit, summaries: Option<&Summaries>) -> Option<i64> {
+fn kept_copy_key(hit: &GroupHit, summaries: Option<&Summaries>) -> Result<Option<i64>, ApiError> {
     let Some(summaries) = summaries else {
         let duplicate_state = state::read(&hit.values);
-        return (duplicate_state.decision() == Decision::Hidden).then_some(duplicate_state.kept_copy_key);
+        return Ok((duplicate_state.decision() == Decision::Hidden).then_some(duplicate_state.kept_copy_key));
     };
-    let column = summaries
-        .attributes
-        .iter()
-        .position(|name| name == KEPT_COPY_ATTRIBUTE)?;
-    match hit.attributes.get(column)?.kind {
-        Some(Kind::IntegerValue(key)) => Some(key),
-        _ => None,
+    let Some(column) = summaries.attributes.iter().position(|name| name == KEPT_COPY_ATTRIBUTE) else {
+        return Ok(None);
+    };
+    match summary::value(hit, column)?.kind {
+        Some(Kind::IntegerValue(key)) => Ok(Some(key)),
+        _ => Ok(None),
     }
 }
 

@@ -83,13 +83,36 @@ impl DocValues {
         ids.into_iter().map(|id| str::from_utf8(id?).ok()).collect()
     }
 
-    /// Returns each record's value of `attribute`. A value is unknown if its strings are too long, or if the snapshot
-    /// does not cover the attribute.
-    pub fn values(&self, batch: &RowBatch, attribute: &str) -> Vec<DocValue> {
-        match self.columns.iter().find(|(name, _)| name == attribute) {
-            Some((_, values)) => values.map_batch(batch, |value| value),
-            None => vec![DocValue::Unknown; batch.rows.len()],
+    /// Returns a record's value of `attribute`. It is unknown if its strings are too long, or if the snapshot does not
+    /// cover the attribute.
+    pub fn value(&self, key: u64, attribute: &str) -> DocValue {
+        match (self.column(attribute), self.keys.row_of(key)) {
+            (Some(column), Some(row)) => column.get(row),
+            (Some(_), None) => DocValue::from_entry(None),
+            (None, _) => DocValue::Unknown,
         }
+    }
+
+    /// Returns each record's [value](Self::value) of `attribute` as a Protobuf message, or `None` if it is unknown.
+    pub fn encoded_values(&self, batch: &RowBatch, attribute: &str) -> Vec<Option<&[u8]>> {
+        let Some(ColumnValues(table)) = self.column(attribute) else {
+            return vec![None; batch.rows.len()];
+        };
+        let mut values = Vec::with_capacity(batch.rows.len());
+        table.for_each(&batch.rows, |entry| {
+            values.push(match entry {
+                // A value without a kind is an empty message.
+                None => Some([].as_slice()),
+                Some([]) => None,
+                Some(entry) => Some(entry),
+            });
+        });
+        values
+    }
+
+    fn column(&self, attribute: &str) -> Option<&ColumnValues> {
+        let (_, values) = self.columns.iter().find(|(name, _)| name == attribute)?;
+        Some(values)
     }
 }
 

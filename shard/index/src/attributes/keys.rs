@@ -3,6 +3,7 @@
 //! The index identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key
 //! order.
 
+use std::hint::select_unpredictable;
 use std::sync::Arc;
 
 use crate::simd::int8::{PREFETCH_BATCH, prefetch};
@@ -29,6 +30,32 @@ struct FullChunks {
     chunk_starts: Vec<u64>,
     /// For each chunk, the first key of each of its blocks.
     block_starts: Vec<Arc<[u64]>>,
+}
+
+/// A binary search for the last block of a chunk that starts at or before `key`. It runs one step at a time, so that
+/// several searches can be interleaved.
+struct BlockSearch<'a> {
+    key: u64,
+    chunk: usize,
+    /// The first key of each block in the chunk.
+    starts: &'a [u64],
+    /// The last block that is known to start at or before `key`.
+    block: usize,
+}
+
+impl BlockSearch<'_> {
+    /// Runs one step. A search must be advanced by each of [`search_distances`] in turn.
+    fn advance(&mut self, distance: usize) {
+        let later_block = self.block + distance;
+        self.block = select_unpredictable(self.starts[later_block] <= self.key, later_block, self.block);
+    }
+}
+
+/// Returns half the number of blocks per chunk, then a quarter, and so on down to 1. That number is a power of two.
+fn search_distances() -> impl Iterator<Item = usize> {
+    (0..(CHUNK_KEYS / BLOCK_KEYS).ilog2())
+        .rev()
+        .map(|exponent| 1 << exponent)
 }
 
 /// The result of looking up a key in the chunk and block starts, without reading the full list of keys.
@@ -92,35 +119,68 @@ impl Keys {
 
     /// Returns the row of `key`, or `None` if the key is unknown.
     pub(super) fn row_of(&self, key: u64) -> Option<u32> {
-        self.locate(key)?.find(key)
+        let mut search = self.start_block_search(key);
+        if let Some(search) = &mut search {
+            for distance in search_distances() {
+                search.advance(distance);
+            }
+        }
+        self.locate(search).find(key)
     }
 
     /// Calls [`Self::row_of`] for each key, but lets the cache misses of the lookups overlap.
     pub(super) fn rows_of(&self, keys: &[u64]) -> Vec<Option<u32>> {
         let mut rows = Vec::with_capacity(keys.len());
+        let mut searches = Vec::new();
+        let mut locations = Vec::new();
         for batch in keys.chunks(PREFETCH_BATCH) {
-            let locations: Vec<_> = batch.iter().map(|key| self.locate(*key)).collect();
-            for (location, key) in locations.into_iter().zip(batch) {
-                rows.push(location.and_then(|location| location.find(*key)));
+            searches.extend(batch.iter().map(|key| self.start_block_search(*key)));
+            for distance in search_distances() {
+                for search in searches.iter_mut().flatten() {
+                    search.advance(distance);
+                }
             }
+
+            locations.extend(searches.drain(..).map(|search| self.locate(search)));
+            rows.extend(
+                locations
+                    .drain(..)
+                    .zip(batch)
+                    .map(|(location, key)| location.find(*key)),
+            );
         }
         rows
     }
 
-    /// Finds the block of `key`, and starts loading it into the CPU cache.
-    fn locate(&self, key: u64) -> Option<Location<'_>> {
+    /// Finds the full chunk that may contain `key`. Returns `None` if only the tail can contain it.
+    fn start_block_search(&self, key: u64) -> Option<BlockSearch<'_>> {
         if self.tail.first().is_some_and(|first| *first <= key) {
-            return Some(Location::Within {
+            return None;
+        }
+        let earlier_chunks = self.full.chunk_starts.partition_point(|&start| start <= key);
+        let chunk = earlier_chunks.checked_sub(1)?;
+        Some(BlockSearch {
+            key,
+            chunk,
+            starts: &self.full.block_starts[chunk],
+            block: 0,
+        })
+    }
+
+    /// Returns the block that a finished search has found, or else the tail. Starts loading a block into the CPU cache.
+    fn locate(&self, search: Option<BlockSearch>) -> Location<'_> {
+        let Some(BlockSearch {
+            key,
+            chunk,
+            starts,
+            block,
+        }) = search
+        else {
+            return Location::Within {
                 first_row: self.full.chunks.len() * CHUNK_KEYS,
                 keys: &self.tail,
-            });
-        }
-
-        // Given the first keys of some chunks or blocks, returns the index of the only one that can contain `key`.
-        let find_containing_index = |starts: &[u64]| starts.partition_point(|&start| start <= key).checked_sub(1);
-        let chunk = find_containing_index(&self.full.chunk_starts)?;
-        let starts = &self.full.block_starts[chunk];
-        let block = find_containing_index(starts)?;
+            };
+        };
         let first_row = chunk * CHUNK_KEYS + block * BLOCK_KEYS;
 
         // The records of one batch write have consecutive keys, so many blocks have no gaps.
@@ -128,11 +188,11 @@ impl Keys {
             .get(block + 1)
             .is_some_and(|next| next - starts[block] == BLOCK_KEYS as u64)
         {
-            return Some(Location::Row(first_row + (key - starts[block]) as usize));
+            return Location::Row(first_row + (key - starts[block]) as usize);
         }
         let keys = &self.full.chunks[chunk][block * BLOCK_KEYS..][..BLOCK_KEYS];
         prefetch(keys);
-        Some(Location::Within { first_row, keys })
+        Location::Within { first_row, keys }
     }
 
     /// Returns all keys, indexed by row.

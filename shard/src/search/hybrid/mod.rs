@@ -8,8 +8,7 @@
 mod bounds;
 mod pass;
 mod ranking;
-
-use std::ops::Bound;
+mod seeds;
 
 use omma_index::AllowList;
 use omma_index::attributes::Selection;
@@ -17,13 +16,10 @@ use omma_index::attributes::Selection;
 use self::bounds::{Prior, bisect_threshold};
 use self::pass::{Depth, Pass};
 use self::ranking::Ranking;
+use self::seeds::select_seeds;
 use super::retrieve::{Candidate, Goal, SCORE_EPSILON, Search};
 use crate::group::state_machine::StateError;
 use crate::images::{DocId, SearchScope, count_images_with_field};
-
-/// The first pass searches this many of the best keyword matches, plus [`SEEDS_PER_HIT`] for each requested hit.
-const MIN_SEEDS: usize = if cfg!(test) { 40 } else { 500 };
-const SEEDS_PER_HIT: usize = 2;
 
 impl Search<'_> {
     /// Returns at least the top images in `scope`, in any order.
@@ -81,10 +77,7 @@ impl Search<'_> {
             return Ok(prior(None));
         };
 
-        let seed_count = MIN_SEEDS + SEEDS_PER_HIT * ranking.goal.limit;
-        let best_remaining_score = keywords.scores.nth_best(seed_count);
-        let lower_bound = best_remaining_score.map_or(Bound::Unbounded, Bound::Excluded);
-        let seeds = keywords.scores.select((lower_bound, Bound::Unbounded));
+        let (seeds, best_remaining_score) = select_seeds(&keywords.scores, ranking.goal.limit);
         let pass = Pass {
             max_prior: prior(keywords.scores.max_in(..)),
             depth: Depth::UNLIMITED,

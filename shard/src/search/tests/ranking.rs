@@ -139,6 +139,8 @@ fn shop_summaries() -> Summaries {
     Summaries {
         attributes: vec!["shop".to_owned()],
         exact_hits: EXACT_HITS as u32,
+        // This includes some estimates, which must not be returned as full hits.
+        full_hits: 2 * EXACT_HITS as u32,
     }
 }
 
@@ -221,14 +223,14 @@ fn explain(state: &ImageState, mut query: GroupQuery) -> GroupHits {
     execute(state, options, &query).unwrap()
 }
 
-fn assert_is_exact(hit: &GroupHit, query: &GroupQuery, products: &[Product]) {
+fn assert_is_exact(hit: &GroupHit, is_summary: bool, query: &GroupQuery, products: &[Product]) {
     let product = &products[hit.id.parse::<usize>().unwrap()];
     assert!(
         (hit.score - expected_score(query, product).unwrap()).abs() < TOLERANCE,
         "{hit:?} {query:?}"
     );
-    if query.summaries.is_some() {
-        assert_eq!(hit.attributes[0], product.attributes["shop"]);
+    if is_summary {
+        assert_eq!(plan::summary::value(hit, 0).unwrap(), product.attributes["shop"]);
     } else {
         let parts = hit.explanation.as_ref().unwrap();
         assert!((parts.semantic + parts.keywords + parts.boosts.iter().sum::<f32>() - hit.score).abs() < TOLERANCE);
@@ -248,6 +250,7 @@ fn random_queries_agree_with_brute_force() {
     for _ in 0..40 {
         let query = random_query(rng);
         let expected = expected_scores(&query, &products);
+        let has_summaries = query.summaries.is_some();
         let exact_query = GroupQuery {
             accuracy: Some(EXACT_ACCURACY),
             ..query.clone()
@@ -257,14 +260,21 @@ fn random_queries_agree_with_brute_force() {
             assert_eq!(hits.len(), expected.len(), "{query:?}");
             for (hit, score) in hits.iter().zip(&expected) {
                 assert!((hit.score - score).abs() < TOLERANCE, "{hit:?} {score} {query:?}");
-                assert_is_exact(hit, &query, &products);
+                assert_is_exact(hit, has_summaries, &query, &products);
             }
 
             let top_count = query.summaries.as_ref().map_or(10, |_| EXACT_HITS).min(expected.len());
             expected_count += top_count;
-            for hit in explain(state, query.clone()).hits.iter().take(top_count) {
-                assert_is_exact(hit, &query, &products);
+            let result = explain(state, query.clone());
+            for hit in result.hits.iter().take(top_count) {
+                assert_is_exact(hit, has_summaries, &query, &products);
                 found_count += usize::from(hit.score > expected[top_count - 1] - TOLERANCE);
+            }
+            if has_summaries {
+                assert!(result.extra_hits.len() >= top_count.min(result.hits.len()), "{query:?}");
+                for full_hit in &result.extra_hits {
+                    assert_is_exact(full_hit, false, &query, &products);
+                }
             }
         }
     }

@@ -1,7 +1,9 @@
 //! A video frame among the hits of a search.
 
+use omma_common::error::ApiError;
 use omma_common::frames::{END_SECOND, LIVE, PAGE};
 use omma_common::ids::parse_frame_id;
+use omma_common::plan::summary;
 use omma_proto::internal::v1::GroupHit;
 use omma_proto::v1::attribute_value::Kind;
 
@@ -29,18 +31,20 @@ impl<'a> Frame<'a> {
 
     /// Returns `None` if the hit is not a frame. The video is taken from the ID and not from an attribute, so frames of
     /// different namespaces never share a moment.
-    pub(super) fn from_summary(rank: usize, hit: &'a GroupHit) -> Option<Self> {
-        let (video, second) = parse_frame_id(&hit.id)?;
-        let [end_second, page, live] = std::array::from_fn(|column| hit.attributes.get(column)?.kind.as_ref());
-        Some(Self {
+    pub(super) fn from_summary(rank: usize, hit: &'a GroupHit) -> Result<Option<Self>, ApiError> {
+        let Some((video, second)) = parse_frame_id(&hit.id) else {
+            return Ok(None);
+        };
+        let [end_second, page, live] = std::array::from_fn(|column| summary::value(hit, column));
+        Ok(Some(Self {
             rank,
             score: hit.score - hit.boost,
             video,
             second,
-            end_second: to_number(end_second).map_or(second, |end| end.max(second)),
-            number: to_number(page).map(|page| page as i64),
-            is_live: live == Some(&Kind::BoolValue(true)),
-        })
+            end_second: to_number(end_second?.kind).map_or(second, |end| end.max(second)),
+            number: to_number(page?.kind).map(|page| page as i64),
+            is_live: live?.kind == Some(Kind::BoolValue(true)),
+        }))
     }
 
     /// Whether the two frames can follow each other in a moment. Consecutive frames can, however far apart they are,
@@ -54,10 +58,10 @@ impl<'a> Frame<'a> {
     }
 }
 
-fn to_number(value: Option<&Kind>) -> Option<f64> {
+fn to_number(value: Option<Kind>) -> Option<f64> {
     match value? {
-        Kind::FloatValue(number) => Some(*number),
-        Kind::IntegerValue(number) => Some(*number as f64),
+        Kind::FloatValue(number) => Some(number),
+        Kind::IntegerValue(number) => Some(number as f64),
         _ => None,
     }
 }

@@ -15,7 +15,7 @@ use std::collections::HashSet;
 use omma_common::error::ApiError;
 use omma_common::ids::video_of;
 use omma_common::plan::previous_pages::PreviousPageIds;
-use omma_common::plan::{Collapser, value_fingerprints};
+use omma_common::plan::{Collapser, summary, value_fingerprints};
 use omma_proto::internal::v1::{Collapse, GroupHit, GroupQuery};
 
 use self::frame::Frame;
@@ -64,7 +64,7 @@ impl MergeMoments {
     /// Replaces the frames in `ranking` with the moments that no earlier page of `query` has returned.
     ///
     /// # Errors
-    /// Fails if no blocking thread becomes available before the request's deadline.
+    /// Fails if a summary is malformed, or if no blocking thread becomes available before the request's deadline.
     pub(in crate::search) async fn run(
         self,
         context: &Context,
@@ -74,24 +74,26 @@ impl MergeMoments {
         let collapse = query.collapse.clone();
         let previous_pages = query.previous_pages.clone();
         let merge = move || {
-            let repeated_ids = self.merge(&mut ranking, &PreviousPageIds::new(previous_pages.as_ref()));
+            let repeated_ids = self.merge(&mut ranking, &PreviousPageIds::new(previous_pages.as_ref()))?;
             if let Some(collapse) = collapse {
-                collapse_hits(&mut ranking.hits, &collapse);
+                collapse_hits(&mut ranking.hits, &collapse)?;
             }
             ranking.hits.retain(|hit| !repeated_ids.contains(&hit.id));
-            ranking
+            Ok(ranking)
         };
-        context.run_blocking(merge).await
+        context.run_blocking(merge).await?
     }
 
     /// Keeps only the best frame of each moment. Returns the IDs of the best frames whose moments an earlier page has
     /// returned. Any frame in `previous_ids` counts, because a write may have changed a moment's best frame.
-    fn merge(self, ranking: &mut Ranking, previous_ids: &PreviousPageIds) -> HashSet<String> {
-        let ranked_hits = ranking.hits.iter().enumerate();
-        let frames = ranked_hits.filter_map(|(rank, hit)| Frame::from_summary(rank, hit));
+    fn merge(self, ranking: &mut Ranking, previous_ids: &PreviousPageIds) -> Result<HashSet<String>, ApiError> {
+        let mut frames = Vec::new();
+        for (rank, hit) in ranking.hits.iter().enumerate() {
+            frames.extend(Frame::from_summary(rank, hit)?);
+        }
 
         let mut repeated_ids = HashSet::new();
-        for segment in segments::split(frames.collect(), self.tolerance) {
+        for segment in segments::split(frames, self.tolerance) {
             let id_of = |frame: &Frame<'_>| &ranking.hits[frame.rank].id;
             let best_id = id_of(&segment.best).clone();
             if segment.frames.iter().any(|frame| previous_ids.contains(id_of(frame))) {
@@ -102,15 +104,17 @@ impl MergeMoments {
 
         let Ranking { hits, moments, .. } = ranking;
         hits.retain(|hit| video_of(&hit.id).is_none() || moments.contains_key(&hit.id));
-        repeated_ids
+        Ok(repeated_ids)
     }
 }
 
 /// Limits the hits for each value of an attribute, as the shard groups do for other searches.
-fn collapse_hits(hits: &mut Vec<GroupHit>, collapse: &Collapse) {
+fn collapse_hits(hits: &mut Vec<GroupHit>, collapse: &Collapse) -> Result<(), ApiError> {
     for hit in hits.iter_mut() {
-        hit.collapse_fingerprints = value_fingerprints(hit.attributes.get(Frame::ATTRIBUTES.len()));
+        let value = summary::value(hit, Frame::ATTRIBUTES.len())?;
+        hit.collapse_fingerprints = value_fingerprints(Some(&value));
     }
     let mut collapser = Collapser::new(collapse.max_hits as usize);
     hits.retain(|hit| collapser.try_admit(&hit.collapse_fingerprints));
+    Ok(())
 }

@@ -23,7 +23,7 @@ impl Table {
     }
 
     /// Calls `visit` with the entry of each row, and lets the cache misses of the lookups overlap.
-    pub(super) fn for_each(&self, rows: &[Option<u32>], mut visit: impl FnMut(Option<&[u8]>)) {
+    pub(super) fn for_each<'a>(&'a self, rows: &[Option<u32>], mut visit: impl FnMut(Option<&'a [u8]>)) {
         for batch in rows.chunks(PREFETCH_BATCH) {
             let locations: Vec<_> = batch.iter().map(|row| self.locate((*row)?)).collect();
             for (chunk, position) in locations.iter().flatten() {

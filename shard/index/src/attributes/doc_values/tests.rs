@@ -27,9 +27,16 @@ fn assert_matches_records(values: &DocValues, records: &BTreeMap<u64, Attributes
         assert_eq!(values.id(*key), Some(key.to_string().as_str()));
         for name in NAMES {
             let expected = canonicalize(record.get(name).cloned().unwrap_or_default());
-            match values.values(&values.batch(&[*key]), name).remove(0) {
-                DocValue::Known(value) => assert_eq!(value, expected),
-                DocValue::Unknown => assert!(expected.encoded_len() > MAX_STRING_BYTES, "{expected:?}"),
+            let encoded = values.encoded_values(&values.batch(&[*key]), name)[0];
+            match values.value(*key, name) {
+                DocValue::Known(value) => {
+                    assert_eq!(value, expected);
+                    assert_eq!(encoded, Some(expected.encode_to_vec().as_slice()));
+                }
+                DocValue::Unknown => {
+                    assert!(expected.encoded_len() > MAX_STRING_BYTES, "{expected:?}");
+                    assert_eq!(encoded, None);
+                }
             }
         }
     }
@@ -97,11 +104,7 @@ fn values_are_the_same_whether_written_before_or_after_the_first_use() {
         for key in [1, 2] {
             index.insert(key, &record);
             let values = index.doc_values(["a"]);
-            assert_eq!(
-                values.values(&values.batch(&[key]), "a")[0],
-                expected,
-                "{key} {record:?}"
-            );
+            assert_eq!(values.value(key, "a"), expected, "{key} {record:?}");
         }
     }
 }
