@@ -57,9 +57,13 @@ class Comparison:
         print(f"\n{title:44} {'omma':>8} {'brute force':>12} {'diff':>9} {'n':>7}")
 
 
-def rank_exactly(queries: np.ndarray, vectors: np.ndarray, ids: list[str]) -> list[list[str]]:
-    """Returns the exact ranking for each query: by score and then by ID, as in Omma."""
-    scores = queries.astype(np.float64) @ vectors.astype(np.float64).T
+def score_exactly(queries: np.ndarray, vectors: np.ndarray) -> np.ndarray:
+    """Returns the dot products, with one row for each query and one column for each vector."""
+    return queries.astype(np.float64) @ vectors.astype(np.float64).T
+
+
+def rank_exactly(scores: np.ndarray, ids: list[str]) -> list[list[str]]:
+    """Returns the exact ranking for each row of scores: by score and then by ID, as in Omma."""
     by_id = np.argsort(np.array(ids))
     rankings = []
     for row in scores:
@@ -74,12 +78,20 @@ def compare_near_duplicates(db: omma.Client, data: pathlib.Path, ids: list[str],
     files = {row["query"]: data / "neardup" / row["query"] for row in rows}
     queries = recreate_collection(db, "quality-queries")
     ingest_all(queries, files.items())
-    exact = rank_exactly(embeddings(queries, list(files)), vectors, ids)
     images = db.collection("quality-all")
-    by_transform = defaultdict(list)
+    results = [list(images.search(file, k=5)) for file in files.values()]
 
-    for row, ranking in zip(rows, exact):
-        hit_ids = [hit.id for hit in images.search(files[row["query"]], k=5)]
+    # An elongated photo can match on one of its tiles. The API does not return their embeddings, so brute force takes
+    # the scores of those hits from Omma.
+    scores = score_exactly(embeddings(queries, list(files)), vectors)
+    for query_scores, hits in zip(scores, results):
+        for hit in hits:
+            if hit.box:
+                query_scores[ids.index(hit.id)] = hit.score
+
+    by_transform = defaultdict(list)
+    for row, hits, ranking in zip(rows, results, rank_exactly(scores, ids)):
+        hit_ids = [hit.id for hit in hits]
         truth = row["original"]
         by_transform[row["transform"]].append(
             (truth in hit_ids[:1], truth in hit_ids, truth in ranking[:1], truth in ranking[:5])
@@ -137,7 +149,7 @@ def compare_labeled(
         matrix = vectors[[row_by_id[n] for n in names]]
         images = recreate_collection(db, f"quality-{dataset}", matrix.shape[1])
         ingest_all(images, zip(names, matrix))
-        exact = rank_exactly(matrix, matrix, names)
+        exact = rank_exactly(score_exactly(matrix, matrix), names)
         omma_rankings = [[hit.id for hit in images.search(image_id=n, k=len(names))] for n in names]
 
         for label in ("class", "coarse_class"):

@@ -225,7 +225,8 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("omma", help="the omma program")
     parser.add_argument("data", type=Path, help="the folder of the test data")
-    parser.add_argument("--originals", type=int, default=200)
+    # With 200 originals, sampling error alone moves the result by more than 0.02 in about one run of ten.
+    parser.add_argument("--originals", type=int, default=900)
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
     arguments = parser.parse_args()
     print(f"Repeat this run with --seed {arguments.seed}", flush=True)

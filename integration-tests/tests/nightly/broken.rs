@@ -105,7 +105,8 @@ async fn lost_retry_responses_are_caught() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: repeats fault tests with a second build that has deliberate bugs"]
 async fn stale_vectors_are_caught() -> Result<()> {
-    expect_detection("stale-vectors", &["has a stale vector"]).await
+    // The bug affects every field that a job computes, including the embeddings of regions.
+    expect_detection("stale-vectors", &["has a stale vector", "has stale regions"]).await
 }
 
 /// Chaos tests cannot catch this fault: the kernel keeps what a killed process has written, with or without fsync.
