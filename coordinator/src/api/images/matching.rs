@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use omma_common::duplicates::hidden::negates_hidden;
 use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, is_duplicate_detection_attribute};
 use omma_common::error::ApiError;
-use omma_common::filter::{all_of, exists};
+use omma_common::filter::{all_of, exists, not};
 use omma_common::retry::Backoff;
 use omma_common::schema::Schema;
 use omma_proto::internal::v1::metadata_command::Command;
@@ -246,9 +246,11 @@ async fn check_negated_conditions(
         }
     }
 
-    // An attribute that no image has is probably misspelled. The mistake is harmless if the filter matches nothing.
+    // An attribute that no image has is probably misspelled. The mistake is harmless if the filter matches no image
+    // without it. Images that get the attribute between the two counts must not count as such matches.
     for attribute in &filter::negated_attributes(job_filter) {
-        if is_set_by_job(attribute) || count(&exists(attribute)).await? > 0 || count(job_filter).await? == 0 {
+        let matches_without_it = all_of([job_filter.clone(), not(exists(attribute))]);
+        if is_set_by_job(attribute) || count(&exists(attribute)).await? > 0 || count(&matches_without_it).await? == 0 {
             continue;
         }
         let problem = format!(

@@ -41,6 +41,35 @@ async fn updates_of_one_image_all_survive_and_see_each_other() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_filter_that_requires_its_negated_attribute_is_accepted_while_the_attribute_comes_and_goes() -> Result<()> {
+    const JOB_COUNT: i64 = 60;
+    let (_cluster, omma) = &start(ClusterOptions::single("negation_during_updates"), 1).await?;
+    let toggle_attribute = async {
+        loop {
+            let removal = AttributeUpdate {
+                id: "0".into(),
+                remove: vec!["rank".into()],
+                ..Default::default()
+            };
+            for change in [attribute_update("0", [("rank", integer(1))]), removal] {
+                ensure!(update(omma, change).await? == Ok(WriteEffect::Updated));
+            }
+        }
+    };
+    let run_jobs = async {
+        for n in 0..JOB_COUNT {
+            update_matching(omma, "not rank > 5 and exists(rank)", "seen", integer(n)).await?;
+        }
+        Ok(())
+    };
+
+    tokio::select! {
+        result = toggle_attribute => result,
+        result = run_jobs => result,
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_job_reaches_each_image_once_while_slots_move_and_a_node_dies() -> Result<()> {
     let (cluster, omma) = &start(ClusterOptions::named("update_job"), 2000).await?;
     subscribe(omma, "exists(sale)").await?;
