@@ -7,7 +7,7 @@ use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::{images, models};
 use omma_proto::v1::{Field, GetClusterStatusResponse, NewImage, ObjectSettings};
 
-use super::{COLLECTION, TIMEOUT};
+use super::{COLLECTION, SIMULATED_GPU, TIMEOUT};
 use crate::home::copy_model;
 
 const BATCH_SIZE: u64 = 16;
@@ -45,7 +45,7 @@ async fn an_encoder_node_detects_the_same_objects() -> Result<()> {
     client.store(COLLECTION, vec![new_image(0)], TIMEOUT).await?;
     let expected = client.all_images(COLLECTION).await?.remove(0).objects;
 
-    let _encoder = cluster.start_encoder(0, "1")?;
+    let _encoder = cluster.start_encoder(0, SIMULATED_GPU)?;
     let write_until_offloaded = async |_: &Cluster, status: GetClusterStatusResponse| {
         let mut models = status.encoder_nodes.iter().flat_map(|node| &node.models);
         let detector = models.find(|model| model.name == "detector" && model.loaded);

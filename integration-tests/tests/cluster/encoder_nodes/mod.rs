@@ -21,9 +21,9 @@ use omma_proto::v1::*;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const COLLECTION: &str = "offloaded";
 const FILE_COUNT: usize = 12;
-/// The simulated GPU's latency in milliseconds for 32 images. That is over ten times as fast as a shard node on two
-/// shared cores.
-pub(crate) const SIMULATED_GPU: &str = "32";
+/// The simulated GPU's latency in milliseconds, for a batch of any size. An image goes to the node that will finish it
+/// first, so this must be well below the latency of the built-in model on the fastest CPU that runs these tests.
+pub(crate) const SIMULATED_GPU: &str = "1";
 
 /// A collection with reference embeddings: the image with the ID `N` contains file `N`, embedded without a remote
 /// encoder.

@@ -14,9 +14,15 @@ use omma_integration_tests::{admin, note};
 
 const MODEL: &str = "efficientnet-lite0-512";
 const TIMEOUT: Duration = Duration::from_secs(300);
-/// The time that the simulated GPU needs for a batch of 32 images, which gives 500 images per second.
+/// The built-in model runs twice on each image: on its center crop, and on the whole image.
+const VIEWS_PER_IMAGE: f64 = 2.0;
+const VIEWS_PER_BATCH: f64 = 32.0;
+/// The time that the simulated GPU needs for a batch in the utilization test, which gives 500 views per second.
 const BATCH_TIME: Duration = Duration::from_millis(64);
 const MIN_UTILIZATION: f64 = 0.9;
+/// The simulated GPU's throughput in the offloading test, as a multiple of the measured throughput of all shard nodes.
+/// The GPU's share of the work follows from this ratio, so a fixed speed would make the share depend on the machine.
+const GPU_SPEEDUP: f64 = 5.0;
 
 /// Stores `count` images, with 8 concurrent requests.
 async fn ingest(cluster: &Cluster, collection: &str, count: usize) -> Result<()> {
@@ -58,8 +64,7 @@ async fn measure_utilization(cluster: &Cluster, name: &str, work: impl Future<Ou
 
     let batches = (after.batches - before.batches) as f64;
     let images = (after.images_encoded - before.images_encoded) as f64;
-    // The built-in model runs twice on each image.
-    let views = 2.0 * images;
+    let views = VIEWS_PER_IMAGE * images;
     let utilization = batches * BATCH_TIME.as_secs_f64() / seconds;
     note!(
         "{name}: busy {utilization:.2}, {:.0} views per second, {:.1} in a batch",
@@ -98,38 +103,59 @@ async fn nightly_ingest_and_backfill_saturate_the_gpu() -> Result<()> {
     Ok(())
 }
 
+/// The throughput of an ingest, and where its inference ran.
+struct Offloading {
+    images_per_second: f64,
+    /// The fraction of the views that shard nodes embedded, for themselves or for each other.
+    shard_node_share: f64,
+    /// The fraction of the views that were sent to another node of either kind.
+    offloaded_share: f64,
+}
+
+/// Stores `count` images in a new collection.
+async fn measure_offloading(cluster: &Cluster, collection: &str, count: usize) -> Result<Offloading> {
+    let ports = &cluster.admin_ports()[..cluster.nodes()];
+    let shard_node_views = async || sum_metric(ports, "omma_encoder_batch_images_sum", &[]).await;
+    let offloaded_views = async || sum_metric(ports, "omma_encoder_offloaded_total", &[("outcome", "done")]).await;
+
+    let shard_node_views_before = shard_node_views().await?;
+    let offloaded_views_before = offloaded_views().await?;
+    let start = Instant::now();
+    ingest(cluster, collection, count).await?;
+    let images_per_second = count as f64 / start.elapsed().as_secs_f64();
+
+    let total_views = VIEWS_PER_IMAGE * count as f64;
+    let shard_node_share = (shard_node_views().await? - shard_node_views_before) / total_views;
+    let offloaded_share = (offloaded_views().await? - offloaded_views_before) / total_views;
+    note!(
+        "{collection}: {images_per_second:.0} images per second; {offloaded_share:.2} offloaded; \
+         {shard_node_share:.2} run on shard nodes"
+    );
+    Ok(Offloading {
+        images_per_second,
+        shard_node_share,
+        offloaded_share,
+    })
+}
+
 #[tokio::test]
 #[ignore = "nightly: benchmark of encoder throughput"]
 async fn nightly_nodes_offload_only_after_an_encoder_node_joins() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("offloading")).await?;
-    let measure_offloading = async |collection: &str, count: usize| {
-        let counters = async || {
-            let ports = &cluster.admin_ports()[..cluster.nodes()];
-            let local = sum_metric(ports, "omma_encoder_batch_images_sum", &[]).await?;
-            anyhow::Ok((
-                local,
-                sum_metric(ports, "omma_encoder_offloaded_total", &[("outcome", "done")]).await?,
-            ))
-        };
-        let before = counters().await?;
-        let start = Instant::now();
-        ingest(&cluster, collection, count).await?;
-        let after = counters().await?;
-        let rate = count as f64 / start.elapsed().as_secs_f64();
-        // The built-in model runs twice on each image.
-        let [local, offloaded] = [after.0 - before.0, after.1 - before.1].map(|runs| runs / (2 * count) as f64);
-        note!("{collection}: {rate:.0} images per second; {offloaded:.2} offloaded; {local:.2} run on shard nodes");
-        anyhow::Ok((local, offloaded))
-    };
-
+    let alone = measure_offloading(&cluster, "alone", 960).await?;
     ensure!(
-        measure_offloading("alone", 960).await?.1 < 0.1,
+        alone.offloaded_share < 0.1,
         "nodes of equal speed offloaded images to each other"
     );
-    let _encoder = cluster.start_encoder(0, &BATCH_TIME.as_millis().to_string())?;
-    measure_offloading("warming-up", 320).await?;
+
+    let gpu_views_per_second = GPU_SPEEDUP * VIEWS_PER_IMAGE * alone.images_per_second;
+    let batch_millis = (1000.0 * VIEWS_PER_BATCH / gpu_views_per_second).round();
+    note!("the simulated GPU needs {batch_millis} ms for a batch");
+    let _encoder = cluster.start_encoder(0, &batch_millis.to_string())?;
+    measure_offloading(&cluster, "warming-up", 320).await?;
+    let helped = measure_offloading(&cluster, "helped", 1920).await?;
     ensure!(
-        measure_offloading("helped", 1920).await?.0 < 0.3,
+        helped.shard_node_share < 0.3,
         "the encoder node does less than 0.7 of the work"
     );
     Ok(())
