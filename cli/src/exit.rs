@@ -3,7 +3,6 @@
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
-use std::process::ExitCode;
 
 use omma_client::{ClientError, Origin};
 use omma_sync::{SyncError, is_unavailable};
@@ -122,12 +121,12 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
 }
 
 /// Prints `error` unless it has already been reported, and returns its exit code.
-pub(crate) fn report_error(error: &CliError) -> ExitCode {
+pub(crate) fn report_error(error: &CliError) -> u8 {
     if !matches!(error, CliError::OutputClosed | CliError::Incomplete(_)) {
         // If standard error is closed, there is nowhere left to report to.
         let _ = writeln!(std::io::stderr(), "omma: {error}");
     }
-    ExitCode::from(error.exit_code())
+    error.exit_code()
 }
 
 #[cfg(test)]

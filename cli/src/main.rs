@@ -25,12 +25,16 @@ mod samples;
 mod sheet;
 mod table;
 
-use std::process::ExitCode;
-
 use command_line::{Cli, Command};
 use omma_cli_common::{causes, http_client, store, text};
 
-fn main() -> ExitCode {
+fn main() -> ! {
+    let exit_code = run_command();
+    omma_encoder::exit_process(exit_code)
+}
+
+/// Runs the command that the arguments name, and returns the exit code.
+fn run_command() -> u8 {
     let cli = Cli::from_args(std::env::args_os()).unwrap_or_else(|error| error.exit());
     let runtime = match cli.command {
         Command::Serve(_) | Command::Shard(_) => omma_shard::runtime(),
@@ -46,7 +50,7 @@ fn main() -> ExitCode {
     // whose result is no longer needed cannot keep the process alive.
     runtime.shutdown_background();
     match outcome {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => 0,
         Err(error) => exit::report_error(&error),
     }
 }

@@ -6,6 +6,7 @@ use clap::Parser;
 use omma_common::admin::{Admin, Probes};
 use omma_common::shutdown::Shutdown;
 use omma_common::telemetry::TelemetryArgs;
+use omma_encoder::exit_process;
 use omma_shard::{EncoderNodeArgs, ShardArgs};
 
 /// Runs an Omma shard node, which stores, replicates and searches images, and computes their embeddings.
@@ -44,7 +45,7 @@ struct EncoderCommand {
 }
 
 /// The entry point. It is `pub(crate)` because `omma-shard-broken`, a test binary with injected bugs, also uses it.
-pub(crate) fn main() -> std::process::ExitCode {
+pub(crate) fn main() -> ! {
     let runtime = omma_shard::runtime().map_err(|error| format!("cannot start the runtime: {error}").into());
     let outcome = runtime.and_then(|runtime| {
         let is_encoder_node = std::env::args_os().nth(1).is_some_and(|argument| argument == "encoder");
@@ -59,10 +60,10 @@ pub(crate) fn main() -> std::process::ExitCode {
     });
 
     match outcome {
-        Ok(()) => std::process::ExitCode::SUCCESS,
+        Ok(()) => exit_process(0),
         Err(error) => {
             eprintln!("omma-shard: {error}");
-            std::process::ExitCode::FAILURE
+            exit_process(1)
         }
     }
 }

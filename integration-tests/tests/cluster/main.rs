@@ -67,6 +67,8 @@ mod placement;
 mod playback;
 mod power_loss;
 mod precomputed_embeddings;
+#[cfg(target_env = "gnu")]
+mod process_exit;
 mod query_samples;
 mod quorum_loss;
 mod raft_log;

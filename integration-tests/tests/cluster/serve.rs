@@ -35,7 +35,7 @@ fn connections(port: u16) -> Result<usize> {
     Ok(count)
 }
 
-async fn wait_for_log(process: &Process, message: &str, times: usize) -> Result<()> {
+pub(crate) async fn wait_for_log(process: &Process, message: &str, times: usize) -> Result<()> {
     let started_at = Instant::now();
     while process.log()?.matches(message).count() < times {
         ensure!(

@@ -84,7 +84,7 @@ pub use model::files::model_files;
 pub use model::integrity::{MODEL_MANIFEST_FILE, check_fetched_model};
 pub use model::{BUILT_IN_NAME, ModelSource};
 pub use omma_decode::MAX_DECODE_BYTES_PER_PIXEL;
-pub use os::return_free_memory;
+pub use os::{exit_process, return_free_memory};
 pub use pipeline::budget::max_image_memory;
 pub use pipeline::fair_queue::Flow;
 pub use pipeline::job_share::lower_to_job_priority;

@@ -1,8 +1,21 @@
-//! Scheduler and allocator controls that the standard library lacks. They have no effect outside Linux.
+//! Process, scheduler and allocator controls that the standard library lacks. The scheduler and allocator controls have
+//! no effect outside Linux.
 
 #![allow(unsafe_code)]
 
+use std::io::Write;
 use std::time::Duration;
+
+/// Flushes standard output and ends the process with `code`, without running the exit handlers of C and C++ libraries.
+///
+/// A program that loads models must end with this function instead of returning from `main`. ONNX Runtime's exit
+/// handlers destroy its global state, which crashes any thread that is still loading or running a model.
+pub fn exit_process(code: u8) -> ! {
+    // If standard output is closed, nobody can read the remaining output.
+    let _ = std::io::stdout().flush();
+    // SAFETY: `_exit` has no preconditions.
+    unsafe { libc::_exit(code.into()) }
+}
 
 /// Adds to the niceness of this thread, and of every thread and process that it starts from now on.
 pub(crate) fn lower_priority(increment: i32) {

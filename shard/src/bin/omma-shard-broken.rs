@@ -7,7 +7,7 @@
 #[path = "../main.rs"]
 mod node;
 
-fn main() -> std::process::ExitCode {
+fn main() -> ! {
     let fault = std::env::var("OMMA_BROKEN").unwrap_or_default();
     eprintln!("omma-shard-broken: this node runs with a deliberate fault: {fault:?}");
     node::main()
