@@ -23,6 +23,8 @@ const ADJECTIVES: &str = "small large old new wooden classic modern soft heavy h
 
 const COLORS: &str = "black white gray red green blue yellow brown";
 const QUERIES_PER_RUN: u64 = 30;
+/// The number of measured runs of each query. The server's CPU clock has a resolution of 10 ms, so one run is too short.
+const ROUNDS: usize = 8;
 
 /// Builds a query from the words of a title.
 type QueryBuilder = fn(&[&str]) -> String;
@@ -213,6 +215,31 @@ async fn measure(cluster: &Cluster, omma: &Omma, queries: &[Query]) -> Result<Me
     Ok(measurement)
 }
 
+/// Measures `queries` with each of [`FEATURES`], and returns the means over [`ROUNDS`] runs in that order.
+///
+/// Each round runs all features, so that a change in the machine's speed affects them equally.
+async fn measure_features(cluster: &Cluster, omma: &Omma, mut queries: Vec<Query>) -> Result<Vec<Measurement>> {
+    let mut variants = Vec::new();
+    let mut measurements = Vec::new();
+    for (_, add_feature) in FEATURES {
+        queries.iter_mut().for_each(add_feature);
+        // The first run builds the doc values and warms the caches, so its CPU time does not count.
+        let warm_up = measure(cluster, omma, &queries).await?;
+        measurements.push(Measurement {
+            cpu_millis: 0.0,
+            ..warm_up
+        });
+        variants.push(queries.clone());
+    }
+
+    for _ in 0..ROUNDS {
+        for (queries, measurement) in variants.iter().zip(&mut measurements) {
+            measurement.cpu_millis += measure(cluster, omma, queries).await?.cpu_millis / ROUNDS as f64;
+        }
+    }
+    Ok(measurements)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of keywords, boosts and facets in a million images"]
 async fn a_result_page_costs_at_most_three_plain_queries() -> Result<()> {
@@ -238,16 +265,13 @@ async fn a_result_page_costs_at_most_three_plain_queries() -> Result<()> {
     note!("| {count} images, searched by | Features | CPU ms | Mean total | Capped |");
     let mut means = [0.0; FEATURES.len()];
     for (kind, build_text) in QUERY_KINDS {
-        let mut queries = queries(seed, build_text);
-        for ((name, add_feature), mean) in FEATURES.into_iter().zip(&mut means) {
-            queries.iter_mut().for_each(add_feature);
-            // The first run builds the doc values, and warms the caches equally for all features.
-            measure(cluster, omma, &queries).await?;
+        let measurements = measure_features(cluster, omma, queries(seed, build_text)).await?;
+        for (((name, _), measurement), mean) in FEATURES.into_iter().zip(measurements).zip(&mut means) {
             let Measurement {
                 cpu_millis,
                 total,
                 capped_percent,
-            } = measure(cluster, omma, &queries).await?;
+            } = measurement;
             note!("| {kind} | {name} | {cpu_millis:.1} | {total:.0} | {capped_percent:.0} % |");
             *mean += cpu_millis / QUERY_KINDS.len() as f64;
         }
