@@ -1,5 +1,6 @@
 """Starts Omma's processes on loopback, and runs `omma-bench` on them."""
 
+import ctypes.util
 import itertools
 import json
 import os
@@ -130,6 +131,10 @@ class Cluster:
         self.folder = work / f"data-{os.getpid()}-{next(CLUSTER_COUNTER)}"
 
     def __enter__(self):
+        # The dynamic loader ignores a missing library in LD_PRELOAD, so the servers would run with another allocator.
+        if not ctypes.util.find_library("jemalloc"):
+            sys.exit("jemalloc is missing: install Debian's package libjemalloc2")
+
         shutil.rmtree(self.folder, ignore_errors=True)
         self.folder.mkdir(parents=True)
 
