@@ -1,10 +1,12 @@
 """Starts Omma's processes on loopback, and runs `omma-bench` on them."""
 
+import contextlib
 import ctypes.util
 import itertools
 import json
 import os
 import pathlib
+import random
 import shutil
 import signal
 import socket
@@ -20,6 +22,8 @@ OMMA = RELEASE / "omma"
 BENCH = RELEASE / "omma-bench"
 # Numbers the data folders of successive clusters.
 CLUSTER_COUNTER = itertools.count()
+# These ports are below Linux's ephemeral range, so an outgoing connection cannot take one while its server is down.
+UNUSED_PORTS = iter(random.SystemRandom().sample(range(20_000, 32_768), 2_000))
 # The allocator of Omma's container images.
 JEMALLOC = "LD_PRELOAD=libjemalloc.so.2"
 # Timeouts in seconds for startup, for indexing all images, and for the servers to become idle.
@@ -33,9 +37,12 @@ IDLE_CPU_SHARE = 0.05
 
 
 def free_port():
-    with socket.socket() as listener:
-        listener.bind(("127.0.0.1", 0))
-        return listener.getsockname()[1]
+    """Returns a port that nothing listens on, and that this process has not returned before."""
+    for port in UNUSED_PORTS:
+        with socket.socket() as listener, contextlib.suppress(OSError):
+            listener.bind(("127.0.0.1", port))
+            return port
+    sys.exit("no free port is left")
 
 
 def cpu_seconds(pid):
@@ -129,8 +136,17 @@ class Cluster:
         self.coordinator_flags = coordinator_flags
         self.cgroup = memory and Cgroup(memory)
         self.folder = work / f"data-{os.getpid()}-{next(CLUSTER_COUNTER)}"
+        self.shards = []
+        self.coordinator = None
 
     def __enter__(self):
+        with contextlib.ExitStack() as on_failure:
+            on_failure.push(self)
+            self.start()
+            on_failure.pop_all()
+        return self
+
+    def start(self):
         # The dynamic loader ignores a missing library in LD_PRELOAD, so the servers would run with another allocator.
         if not ctypes.util.find_library("jemalloc"):
             sys.exit("jemalloc is missing: install Debian's package libjemalloc2")
@@ -139,7 +155,6 @@ class Cluster:
         self.folder.mkdir(parents=True)
 
         encoder = ["--onnxruntime", run(self.binary, "runtime-library").strip(), "--device", "cpu"]
-        self.shards = []
         kind = "serve" if self.nodes == 1 else "shard"
         for i in range(self.nodes):
             flags = ["--data", self.folder / f"shard-{i}", "--groups", self.groups, *encoder]
@@ -155,7 +170,6 @@ class Cluster:
         else:
             self.start_separate_processes()
         self.wait_ready()
-        return self
 
     def start_separate_processes(self):
         peers = ",".join(shard.address for shard in self.shards)
@@ -174,7 +188,9 @@ class Cluster:
             self.cgroup.remove()
 
     def servers(self):
-        return self.shards if self.nodes == 1 else [*self.shards, self.coordinator]
+        if self.nodes == 1 or self.coordinator is None:
+            return self.shards
+        return [*self.shards, self.coordinator]
 
     def omma(self, *args, check=True):
         """Runs a command of `omma`, or `omma-bench` for `bench`, and returns its output."""
