@@ -3,6 +3,7 @@
 mod consumer;
 mod log;
 mod repeated_ids;
+mod resumed_restore;
 mod tombstones;
 
 use std::collections::{BTreeMap, BTreeSet};
