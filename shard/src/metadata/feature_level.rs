@@ -8,19 +8,24 @@
 //! Older versions of Omma drop unknown protobuf fields from the metadata. Writing a new field therefore also requires a
 //! new feature level.
 //!
-//! This version of Omma supports exactly one level, so the minimum and the maximum below are equal.
+//! The level also guards the commands of shard groups. Their effect never depends on it. Instead, a leader proposes a
+//! command or a field that the previous release does not know only once [`is_upgraded`] is true.
 
 use omma_proto::internal::v1::Metadata;
 
 use crate::group::state_machine::StateError;
 
 /// The highest level that this version supports.
-pub(crate) const MAX_FEATURE_LEVEL: u32 = 15;
-/// The lowest level that this version supports. Versions that support only lower levels interpret the log differently,
-/// and must never be in the same cluster as this one.
-pub(crate) const MIN_FEATURE_LEVEL: u32 = MAX_FEATURE_LEVEL;
+pub(crate) const MAX_FEATURE_LEVEL: u32 = 16;
+/// The level of the first release, whose logs and data folders every later version must be able to read.
+pub(crate) const MIN_FEATURE_LEVEL: u32 = 15;
 /// The level of a cluster that has not been bootstrapped yet, and whose metadata is still empty.
 const LEVEL_BEFORE_BOOTSTRAP: u32 = 0;
+
+/// Returns whether no node of the cluster can still run the first release.
+pub(crate) fn is_upgraded(metadata: &Metadata) -> bool {
+    metadata.feature_level > MIN_FEATURE_LEVEL
+}
 
 /// Raises the cluster's level to `level`, and returns whether it changed. The level is never lowered.
 pub(super) fn raise(metadata: &mut Metadata, level: u32) -> bool {
