@@ -370,9 +370,14 @@ fn missing_or_truncated_segment_is_detected() {
 fn group_that_never_purges_does_not_pin_old_segments() {
     let dir = tempfile::tempdir().unwrap();
     let mut model = Model::new();
+    // A segment is sealed early when a preallocated one becomes ready, so preallocation would make the number of
+    // segments depend on timing.
+    let no_room_to_preallocate = || DiskSpace::with_free(1 << 30, 0);
 
+    let mut max_live_bytes = 0;
     for restart in 0..5 {
-        let mut log = open_log(dir.path()).unwrap();
+        let mut log = super::open(dir.path(), TEST_SEGMENT_BYTES, no_room_to_preallocate()).unwrap();
+        let segment_numbers = |log: &OpenedLog| Vec::from_iter(log.reader.0.contents.lock().segments.keys().copied());
         for round in 0..200 {
             let mut steps = vec![Step::append(1, &[200, 150]), Step::purge(1, 0.3)];
             // Group 2 appends occasionally, and never purges.
@@ -382,24 +387,24 @@ fn group_that_never_purges_does_not_pin_old_segments() {
             for step in steps {
                 write_step(&mut log.writer, &mut model, &step).unwrap();
                 log.writer.compact(|| false).unwrap();
+
+                let entries = model.values().flat_map(|group| group.entries.values());
+                max_live_bytes = max_live_bytes.max(entries.map(Vec::len).sum());
+                let segments_within_budget = 2 * max_live_bytes / TEST_SEGMENT_BYTES + 4;
+                // A rewrite begins with the segment that exceeds the budget. Add that one, the active one, and the two
+                // that can fill up during the rewrite.
+                let count = segment_numbers(&log).len();
+                assert!(
+                    count <= segments_within_budget + 4,
+                    "restart {restart}, round {round}: {count} segments for {max_live_bytes} live bytes"
+                );
             }
         }
+
+        let needed_segments = segment_numbers(&log);
         // Dropping the WAL waits for pending deletions.
         drop(log);
-
-        let live_bytes: usize = model
-            .values()
-            .flat_map(|group| group.entries.values())
-            .map(Vec::len)
-            .sum();
-        let compaction_budget = 2 * live_bytes + 4 * TEST_SEGMENT_BYTES;
-        // Add the active segment, and the two that can fill up while the oldest one is rewritten.
-        let max_bytes = compaction_budget + 3 * TEST_SEGMENT_BYTES;
-        let used_bytes = disk_usage(dir.path());
-        assert!(
-            used_bytes <= max_bytes as u64,
-            "restart {restart}: {used_bytes} bytes used, {live_bytes} live"
-        );
+        assert_eq!(segment::list(dir.path()).unwrap(), needed_segments);
     }
 
     reopen_and_compare(&model, dir.path()).unwrap();
